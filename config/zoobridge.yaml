@@ -157,6 +157,8 @@ rules:
       paths: [/config]
       # to-zookeeper, to-kubernetes or both; both grants the other two as well.
       directions: [both]
+      # The Secrets that may be bound, by their exact names.
+      secrets: []
 
 # Directories in ZooKeeper that show which nodes are ready, and who holds a Lease (docs/cluster-state.md). None by
 # default.
@@ -217,7 +219,7 @@ imports:
     endpoints: false
     # Import instances that are not ephemeral? Nothing removes those when their process ends.
     staticInstances: false
-    # Look up the hosts of instances that are registered by name, every 30 s? Otherwise these instances are left out.
+    # Look up the hosts of instances that are registered by name, as their TTLs say? Otherwise these instances are left out.
     resolveNames: false
     # How long a Service stays after its last instance, if its directory is gone or has only other versions. Many
     # directories disappear with their last instance. A new instance in this time finds the Service as it was.
@@ -229,7 +231,7 @@ imports:
     maxServices: 1000
     maxEndpoints: 1000
 
-# ConfigMaps that are kept equal with the znodes below a path (docs/configuration.md). None by default. The bridge needs
+# ConfigMaps and Secrets that are kept equal with the znodes below a path (docs/configuration.md). None by default. The bridge needs
 # the rights in deploy/kustomize/bindings, and an identity at the ensemble.
 bindings:
   # The name of the binding: a DNS label, for `zoobridge config log`. (must be set)
@@ -239,6 +241,11 @@ bindings:
     # The namespace and the name of the ConfigMap. (must be set)
     namespace: shop
     configMap: orders
+    # Or a Secret, with a file of at least 16 random bytes as the key of its hashes (docs/secrets.md).
+    # secret: orders
+    # hashKeyFile: /etc/zoobridge/zookeeper/hash-key
+    # Who has rights on new znodes beside the bridge. By default zookeeper.acls.parents counts; with a Secret, nobody has.
+    # acl: ["sasl:orders:r"]
     # The znode that the others are below. (must be set)
     path: /config/orders
     # documents: each key is a child of the path. properties: a.b is a/b or a.b, as Spring Cloud reads it.

@@ -162,6 +162,8 @@ fn the_doctor_asks_for_the_rights_of_the_manifests() {
     // A binding that only reads its ConfigMap may not change it.
     let template =
         template.replace("{{ if ne $binding.direction \"to-zookeeper\" }}", "").replace("{{ end }}", "");
+    let template =
+        template.replace(r#"{{ $binding.secret | empty | ternary "configmaps" "secrets" }}"#, "configmaps");
     let given: BTreeSet<_> =
         template.lines().filter(|line| line.trim().starts_with("- {apiGroups")).map(without_names).collect();
     let asked = Config::parse(everything).unwrap().rights("zoobridge");

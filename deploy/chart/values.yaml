@@ -1,4 +1,4 @@
-# The image that you have built, such as registry.example/zoobridge:0.1.0. Must be set.
+# The image that you have built, such as registry.example/zoobridge:0.2.0. Must be set.
 image: ""
 
 # The bridge's configuration, zoobridge.yaml. Its keys and their defaults are in config/zoobridge.yaml of the repository.

@@ -10,8 +10,10 @@ use futures::{StreamExt, TryStreamExt};
 use tokio::sync::{Notify, watch};
 use zk_client::{Event, Events, Options, Permit, RequestError, Session};
 use zk_wire::codes::AddWatchMode;
+use zk_wire::reply::Response;
+use zk_wire::request::{PathRequest, Request};
 
-use super::plan::{Binding, Znode, Znodes};
+use super::plan::{Binding, Znode, Znodes, is_for_everybody};
 use crate::model::ZnodePath;
 use crate::session::Ensemble;
 
@@ -21,14 +23,24 @@ pub(super) type Attached = watch::Receiver<Option<Arc<Session>>>;
 /// Why the znodes of a binding cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReadError {
+    /// ZooKeeper refuses, or does not answer.
     #[error("{0}")]
     Request(#[from] RequestError),
-    #[error("there are more than {MOST} znodes below {0}; name a path with less below it")]
-    TooMany(ZnodePath),
+    /// No object could hold them.
+    #[error(
+        "there are more than {MOST} znodes or {MOST_BYTES} bytes below {0}; name a path with less below it"
+    )]
+    TooMuch(ZnodePath),
+    /// A znode of a Secret is not secret.
+    #[error(
+        "the ACL of {0} gives rights to everybody, so no Secret is bound there; change the ACL or delete the znode"
+    )]
+    Exposed(String),
 }
 
-/// How many znodes a binding may have below its path.
+/// How many znodes a binding may have below its path, and how many bytes in them.
 const MOST: usize = 10_000;
+const MOST_BYTES: usize = 16_000_000;
 const READS: usize = 64;
 /// As for the watcher of imports: servers send longer lists than they accept.
 const FRAME: usize = 64 << 20;
@@ -94,17 +106,23 @@ pub(super) async fn read(session: &Session, binding: &Binding) -> Result<Option<
     let root = &binding.path;
     session.sync(root.as_str()).await?;
     let Some((names, _)) = session.children(root.as_str()).await? else { return Ok(None) };
-    let mut znodes = BTreeMap::new();
+    check_acl(session, binding, root.as_str()).await?;
+    let (mut znodes, mut bytes) = (BTreeMap::new(), 0);
     let (mut level, mut depth) = (names, 1);
     while !level.is_empty() {
         if znodes.len() + level.len() > MOST {
-            return Err(ReadError::TooMany(root.clone()));
+            return Err(ReadError::TooMuch(root.clone()));
         }
         let goes_on = binding.form.depth().is_none_or(|most| depth < most);
-        let reads = level.into_iter().map(|path| read_one(session, root, path, goes_on));
-        let found: Vec<_> = futures::stream::iter(reads).buffer_unordered(READS).try_collect().await?;
+        let reads = level.into_iter().map(|path| read_one(session, binding, path, goes_on));
+        let mut reads = futures::stream::iter(reads).buffer_unordered(READS);
         (level, depth) = (Vec::new(), depth + 1);
-        for (path, znode, children) in found.into_iter().flatten() {
+        while let Some(found) = reads.try_next().await? {
+            let Some((path, znode, children)) = found else { continue };
+            bytes += znode.data.len();
+            if bytes > MOST_BYTES || level.len() > MOST {
+                return Err(ReadError::TooMuch(root.clone()));
+            }
             level.extend(children.into_iter().map(|name| format!("{path}/{name}")));
             znodes.insert(path, znode);
         }
@@ -114,13 +132,14 @@ pub(super) async fn read(session: &Session, binding: &Binding) -> Result<Option<
 
 async fn read_one(
     session: &Session,
-    root: &ZnodePath,
+    binding: &Binding,
     path: String,
     with_children: bool,
-) -> Result<Option<(String, Znode, Vec<String>)>, RequestError> {
-    let absolute = format!("{root}/{path}");
+) -> Result<Option<(String, Znode, Vec<String>)>, ReadError> {
+    let absolute = format!("{}/{path}", binding.path);
     // Somebody may delete it meanwhile; the watch then says so.
     let Some((data, stat)) = session.get(&absolute).await? else { return Ok(None) };
+    check_acl(session, binding, &absolute).await?;
     let has_children = stat.num_children > 0;
     let children = match with_children && has_children {
         true => session.children(&absolute).await?.unwrap_or_default().0,
@@ -130,4 +149,15 @@ async fn read_one(
     let znode =
         Znode { data: Bytes::copy_from_slice(&data), version: stat.version, has_children, is_ephemeral };
     Ok(Some((path, znode, children)))
+}
+
+/// A Secret must not go to a znode that everybody can read, nor come from one that everybody can write.
+async fn check_acl(session: &Session, binding: &Binding, path: &str) -> Result<(), ReadError> {
+    if !binding.is_secret() {
+        return Ok(());
+    }
+    match session.request(Request::GetAcl(PathRequest { path: path.to_owned() })).await? {
+        Response::Acl(read) if !read.acl.iter().any(is_for_everybody) => Ok(()),
+        _ => Err(ReadError::Exposed(path.to_owned())),
+    }
 }

@@ -1,98 +1,168 @@
-//! Both sides of a binding, for the operators' tools.
+//! Both sides of a binding at one moment, for the bridge and for the operators' tools.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use kube::Client;
-use zk_client::Session;
+use zk_client::{RequestError, Session};
 use zk_wire::acl::Acl;
-use zk_wire::multi::WriteOp;
-use zk_wire::request::{DeleteRequest, SetDataRequest};
+use zk_wire::codes::ErrorCode;
 
-use super::config_map;
-use super::plan::{Agreed, Binding, ConfigMap, ConfigMapWrite, Refusals, Wins, ZnodeWrite, plan, values};
-use super::reader;
-use crate::plan::Direction;
-use crate::session::create;
+use super::history::{History, Recorded};
+use super::kubernetes::{self, KubernetesError};
+use super::plan::{
+    Agreed, Binding, Hasher, Object, ObjectWrite, Plan, Reason, Refusals, Terms, Wins, Written, Znodes, plan,
+    values,
+};
+use super::reader::{self, ReadError};
+use super::znodes;
+use crate::plan::{Direction, Policy};
 
-/// The values on both sides, by key.
-#[derive(Debug, Default)]
+/// What both sides have. A side that does not exist is `None`.
 pub struct Sides {
-    /// Those of the ConfigMap.
-    pub config_map: BTreeMap<String, Bytes>,
-    /// Those of the znodes.
-    pub znodes: BTreeMap<String, Bytes>,
+    pub(super) terms: Terms,
+    pub(super) object: Option<Object>,
+    pub(super) znodes: Option<Znodes>,
+}
+
+/// Why the sides of a binding cannot be compared.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+pub struct Unreadable {
+    /// The reason of an Event, if somebody has to act.
+    pub(super) reason: Option<Reason>,
+    text: String,
 }
 
 impl Sides {
-    /// Reads both sides. One that does not exist has no values.
+    /// Reads both sides.
     ///
     /// # Errors
-    /// Kubernetes or ZooKeeper refuses, or does not answer.
-    pub async fn read(client: &Client, session: &Session, binding: &Binding) -> anyhow::Result<Sides> {
-        let config_map = config_map::read(client, binding).await?;
-        let znodes = reader::read(session, binding).await?.unwrap_or_default();
-        Ok(Sides {
-            config_map: config_map.map(|it| it.values).unwrap_or_default(),
-            znodes: values(binding, &znodes),
-        })
-    }
-
-    /// Gives the side that the binding follows these values, unless somebody changes it at the same time. Keys that are
-    /// in neither these values nor `agreed` stay. Returns the keys that are different. Writes only with an `acl`, which new
-    /// znodes get.
-    ///
-    /// # Errors
-    /// Kubernetes or ZooKeeper refuses, does not answer, or somebody has changed the values meanwhile.
-    pub async fn restore(
+    /// See [`Unreadable`].
+    pub async fn read(
         client: &Client,
         session: &Session,
         binding: &Binding,
-        agreed: &Agreed,
-        wanted: BTreeMap<String, Bytes>,
-        acl: Option<&[Acl]>,
-    ) -> anyhow::Result<Vec<String>> {
-        let keys = agreed.keys().chain(wanted.keys()).cloned().collect::<BTreeSet<_>>();
-        let differ = |there: &BTreeMap<String, Bytes>| -> Vec<String> {
-            keys.iter().filter(|key| there.get(*key) != wanted.get(*key)).cloned().collect()
-        };
-        if binding.direction == Direction::ToKubernetes {
-            let znodes = reader::read(session, binding).await?.unwrap_or_default();
-            let there = values(binding, &znodes);
-            let changed = differ(&there);
-            // As if a ConfigMap with these values were bound to the znodes.
-            let as_written = Binding {
-                direction: Direction::ToZookeeper,
-                wins: Some(Wins::Kubernetes),
-                ..binding.clone()
+        policy: Policy,
+    ) -> Result<Sides, Unreadable> {
+        let terms = Terms { binding: binding.clone(), policy, hasher: hasher(binding).await? };
+        let path = &binding.path;
+        let znodes = reader::read(session, binding).await.map_err(|error| {
+            let (reason, text) = match error {
+                ReadError::Request(RequestError::Refused(ErrorCode::NoAuth)) => (
+                    Some(Reason::Missing),
+                    format!(
+                        "the bridge may not read everything below {path}; give its identity the right r there"
+                    ),
+                ),
+                ReadError::Request(error) => (None, format!("cannot read the znodes below {path}: {error}")),
+                ReadError::TooMuch(_) => (Some(Reason::TooLong), error.to_string()),
+                ReadError::Exposed(_) => (Some(Reason::Exposed), error.to_string()),
             };
-            let wanted = ConfigMap { values: wanted, ..ConfigMap::default() };
-            let plan = plan(&as_written, agreed, Some(&wanted), Some(&znodes), &Refusals::default());
-            let op = |write: ZnodeWrite| {
-                let path = format!("{}/{}", binding.path, write.path());
-                match write {
-                    ZnodeWrite::Create { data, .. } => create(path, data, acl.unwrap_or_default()),
-                    ZnodeWrite::Set { data, version, .. } => {
-                        WriteOp::SetData(SetDataRequest { path, data: Some(data), version })
-                    }
-                    ZnodeWrite::Delete { version, .. } => WriteOp::Delete(DeleteRequest { path, version }),
-                }
-            };
-            if acl.is_some() && !plan.znodes.is_empty() {
-                session.multi(plan.znodes.into_iter().map(op).collect()).await?;
-            }
-            return Ok(changed);
-        }
-        let there = config_map::read(client, binding).await?;
-        let changed = differ(&there.as_ref().map(|it| it.values.clone()).unwrap_or_default());
-        if acl.is_some() && !changed.is_empty() {
-            let (set, remove): (Vec<_>, Vec<_>) =
-                changed.iter().cloned().partition(|key| wanted.contains_key(key));
-            let set =
-                set.into_iter().filter_map(|key| Some((key.clone(), wanted.get(&key)?.clone()))).collect();
-            let write = ConfigMapWrite { set, remove: remove.into_iter().collect() };
-            config_map::write(client, binding, there.as_ref(), &write, None, false).await?;
-        }
-        Ok(changed)
+            Unreadable { reason, text }
+        })?;
+        let object = kubernetes::read(client, binding).await.map_err(|error| Unreadable {
+            reason: matches!(error, KubernetesError::Refused(_)).then_some(Reason::Missing),
+            text: format!("cannot read the {}: {error}", binding.object()),
+        })?;
+        Ok(Sides { terms, object, znodes })
     }
+
+    /// The values in Kubernetes, by key.
+    #[must_use]
+    pub fn kubernetes(&self) -> BTreeMap<String, Bytes> {
+        self.object.as_ref().map(|object| object.values.clone()).unwrap_or_default()
+    }
+
+    /// The znode of each key, relative to the binding's path, with its data.
+    #[must_use]
+    pub fn zookeeper(&self) -> BTreeMap<String, (String, Bytes)> {
+        self.znodes.as_ref().map(|znodes| values(&self.terms.binding, znodes)).unwrap_or_default()
+    }
+
+    /// What both sides had last, as a new leader would find it.
+    #[must_use]
+    pub fn agreed(&self, history: &History) -> Agreed {
+        let agreed =
+            |last: &Recorded| last.revision.agreed(&self.terms, self.written(last), self.object.as_ref());
+        history.last.as_ref().map(agreed).unwrap_or_default()
+    }
+
+    /// Whether the object was written as the last revision says.
+    pub(super) fn written(&self, Recorded { number, is_open, revision, .. }: &Recorded) -> Written {
+        match is_open {
+            true => {
+                revision.written(&revision.new_mark(&self.terms.binding.name, *number), self.object.as_ref())
+            }
+            false => Written::Yes,
+        }
+    }
+
+    /// What to write.
+    #[must_use]
+    pub fn plan(&self, agreed: &Agreed, refusals: &Refusals) -> Plan {
+        plan(&self.terms, agreed, self.object.as_ref(), self.znodes.as_ref(), refusals)
+    }
+
+    /// The keys that [`Sides::restore`] changes. Keys that are neither wanted nor agreed stay.
+    #[must_use]
+    pub fn unlike(&self, agreed: &Agreed, wanted: &BTreeMap<String, Bytes>) -> BTreeSet<String> {
+        let there = match self.terms.binding.direction {
+            Direction::ToKubernetes => {
+                self.zookeeper().into_iter().map(|(key, (_, data))| (key, data)).collect()
+            }
+            _ => self.kubernetes(),
+        };
+        agreed
+            .keys()
+            .chain(wanted.keys())
+            .filter(|key| there.get(*key) != wanted.get(*key))
+            .cloned()
+            .collect()
+    }
+
+    /// Gives the side that the binding follows these values. `shared` is the ACL of the bridge's directories.
+    ///
+    /// # Errors
+    /// Kubernetes or ZooKeeper refuses, does not answer, or somebody has changed the values since they were read.
+    pub async fn restore(
+        mut self,
+        client: &Client,
+        session: &Session,
+        agreed: &Agreed,
+        mut wanted: BTreeMap<String, Bytes>,
+        shared: &[Acl],
+    ) -> anyhow::Result<()> {
+        let binding = self.terms.binding.clone();
+        if binding.direction == Direction::ToKubernetes {
+            // As if a ConfigMap with these values were bound to the znodes.
+            self.terms.binding.direction = Direction::ToZookeeper;
+            self.terms.binding.wins = Some(Wins::Kubernetes);
+            self.terms.policy = Policy::Sync;
+            self.object = Some(Object { values: wanted, ..Object::default() });
+            let writes = self.plan(agreed, &Refusals::default()).znodes;
+            session.multi(znodes::ops(&binding, &writes, &znodes::acl(&binding, shared))).await?;
+            return Ok(());
+        }
+        let mut remove = self.unlike(agreed, &wanted);
+        wanted.retain(|key, _| remove.remove(key));
+        let write = ObjectWrite { set: wanted, remove };
+        Ok(kubernetes::write(client, &binding, self.object.as_ref(), &write, None, false).await?)
+    }
+}
+
+/// Reads the key each time, so that a new one needs no restart.
+async fn hasher(binding: &Binding) -> Result<Hasher, Unreadable> {
+    let Some(file) = &binding.hash_key_file else { return Ok(Hasher::default()) };
+    // The messages have no path: somebody may have written the key itself in its place.
+    let unusable = |text| Unreadable { reason: Some(Reason::Missing), text };
+    let key =
+        tokio::fs::read(file).await.map_err(|error| unusable(format!("cannot read hashKeyFile: {error}")))?;
+    Hasher::keyed(&key).ok_or_else(|| {
+        unusable(format!(
+            "hashKeyFile has {} bytes; write at least {} random ones into it",
+            key.len(),
+            Hasher::MIN_KEY
+        ))
+    })
 }

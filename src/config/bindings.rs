@@ -1,10 +1,10 @@
-//! `bindings:`, ConfigMaps that are kept equal with znodes.
+//! `bindings:`, ConfigMaps and Secrets that are kept equal with znodes.
 
 use super::{Config, ConfigError};
 use crate::bindings::plan::Binding;
 use crate::format::Format;
 use crate::model::ZnodePath;
-use crate::plan::{Direction, Policy};
+use crate::plan::Direction;
 
 impl Config {
     /// The bindings of one ensemble. Call it on a result of [`Config::each`].
@@ -26,6 +26,12 @@ impl Config {
             for other in &self.bindings[..index] {
                 if other.name == binding.name {
                     value(key("name"), &binding.name, "is the name of two of them".to_owned());
+                } else if binding.is_secret() != other.is_secret() && overlap(binding, other) {
+                    let reason = format!(
+                        "overlaps the path of binding {}, so a Secret would reach a ConfigMap; take another path",
+                        other.name
+                    );
+                    value(key("path"), binding.path.as_str(), reason);
                 } else if let Some((name, text)) = both_write(binding, other) {
                     value(
                         key(name),
@@ -39,9 +45,9 @@ impl Config {
                 // `check_ensembles` names it.
                 continue;
             }
-            let (zookeeper, paths, policy) = match further.map(|index| &self.ensembles[index]) {
-                None => (&self.zookeeper, &self.paths, self.policy),
-                Some(further) => (&further.zookeeper, &further.paths, further.policy),
+            let (zookeeper, paths) = match further.map(|index| &self.ensembles[index]) {
+                None => (&self.zookeeper, &self.paths),
+                Some(further) => (&further.zookeeper, &further.paths),
             };
             let of = |key: &str| Config::key_of(further.map_or(0, |index| index + 1), key);
             if let Some((of, reason)) =
@@ -56,12 +62,9 @@ impl Config {
                 );
                 value(key("ensemble"), binding.ensemble.as_str(), reason);
             }
-            if policy != Policy::Sync && binding.direction != Direction::ToKubernetes {
-                let reason = format!(
-                    "is written by this binding, which {} does not allow; set it to sync",
-                    of("policy")
-                );
-                value(key("ensemble"), binding.ensemble.as_str(), reason);
+            if let (Some(secret), None) = (&binding.secret, &zookeeper.tls) {
+                let reason = format!("would cross the network unencrypted; set {}", of("zookeeper.tls"));
+                value(key("secret"), secret, reason);
             }
         }
         wrong
@@ -69,31 +72,28 @@ impl Config {
 
     /// Bindings that no rule grants.
     pub(super) fn idle_bindings(&self) -> impl Iterator<Item = ConfigError> {
-        let idle = self.bindings.iter().enumerate().filter(|(_, binding)| {
-            let rules = self.rules.of(&binding.ensemble);
-            !rules.grant_binding(&binding.namespace, &binding.path, binding.direction)
-        });
-        idle.map(|(index, binding)| ConfigError::Value {
-            key: format!("bindings[{index}].path"),
-            value: binding.path.to_string(),
-            reason: format!(
-                "is granted by no rule: a rule for namespace {} needs bindings: {{paths: [{}]}}",
-                binding.namespace, binding.path
-            ),
+        self.bindings.iter().enumerate().filter_map(|(index, binding)| {
+            Some(ConfigError::Value {
+                reason: format!("is granted by no rule: {}", binding.missing_rule(&self.rules)?),
+                key: format!("bindings[{index}].path"),
+                value: binding.path.to_string(),
+            })
         })
     }
+}
+
+fn overlap(one: &Binding, other: &Binding) -> bool {
+    one.ensemble == other.ensemble
+        && (one.path == other.path || one.path.is_below(&other.path) || other.path.is_below(&one.path))
 }
 
 /// What both bindings write.
 fn both_write(one: &Binding, other: &Binding) -> Option<(&'static str, String)> {
     let writes = |binding: &Binding, direction| [direction, Direction::Both].contains(&binding.direction);
     let both = |direction| writes(one, direction) && writes(other, direction);
-    let overlap = one.path == other.path || one.path.is_below(&other.path) || other.path.is_below(&one.path);
-    if both(Direction::ToKubernetes)
-        && (&one.namespace, &one.config_map) == (&other.namespace, &other.config_map)
-    {
-        Some(("configMap", one.config_map.clone()))
-    } else if both(Direction::ToZookeeper) && one.ensemble == other.ensemble && overlap {
+    if both(Direction::ToKubernetes) && one.object() == other.object() {
+        Some((if one.is_secret() { "secret" } else { "configMap" }, one.object_name().to_owned()))
+    } else if both(Direction::ToZookeeper) && overlap(one, other) {
         Some(("path", one.path.to_string()))
     } else {
         None
@@ -113,5 +113,31 @@ fn in_the_way(key: &str, root: &ZnodePath, Binding { path, .. }: &Binding) -> Op
             (!is_config).then_some("; only its child config has configuration")
         }
         true => Some(""),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_is_bound_only_if_it_stays_secret() {
+        let good = "{zookeeper: {connect: zk, digestFile: /d, tls: {caFile: /ca}}, rules: [], bindings: [\
+            {name: a, namespace: shop, secret: db, hashKeyFile: /key, acl: ['sasl:shop:r'], path: /a, direction: both},\
+            {name: b, namespace: shop, configMap: db, path: /b, direction: to-kubernetes}]}";
+        Config::parse(good).unwrap();
+        for (right, wrong, expected) in [
+            (", tls: {caFile: /ca}", "", "set zookeeper.tls"),
+            ("hashKeyFile: /key, ", "", "needs hashKeyFile"),
+            ("sasl:shop:r", "world:anyone:r", "opens a Secret to everybody"),
+            ("sasl:shop:r", "ip:0.0.0.0/0:r", "opens a Secret to everybody"),
+            ("sasl:shop:r", "shop", "write scheme:id:perms"),
+            ("secret: db", "secret: db, configMap: db", "a binding for each"),
+            ("secret: db, ", "", "set configMap or secret"),
+            ("path: /b", "path: /a/b", "a Secret would reach a ConfigMap"),
+        ] {
+            let error = Config::parse(&good.replace(right, wrong)).unwrap_err().to_string();
+            assert!(error.contains(expected), "{wrong}: {error}");
+        }
     }
 }

@@ -72,10 +72,10 @@ impl Config {
             let is_written = binding.direction != Direction::ToZookeeper;
             let verbs: &[&str] =
                 if is_written { &["get", "list", "watch", "patch"] } else { &["get", "list", "watch"] };
-            let name = Some(binding.config_map.clone());
-            rights.push(Right { namespace: of.clone(), name, ..right((CORE, "configmaps"), verbs) });
+            let name = Some(binding.object_name().to_owned());
+            rights.push(Right { namespace: of.clone(), name, ..right((CORE, binding.resource()), verbs) });
             let create = Right { namespace: of, ..right((CORE, "configmaps"), &["create"]) };
-            if is_written && !rights.contains(&create) {
+            if binding.creates_object() && !rights.contains(&create) {
                 rights.push(create);
             }
         }

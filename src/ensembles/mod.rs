@@ -253,10 +253,11 @@ impl Ensemble {
             ensemble: self.pool.ensemble.clone(),
             client: client.clone(),
             rules: self.rules.clone(),
+            policy: self.config.policy,
             audit,
             by,
             events: instruments.events(client.clone()),
-            metrics: instruments.report.bindings.clone(),
+            metrics: instruments.report.clone(),
         };
         let bridge = Bridge::new(
             self.rules.clone(),

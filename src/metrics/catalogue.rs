@@ -340,14 +340,14 @@ pub const CATALOGUE: &[Row] = &[
         "bindings",
         &[],
         "Bindings of configuration of which something is different on both sides and stays so.",
-        "each has an [Event](configuration.md#events) on its ConfigMap that says why",
+        "each has an [Event](configuration.md#events) on its ConfigMap or Secret that says why",
     ),
     row_of(
         "zoobridge_binding_writes_total",
         Counter,
         "keys",
         &["side"],
-        "Keys of ConfigMaps, and znodes of configuration, that the bridge has written.",
+        "Keys of ConfigMaps and Secrets, and znodes of configuration, that the bridge has written.",
         "if it grows without a change of the configuration, another program changes it back; `zoobridge config log` shows the keys",
     ),
     row_of(

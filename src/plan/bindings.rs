@@ -18,7 +18,7 @@ pub enum Direction {
     Both,
 }
 
-/// What the bindings of ConfigMaps may do.
+/// What bindings may do.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct BindingGrant {
@@ -27,6 +27,9 @@ pub struct BindingGrant {
     /// Which directions. `both` grants the others, too.
     #[serde(default = "both")]
     pub directions: Vec<Direction>,
+    /// The Secrets that may be bound, by their exact names. By default only ConfigMaps may.
+    #[serde(default)]
+    pub secrets: Vec<String>,
 }
 
 fn both() -> Vec<Direction> {
@@ -34,11 +37,20 @@ fn both() -> Vec<Direction> {
 }
 
 impl Rules {
-    /// May a ConfigMap of this namespace be bound to the znodes below this path?
+    /// May a ConfigMap of this namespace, or this Secret, be bound to the znodes below this path?
     #[must_use]
-    pub fn grant_binding(&self, namespace: &str, path: &ZnodePath, direction: Direction) -> bool {
+    pub fn grant_binding(
+        &self,
+        namespace: &str,
+        secret: Option<&str>,
+        path: &ZnodePath,
+        direction: Direction,
+    ) -> bool {
         self.here().any(|(_, rule)| {
-            let grant = rule.bindings.as_ref();
+            let grant = rule
+                .bindings
+                .as_ref()
+                .filter(|grant| secret.is_none_or(|name| grant.secrets.iter().any(|it| it == name)));
             matches(&rule.namespaces, namespace) && grant.is_some_and(|grant| grant.has(path, direction))
         })
     }
@@ -66,18 +78,22 @@ mod tests {
     fn a_binding_may_do_what_a_rule_says() {
         let rules: Rules = serde_saphyr::from_str(
             "- {namespaces: [shop], formats: [], bindings: {paths: [/config/orders, '/dubbo/config/shop-*']}}\n\
-             - {namespaces: [ops], formats: [], bindings: {paths: [/], directions: [to-kubernetes]}}\n\
+             - {namespaces: [ops], formats: [], bindings: {paths: [/], directions: [to-kubernetes], secrets: [db]}}\n\
              - {namespaces: [shop], ensembles: [legacy], formats: [], bindings: {paths: [/old]}}\n\
              - {formats: [curator]}",
         )
         .unwrap();
         let may = |namespace, path, direction| {
-            rules.grant_binding(namespace, &ZnodePath::new(path).unwrap(), direction)
+            rules.grant_binding(namespace, None, &ZnodePath::new(path).unwrap(), direction)
         };
         assert!(may("shop", "/config/orders", Direction::Both));
         assert!(may("shop", "/config/orders/x", Direction::ToZookeeper));
         assert!(may("shop", "/dubbo/config/shop-a/b", Direction::ToKubernetes));
         assert!(may("ops", "/anything", Direction::ToKubernetes));
+        let path = ZnodePath::new("/config/orders").unwrap();
+        let may_bind =
+            |namespace, secret| rules.grant_binding(namespace, Some(secret), &path, Direction::ToKubernetes);
+        assert!(may_bind("ops", "db") && !may_bind("ops", "other") && !may_bind("shop", "db"));
         for (namespace, path) in [
             ("shop", "/config"),
             ("shop", "/config/orders2"),

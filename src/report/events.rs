@@ -119,9 +119,15 @@ impl Events {
         tokio::spawn(publish.in_current_span());
     }
 
-    /// Writes a warning about an object, and waits until it is written or has failed.
-    pub(crate) async fn write(&self, about: ObjectReference, reason: &str, note: String) {
-        self.publish(self.event(None, EventType::Warning, reason, note), about).await;
+    /// Writes a warning about an object, and returns whether Kubernetes has taken it.
+    pub(crate) async fn write(
+        &self,
+        about: ObjectReference,
+        secondary: ObjectReference,
+        reason: &str,
+        note: String,
+    ) -> bool {
+        self.publish(self.event(Some(secondary), EventType::Warning, reason, note), about).await
     }
 
     fn event(
@@ -140,7 +146,7 @@ impl Events {
         Event { type_, reason: reason.to_owned(), note: Some(note), action: "Publish".to_owned(), secondary }
     }
 
-    async fn publish(&self, event: Event, about: ObjectReference) {
+    async fn publish(&self, event: Event, about: ObjectReference) -> bool {
         let _turn = self.turn.acquire().await;
         let published = tokio::time::timeout(TIMEOUT, self.recorder.publish(&event, &about)).await;
         self.metrics.events.inc(match published {
@@ -148,10 +154,11 @@ impl Events {
             Ok(Err(_)) | Err(_) => EventOutcome::Failed,
         });
         match published {
-            Ok(Ok(())) => {}
+            Ok(Ok(())) => return true,
             Ok(Err(error)) => tracing::warn!("cannot write an Event: {}", said(&error)),
             Err(_) => tracing::warn!("cannot write an Event: no answer within {TIMEOUT:?}"),
         }
+        false
     }
 }
 

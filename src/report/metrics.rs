@@ -51,16 +51,19 @@ pub(crate) enum Direction {
     Forward,
     /// From ZooKeeper to Kubernetes: the registries that are imported.
     Reverse,
+    /// Both ways: the two sides of a binding.
+    Bindings,
 }
 
 impl Label for Direction {
     const NAME: &'static str = "direction";
-    const ALL: &'static [Self] = &[Direction::Forward, Direction::Reverse];
+    const ALL: &'static [Self] = &[Direction::Forward, Direction::Reverse, Direction::Bindings];
 
     fn value(self) -> &'static str {
         match self {
             Direction::Forward => "forward",
             Direction::Reverse => "reverse",
+            Direction::Bindings => "bindings",
         }
     }
 }
@@ -91,19 +94,14 @@ impl Label for Written {
 }
 
 impl BindingMetrics {
-    /// All bindings begin anew.
-    pub(crate) fn begin(&self) {
-        self.unequal.set(0);
-    }
-
     /// Counts keys that were written on one side.
     pub(crate) fn wrote(&self, side: Written, keys: usize) {
         self.writes.add(side, keys);
     }
 
-    /// Counts a change that was replaced.
-    pub(crate) fn replaced(&self) {
-        self.replaced.inc();
+    /// Counts changes that were replaced.
+    pub(crate) fn replaced(&self, changes: usize) {
+        self.replaced.inc_by(changes as u64);
     }
 
     /// Changes the number of bindings of which something is different.

@@ -13,11 +13,14 @@ use zk_wire::acl::Acl;
 use zk_wire::codes::CreateMode;
 use zoobridge::config::Config;
 use zoobridge::local::RunningBridge;
+use zoobridge::plan::Policy;
 use zoobridge::session::CredentialStore;
 
 use crate::operators::Files;
+use crate::scrape::Scraper;
 use crate::sides::Sides;
-use crate::world::{session, within};
+use crate::wire::Wire;
+use crate::world::{eventually, session, within};
 
 const ROOT: &str = "/config/orders";
 
@@ -318,4 +321,98 @@ async fn no_edit_is_lost_without_an_event_however_often_the_bridge_is_killed() {
     let both = bound.znodes().await;
     assert_eq!((&*both["k"], &*both["z"]), ("k12", "z12"));
     bound.is_at_rest().await;
+}
+
+#[tokio::test]
+async fn the_tools_and_a_dry_run_say_what_the_bridge_then_writes() {
+    let mut bound = Bound::new("direction: both").await;
+    bound.create(json!({"a": "0", "b": "0", "c": "0"})).await;
+    bound.until(&[("a", "0"), ("b", "0"), ("c", "0")]).await;
+    bound.kill().await;
+    bound.patch(json!({"a": "1", "b": null})).await;
+    bound.set("d", "1").await;
+    let files = Files::whole(&bound.sides.kube, &yaml(&bound.sides, "direction: both"));
+    let object = "configmap/default/orders";
+    let writes = [
+        ("set", "zookeeper", "/config/orders/a"),
+        ("delete", "zookeeper", "/config/orders/b"),
+        ("create", "kubernetes", "data[d]"),
+    ];
+    let (code, diff) = files.json(&["diff"]).await;
+    let lines =
+        writes.map(|(op, side, path)| json!({"object": object, "op": op, "side": side, "path": path}));
+    assert_eq!((code, &diff["bindings"]), (3, &json!(lines)));
+    assert_eq!(files.run(&["diff", "default/other"]).await.0, 0);
+    let (_, plan) = files.run(&["plan", object]).await;
+    assert!(plan.contains("d is /config/orders/d") && !plan.contains("orders/b"), "{plan}");
+    let (_, explained) = files.json(&["explain", object]).await;
+    let equal: Vec<_> = explained[0]["keys"].as_array().unwrap().iter().map(|key| &key["equal"]).collect();
+    assert_eq!(equal, [false, false, true, false]);
+    assert!(files.run(&["status"]).await.1.contains("orders: 3 keys are different, revision 1"));
+    let dry_run = files.start(&["run", "--dry-run"]);
+    eventually(async || {
+        writes.iter().all(|(op, _, path)| files.log().contains(&format!("would {op} {path}")))
+    })
+    .await;
+    dry_run.stop().await;
+    assert_eq!(files.json(&["diff"]).await.1, diff);
+    bound.start().await;
+    bound.until(&[("a", "1"), ("c", "0"), ("d", "1")]).await;
+    assert_eq!(files.run(&["diff"]).await, (0, "nothing to write\n".to_owned()));
+}
+
+#[tokio::test]
+async fn a_policy_withholds_writes_until_it_is_sync() {
+    for (policy, changed) in [(Policy::UpsertOnly, "1"), (Policy::CreateOnly, "0")] {
+        let mut bound = Bound::new("direction: both").await;
+        bound.create(json!({"changed": "0", "deleted": "0"})).await;
+        bound.until(&[("changed", "0"), ("deleted", "0")]).await;
+        bound.kill().await;
+        bound.patch(json!({"changed": "1", "deleted": null, "new": "1"})).await;
+        bound.config.policy = policy;
+        bound.start().await;
+        assert!(bound.event("Withheld").await.contains("policy: sync"));
+        eventually(async || bound.znodes().await.contains_key("new")).await;
+        assert_eq!(json!(bound.znodes().await), json!({"changed": changed, "deleted": "0", "new": "1"}));
+        bound.kill().await;
+        bound.config.policy = Policy::Sync;
+        bound.start().await;
+        bound.until(&[("changed", "1"), ("new", "1")]).await;
+    }
+}
+
+#[tokio::test]
+async fn each_replaced_change_of_one_key_has_an_event_of_its_own() {
+    let bound = Bound::new("direction: to-zookeeper").await;
+    bound.create(json!({"a": "0"})).await;
+    for revision in 2..=3 {
+        bound.until(&[("a", "0")]).await;
+        bound.set("a", "by hand").await;
+        let command = format!("config diff orders {revision}");
+        eventually(async || bound.events("ChangeReplaced").await.concat().contains(&command)).await;
+    }
+}
+
+#[tokio::test]
+async fn the_audit_finds_a_change_whose_event_was_lost() {
+    let mut bound = Bound::new("direction: both").await;
+    bound.kill().await;
+    let wire = Wire::that_can_lose_watches(bound.sides.zookeeper()).await;
+    bound.config.zookeeper.connect = wire.address.to_string().parse().unwrap();
+    bound.config.zookeeper.audit_interval = Duration::from_millis(500);
+    bound.set("a", "0").await;
+    bound.start().await;
+    let scraper = Scraper::new(bound.bridge.as_ref().unwrap().monitored()).await;
+    let finds = async || scraper.scrape().await.value("zoobridge_audit_finds_total{direction=\"bindings\"}");
+    bound.until(&[("a", "0")]).await;
+    assert_eq!(finds().await, 0.0);
+    wire.lose_watches();
+    // The rounds that follow a write may find a change before the audit does.
+    for value in ["1", "2", "3"] {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        bound.set("a", value).await;
+        bound.until(&[("a", value)]).await;
+    }
+    within(wire.has_lost(3)).await;
+    assert!(finds().await > 0.0);
 }

@@ -1,14 +1,11 @@
 //! The bridge's identity at ZooKeeper, the ACLs of its znodes, and its paths.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
-use zab::ServerConfig;
 use zab::access::Rules;
 use zab::access::secret::Secret;
-use zab::config::{ClientAuth, Reattach, TlsSettings};
+use zab::config::Reattach;
 use zk_client::Session;
 use zk_wire::acl::Acl;
 use zk_wire::reply::Response;
@@ -18,44 +15,12 @@ use zoobridge::lease::Leadership;
 use zoobridge::local::RunningBridge;
 use zoobridge::session::CredentialStore;
 
+use crate::authority::Authority;
 use crate::operators::Files;
 use crate::scrape::Scraper;
 use crate::sides::Sides;
 use crate::wire::Wire;
 use crate::world::{DIRECTORY, leaves, service, session, slice, until, within};
-
-struct Authority {
-    issuer: Issuer<'static, KeyPair>,
-    pem: String,
-}
-
-impl Authority {
-    fn new(name: &str) -> Authority {
-        let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate().unwrap();
-        let pem = params.self_signed(&key).unwrap().pem();
-        Authority { issuer: Issuer::new(params, key), pem }
-    }
-
-    /// Signs a certificate for a name. Returns the certificate and its key.
-    fn sign(&self, name: &str, purpose: ExtendedKeyUsagePurpose) -> (String, String) {
-        let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
-        params.distinguished_name = rcgen::DistinguishedName::new();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.extended_key_usages = vec![purpose];
-        let key = KeyPair::generate().unwrap();
-        (params.signed_by(&key, &self.issuer).unwrap().pem(), key.serialize_pem())
-    }
-
-    /// Writes a client certificate for this name, signed by this authority.
-    fn write_client(&self, dir: &Path, name: &str) {
-        let (chain, key) = self.sign(name, ExtendedKeyUsagePurpose::ClientAuth);
-        std::fs::write(dir.join("tls.crt"), chain).unwrap();
-        std::fs::write(dir.join("tls.key"), key).unwrap();
-    }
-}
 
 /// A server that requires clients to prove their identity, and a cluster with one Service.
 struct Place {
@@ -66,21 +31,14 @@ impl Place {
     /// Starts the server. At first it trusts only this authority.
     async fn new(authority: &Authority, reattach: Reattach) -> Place {
         let dir = tempfile::tempdir().unwrap();
-        let (chain, key) = authority.sign("zoo", ExtendedKeyUsagePurpose::ServerAuth);
-        std::fs::write(dir.path().join("server.pem"), key + &chain).unwrap();
-        std::fs::write(dir.path().join("trust.pem"), &authority.pem).unwrap();
-        std::fs::write(dir.path().join("ca.crt"), &authority.pem).unwrap();
-        let mut config = ServerConfig::local(dir.path().join("data"));
+        let mut config = authority.server(dir.path());
         config.sessions.reattach = reattach;
-        config.security.secure_address = Some("127.0.0.1:0".parse().unwrap());
         config.security.rules = Arc::new(Rules {
             x509: true,
             sasl: true,
             sasl_users: Some([("bridge".to_owned(), Secret::new("sasl-secret"))].into()),
             ..Rules::default()
         });
-        let (key, trust) = (dir.path().join("server.pem"), dir.path().join("trust.pem"));
-        config.security.tls = Some(TlsSettings::pem(key, trust, ClientAuth::Need));
         let sides = Sides::with(config, dir).await;
         service(&sides.client, "orders", &[("curator", "")]).await;
         slice(&sides.client, "orders", &[1]).await;

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)] // A failed unwrap is a failed test.
 
 mod audit;
+mod authority;
 mod bindings;
 mod brake;
 mod ensembles;
@@ -24,6 +25,7 @@ mod removal;
 mod replicas;
 mod ring;
 mod scrape;
+mod secrets;
 mod sides;
 mod statics;
 mod status_page;

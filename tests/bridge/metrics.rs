@@ -214,7 +214,7 @@ async fn no_label_has_a_value_that_somebody_wrote() {
     let scrape = until_scrape(&scraper, |scrape| scrape.value("zoobridge_refused_services") == 4.0).await;
     assert_eq!(labels(&scrape), expected, "all values of all labels are there from the start");
     let closed = [
-        ("zoobridge_audit_finds_total direction", &["forward", "reverse"][..]),
+        ("zoobridge_audit_finds_total direction", &["bindings", "forward", "reverse"][..]),
         ("zoobridge_binding_writes_total side", &["kubernetes", "zookeeper"]),
         ("zoobridge_build_info revision", &[REVISION]),
         ("zoobridge_build_info version", &[VERSION]),

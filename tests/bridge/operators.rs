@@ -66,8 +66,19 @@ impl Files {
     }
 
     pub(crate) fn bridge(&self) -> Process {
-        let mut command = self.command(&["run"]);
-        Process(Some(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()))
+        self.start(&["run"])
+    }
+
+    /// Starts the program, which writes to [`Files::log`].
+    pub(crate) fn start(&self, args: &[&str]) -> Process {
+        let log =
+            std::fs::File::options().append(true).create(true).open(self.dir.path().join("log")).unwrap();
+        Process(Some(self.command(args).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap()))
+    }
+
+    /// What the started programs have printed.
+    pub(crate) fn log(&self) -> String {
+        String::from_utf8_lossy(&std::fs::read(self.dir.path().join("log")).unwrap()).into_owned()
     }
 
     pub(crate) fn command(&self, args: &[&str]) -> std::process::Command {

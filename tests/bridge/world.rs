@@ -223,3 +223,13 @@ pub(crate) async fn end_session(config: &Config, credentials: Credentials) {
     let (thief, _events) = attach(stream, Permit::grant(), opening, Options::default()).await.unwrap();
     thief.close().await.unwrap();
 }
+
+/// Waits until this is true.
+pub(crate) async fn eventually(is_true: impl AsyncFn() -> bool) {
+    within(async {
+        while !is_true().await {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+}

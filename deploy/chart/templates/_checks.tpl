@@ -2,7 +2,7 @@
 {{- define "zoobridge.check" -}}
 {{- $config := .Values.config }}
 {{- if not .Values.image }}
-{{- fail "image: name the image that you have built, such as registry.example/zoobridge:0.1.0" }}
+{{- fail "image: name the image that you have built, such as registry.example/zoobridge:0.2.0" }}
 {{- end }}
 {{- if .Values.server.enabled }}
 {{- if and .Values.server.observers.enabled (eq (int .Values.server.members) 1) }}

@@ -44,6 +44,24 @@ metadata:
   name: zoobridge-operator
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zoobridge-operator}
 subjects: [{kind: ServiceAccount, name: zoobridge-operator, namespace: {{ .Release.Namespace }}}]
+{{- range $binding := .Values.config.bindings }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $.Release.Name }}-operator-binding-{{ $binding.name }}
+  namespace: {{ $binding.namespace }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $.Release.Name }}-operator-binding-{{ $binding.name }}}
+subjects: [{kind: ServiceAccount, name: zoobridge-operator, namespace: {{ $.Release.Namespace }}}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $.Release.Name }}-operator-binding-{{ $binding.name }}
+  namespace: {{ $binding.namespace }}
+rules:
+  - {apiGroups: [""], resources: [{{ $binding.secret | empty | ternary "configmaps" "secrets" }}], resourceNames: [{{ $binding.secret | default $binding.configMap | quote }}], verbs: [get]}
+{{- end }}
 {{- range $namespace := include "zoobridge.importNamespaces" . | fromJsonArray }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -55,8 +55,8 @@ metadata:
   name: {{ $.Release.Name }}-binding-{{ $binding.name }}
   namespace: {{ $binding.namespace }}
 rules:
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $binding.configMap }}], verbs: [get, list, watch{{ if ne $binding.direction "to-zookeeper" }}, patch{{ end }}]}
-  {{- if ne $binding.direction "to-zookeeper" }}
+  - {apiGroups: [""], resources: [{{ $binding.secret | empty | ternary "configmaps" "secrets" }}], resourceNames: [{{ $binding.secret | default $binding.configMap | quote }}], verbs: [get, list, watch{{ if ne $binding.direction "to-zookeeper" }}, patch{{ end }}]}
+  {{- if and $binding.configMap (ne $binding.direction "to-zookeeper") }}
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
   {{- end }}
 ---

@@ -26,7 +26,7 @@ spec:
         - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: zoobridge}}}
       containers:
         - name: zoobridge
-          image: zoobridge:0.1.0
+          image: zoobridge:0.2.0
           args: [run, --config, /etc/zoobridge/zoobridge.yaml, --log-format, json]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

@@ -35,7 +35,7 @@ spec:
         - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: zookeeper-observer}}}
       containers:
         - name: server
-          image: zoobridge:0.1.0
+          image: zoobridge:0.2.0
           # It joins these members. The first pod is server.101, so that no member has the id of another one.
           args:
             - server

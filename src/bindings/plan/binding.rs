@@ -1,11 +1,14 @@
-//! What an administrator binds: a ConfigMap, and the znodes below a path.
+//! What an administrator binds: a ConfigMap or a Secret, and the znodes below a path.
+
+use std::path::PathBuf;
 
 use serde::Deserialize;
+use zk_wire::acl::Acl;
 
 use crate::model::{EnsembleName, ZnodePath, is_label, is_subdomain};
-use crate::plan::Direction;
+use crate::plan::{Direction, Rules};
 
-/// Keeps a ConfigMap and the znodes below a path equal.
+/// Keeps a ConfigMap, or a Secret, and the znodes below a path equal.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Binding {
@@ -14,10 +17,22 @@ pub struct Binding {
     /// The ensemble of the znodes.
     #[serde(default)]
     pub ensemble: EnsembleName,
-    /// The namespace of the ConfigMap.
+    /// The namespace of the ConfigMap or the Secret.
     pub namespace: String,
     /// The ConfigMap.
-    pub config_map: String,
+    #[serde(default)]
+    pub config_map: Option<String>,
+    /// The Secret, in place of a ConfigMap.
+    #[serde(default)]
+    pub secret: Option<String>,
+    /// With a Secret: a file with at least 16 random bytes. The history has only hashes of the values, made with this
+    /// key.
+    #[serde(default)]
+    pub hash_key_file: Option<PathBuf>,
+    /// Who has rights on new znodes beside the bridge, as `scheme:id:perms`. By default the znodes of a ConfigMap get
+    /// `zookeeper.acls.parents`, and those of a Secret are for the bridge alone.
+    #[serde(default)]
+    pub acl: Option<Vec<String>>,
     /// The znode that the others are below.
     #[schemars(with = "String")]
     #[serde(deserialize_with = "crate::model::value::path")]
@@ -56,7 +71,58 @@ pub enum Wins {
     Nobody,
 }
 
+/// A key of a binding, its value, and what is wrong with it.
+type Mistake = (&'static str, String, &'static str);
+
 impl Binding {
+    /// Whether it binds a Secret.
+    #[must_use]
+    pub fn is_secret(&self) -> bool {
+        self.secret.is_some()
+    }
+
+    /// The kind of its object in Kubernetes.
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        if self.is_secret() { "Secret" } else { "ConfigMap" }
+    }
+
+    /// The resource of that kind.
+    #[must_use]
+    pub fn resource(&self) -> &'static str {
+        if self.is_secret() { "secrets" } else { "configmaps" }
+    }
+
+    /// The name of its object.
+    #[must_use]
+    pub fn object_name(&self) -> &str {
+        self.secret.as_deref().or(self.config_map.as_deref()).unwrap_or_default()
+    }
+
+    /// Its object for people: `ConfigMap shop/orders`.
+    #[must_use]
+    pub fn object(&self) -> String {
+        format!("{} {}/{}", self.kind(), self.namespace, self.object_name())
+    }
+
+    /// Whether the bridge creates the object if it is missing. It creates no Secret, because that right cannot be limited
+    /// to a name.
+    #[must_use]
+    pub fn creates_object(&self) -> bool {
+        self.direction != Direction::ToZookeeper && !self.is_secret()
+    }
+
+    /// The rule that is missing, if none grants this binding.
+    #[must_use]
+    pub fn missing_rule(&self, rules: &Rules) -> Option<String> {
+        let Binding { ensemble, namespace, secret, path, direction, .. } = self;
+        if rules.of(ensemble).grant_binding(namespace, secret.as_deref(), path, *direction) {
+            return None;
+        }
+        let secrets = secret.as_ref().map(|name| format!(", secrets: [{name}]")).unwrap_or_default();
+        Some(format!("a rule for namespace {namespace} needs bindings: {{paths: [{path}]{secrets}}}"))
+    }
+
     /// Whose value counts if both sides have changed.
     #[must_use]
     pub fn wins(&self) -> Wins {
@@ -67,21 +133,19 @@ impl Binding {
         })
     }
 
-    /// Checks the binding. An error has the key, its value and the reason.
+    /// Checks the binding.
     ///
     /// # Errors
-    /// Kubernetes has no such name, or `wins` does not go with the direction.
-    pub fn check(&self) -> Result<(), (&'static str, String, &'static str)> {
+    /// Kubernetes has no such name, `wins` does not go with the direction, or a Secret would not stay secret.
+    pub fn check(&self) -> Result<(), Mistake> {
         const LABEL: &str = "is not a DNS label: use lower-case letters, digits and '-', 63 at most";
         for (key, text) in [("name", &self.name), ("namespace", &self.namespace)] {
             if !is_label(text) {
                 return Err((key, text.clone(), LABEL));
             }
         }
-        if !is_subdomain(&self.config_map) {
-            let reason = "is not the name of a ConfigMap: use lower-case letters, digits, '-' and '.'";
-            return Err(("configMap", self.config_map.clone(), reason));
-        }
+        self.check_object()?;
+        self.check_acl()?;
         if self.path.as_str() == "/" {
             return Err(("path", "/".to_owned(), "has every znode below it; name the configuration's own"));
         }
@@ -99,4 +163,60 @@ impl Binding {
             _ => Ok(()),
         }
     }
+
+    fn check_object(&self) -> Result<(), Mistake> {
+        let (key, name) = match (&self.config_map, &self.secret, &self.hash_key_file) {
+            (Some(name), None, None) => ("configMap", name),
+            (None, Some(name), Some(_)) => ("secret", name),
+            (None, None, _) => {
+                return Err(("name", self.name.clone(), "binds nothing; set configMap or secret"));
+            }
+            (Some(_), Some(name), _) => {
+                return Err(("secret", name.clone(), "does not go with configMap; write a binding for each"));
+            }
+            (Some(name), None, Some(_)) => {
+                return Err((
+                    "configMap",
+                    name.clone(),
+                    "does not go with hashKeyFile, which is for Secrets",
+                ));
+            }
+            (None, Some(name), None) => {
+                return Err((
+                    "secret",
+                    name.clone(),
+                    "needs hashKeyFile: a file with at least 16 random bytes",
+                ));
+            }
+        };
+        if !is_subdomain(name) {
+            return Err((
+                key,
+                name.clone(),
+                "is not a name in Kubernetes: use lower-case letters, digits, '-' and '.'",
+            ));
+        }
+        Ok(())
+    }
+
+    fn check_acl(&self) -> Result<(), Mistake> {
+        for text in self.acl.iter().flatten() {
+            let reason = match text.parse() {
+                Err(_) => "is not an entry of an ACL; write scheme:id:perms, such as sasl:orders:r",
+                Ok(entry) if self.is_secret() && is_for_everybody(&entry) => {
+                    "opens a Secret to everybody; name the identity of its readers"
+                }
+                Ok(_) => continue,
+            };
+            return Err(("acl", text.clone(), reason));
+        }
+        Ok(())
+    }
+}
+
+/// Whether an entry of an ACL gives a right to every client.
+#[must_use]
+pub fn is_for_everybody(Acl { perms, id }: &Acl) -> bool {
+    let is_any_address = || id.id.split_once('/').is_some_and(|(_, bits)| bits.parse() == Ok(0_u8));
+    *perms != 0 && (id.scheme == "world" || id.scheme == "ip" && is_any_address())
 }

@@ -5,10 +5,11 @@ use std::str::FromStr;
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use hmac::{Hmac, Mac};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-/// The SHA-256 of a value. As text it can be the name of a znode.
+/// The SHA-256 of a value, or its HMAC. As text it can be the name of a znode.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Digest([u8; 32]);
@@ -21,6 +22,31 @@ impl Digest {
     #[must_use]
     pub fn of(bytes: &[u8]) -> Digest {
         Digest(Sha256::digest(bytes).into())
+    }
+}
+
+/// Hashes the values of one binding. Those of a Secret need a key: a short password can be guessed from its plain hash.
+#[derive(Clone, Default)]
+pub struct Hasher(Option<Hmac<Sha256>>);
+
+impl Hasher {
+    /// The shortest key, in bytes.
+    pub const MIN_KEY: usize = 16;
+
+    /// A hasher with this key; `None` if that is too short.
+    #[must_use]
+    pub fn keyed(key: &[u8]) -> Option<Hasher> {
+        let mac = Hmac::new_from_slice(key).ok().filter(|_| key.len() >= Self::MIN_KEY)?;
+        Some(Hasher(Some(mac)))
+    }
+
+    /// The hash of a value.
+    #[must_use]
+    pub fn of(&self, value: &[u8]) -> Digest {
+        match &self.0 {
+            None => Digest::of(value),
+            Some(mac) => Digest(mac.clone().chain_update(value).finalize().into_bytes().into()),
+        }
     }
 }
 
@@ -56,5 +82,17 @@ impl TryFrom<String> for Digest {
 impl From<Digest> for String {
     fn from(digest: Digest) -> Self {
         digest.to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_keyed_hash_is_the_hmac_of_rfc_4231() {
+        let Digest(hash) = Hasher::keyed(&[0x0b; 20]).unwrap().of(b"Hi There");
+        assert_eq!(hash[..8], [0xb0, 0x34, 0x4c, 0x61, 0xd8, 0xdb, 0x38, 0x53]);
+        assert!(Hasher::keyed(&[0x0b; 15]).is_none());
     }
 }

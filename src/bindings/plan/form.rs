@@ -75,7 +75,8 @@ impl Form {
 }
 
 /// The name of the znode for a new key; `None` if ZooKeeper has no such name.
-pub(super) fn new_znode(key: &str) -> Option<String> {
+#[must_use]
+pub fn new_znode(key: &str) -> Option<String> {
     name_of(key).filter(|name| validate_component(name).is_ok())
 }
 

@@ -1,9 +1,9 @@
-//! Decides what to write to make a ConfigMap and a tree of znodes equal. Pure.
+//! Decides what to write to make a tree of znodes equal with an object: a ConfigMap or a Secret. Pure.
 //!
 //! ```text
-//!   ConfigMap ─┐
+//!   Object ────┐
 //!   Agreed ────┼─▶ plan ─▶ znodes to write, with the next revision, in one transaction
-//!   Znodes ────┘        └▶ then the ConfigMap
+//!   Znodes ────┘        └▶ then the object
 //! ```
 
 mod binding;
@@ -14,6 +14,7 @@ mod merge;
 mod problem;
 mod revision;
 mod state;
+mod terms;
 #[cfg(test)]
 mod tests;
 
@@ -21,15 +22,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-pub use binding::{Binding, Form, Wins};
-pub use digest::Digest;
+pub use binding::{Binding, Form, Wins, is_for_everybody};
+pub use digest::{Digest, Hasher};
+pub use form::new_znode;
 pub use merge::Side;
 pub use problem::{Reason, Subject};
 pub use revision::{Agreed, Change, Lost, Revision, Written};
-pub use state::{ConfigMap, Refusals, Znode, Znodes};
+pub use state::{Object, Refusals, Znode, Znodes};
+pub use terms::Terms;
 
-use crate::plan::Direction;
-use form::{Keys, new_znode};
+use crate::plan::{Direction, Policy};
+use form::Keys;
 use merge::{Merged, merge};
 
 /// What to write. If that is nothing, both sides are as the binding wants them. Otherwise there may be more than one
@@ -38,14 +41,32 @@ use merge::{Merged, merge};
 pub struct Plan {
     /// The writes to ZooKeeper, in the order of one transaction.
     pub znodes: Vec<ZnodeWrite>,
-    /// What to write to the ConfigMap after that.
-    pub config_map: Option<ConfigMapWrite>,
-    /// The state that both sides then have, if that is new.
+    /// What to write to the object after that.
+    pub object: Option<ObjectWrite>,
+    /// The state that both sides then have. Without one there is nothing to write.
     pub revision: Option<Revision>,
-    /// The values that the revision names.
+    /// The values that the revision names. Those of a Secret are not kept.
     pub texts: BTreeMap<Digest, Bytes>,
     /// What stays different, and why.
     pub problems: BTreeMap<Subject, String>,
+    /// What becomes of each key without a problem, by this transaction or a later one.
+    pub fates: BTreeMap<String, Fate>,
+}
+
+/// What becomes of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fate {
+    /// Both sides have the same.
+    Equal,
+    /// Only the side that is written has it, so it is left alone.
+    Foreign,
+    /// The other side gets the value of this one, or loses the key.
+    Copied {
+        /// The side that counts.
+        from: Side,
+        /// Whether that replaces a change of the other side.
+        replaces: bool,
+    },
 }
 
 /// A write to a znode, whose path is relative to that of the binding.
@@ -57,81 +78,87 @@ pub enum ZnodeWrite {
     Delete { path: String, version: i32 },
 }
 
-/// The keys of a ConfigMap to change.
+/// The keys of an object to change.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ConfigMapWrite {
+pub struct ObjectWrite {
     /// Keys and their new values.
     pub set: BTreeMap<String, Bytes>,
     /// Keys to remove.
     pub remove: BTreeSet<String>,
 }
 
+/// The binding's path itself, as the path of a [`ZnodeWrite`].
+pub const ROOT: &str = "";
 /// The longest value. ZooKeeper takes a request of 1 MiB less one byte by default, with the path and ACL in it.
 pub const MAX_VALUE: usize = 1_000_000;
 /// The most that one transaction has: room for the longest value, the check of the fence and the revision.
 const MAX_TRANSACTION: usize = 1_040_000;
 /// What an operation has beside path and data, at most.
 const OPERATION: usize = 300;
-/// The most that all values of a ConfigMap may have together (`MaxSecretSize` in Kubernetes' validation).
-const MAX_CONFIG_MAP: usize = 1 << 20;
+/// The most that all values of an object may have together (`MaxSecretSize` in Kubernetes' validation).
+const MAX_OBJECT: usize = 1 << 20;
 
 struct Planner<'a> {
+    terms: &'a Terms,
     binding: &'a Binding,
     agreed: &'a Agreed,
-    config_map: Option<&'a ConfigMap>,
+    object: Option<&'a Object>,
     znodes: Option<&'a Znodes>,
     keys: Keys<'a>,
     refusals: &'a Refusals,
     plan: Plan,
     changes: Vec<Change>,
-    write: ConfigMapWrite,
+    write: ObjectWrite,
     /// Deleted znodes.
     gone: BTreeSet<&'a str>,
     bytes: usize,
 }
 
-/// Decides what to write. `agreed` is what both sides had last. A side that does not exist counts as unchanged, and is
-/// made again if the binding may write it. What was refused a moment ago is left out.
+/// Decides what to write. `agreed` is what both sides had last. A side that does not exist is made again from the
+/// other one, if the binding may write it. What was refused a moment ago is left out.
 #[must_use]
 pub fn plan(
-    binding: &Binding,
+    terms: &Terms,
     agreed: &Agreed,
-    config_map: Option<&ConfigMap>,
+    object: Option<&Object>,
     znodes: Option<&Znodes>,
     refusals: &Refusals,
 ) -> Plan {
-    let Binding { namespace, config_map: name, path, direction, .. } = binding;
-    let missing = match (config_map, znodes, direction) {
-        (None, None, _) => {
-            Some(format!("there is neither the ConfigMap {namespace}/{name} nor {path}; create one of them"))
+    let binding = &terms.binding;
+    let (name, path) = (binding.object(), &binding.path);
+    let missing = match (object, znodes) {
+        (None, _) if !binding.creates_object() => {
+            Some(format!("there is no {name}; the znodes below {path} stay until you create it"))
         }
-        (None, _, Direction::ToZookeeper) => Some(format!(
-            "there is no ConfigMap {namespace}/{name}; what is below {path} stays until you create it"
-        )),
-        (_, None, Direction::ToKubernetes) => Some(format!(
-            "there is no znode {path}; the ConfigMap {namespace}/{name} stays as it is until you create it"
-        )),
+        (None, None) => Some(format!("there is neither the {name} nor {path}; create one of them")),
+        (_, None) if binding.direction == Direction::ToKubernetes => {
+            Some(format!("there is no znode {path}; the {name} stays as it is until you create it"))
+        }
         _ => None,
     };
     if let Some(missing) = missing {
         let problems = [(Subject::all(Reason::Missing), missing)].into();
         return Plan { problems, ..Plan::default() };
     }
+    // A side that is made again may not get all keys at once. Those that it lacks must not look deleted afterwards.
+    let nothing = Agreed::new();
+    let agreed = if object.is_some() && znodes.is_some() { agreed } else { &nothing };
     let mut planner = Planner {
+        terms,
         binding,
         agreed,
-        config_map,
+        object,
         znodes,
         keys: znodes.map(|znodes| binding.form.keys(znodes)).unwrap_or_default(),
         refusals,
         plan: Plan::default(),
         changes: Vec::new(),
-        write: ConfigMapWrite::default(),
+        write: ObjectWrite::default(),
         gone: BTreeSet::new(),
         bytes: 0,
     };
     planner.name_unfit_keys();
-    let of_map = config_map.into_iter().flat_map(|it| it.values.keys());
+    let of_map = object.into_iter().flat_map(|it| it.values.keys());
     let keys: BTreeSet<String> =
         agreed.keys().chain(of_map).chain(planner.keys.values.keys()).cloned().collect();
     for key in keys {
@@ -140,22 +167,23 @@ pub fn plan(
     planner.finish()
 }
 
-/// The values that these znodes have, by key.
+/// The znode of each key, relative to the binding's path, with its data.
 #[must_use]
-pub fn values(binding: &Binding, znodes: &Znodes) -> BTreeMap<String, Bytes> {
+pub fn values(binding: &Binding, znodes: &Znodes) -> BTreeMap<String, (String, Bytes)> {
     let keys = binding.form.keys(znodes);
-    keys.values.into_iter().map(|(key, (_, znode))| (key, znode.data.clone())).collect()
+    keys.values.into_iter().map(|(key, (path, znode))| (key, (path.to_owned(), znode.data.clone()))).collect()
 }
 
 impl Planner<'_> {
     fn problem(&mut self, reason: Reason, key: &str, why: String) {
+        self.plan.fates.remove(key);
         self.plan.problems.insert(Subject::key(reason, key), format!("key {key}: {why}"));
     }
 
     fn name_unfit_keys(&mut self) {
         let root = &self.binding.path;
         let Keys { twice, ephemeral, nameless, .. } = &self.keys;
-        let has_key = |key: &String| self.config_map.is_some_and(|it| it.values.contains_key(key));
+        let has_key = |key: &String| self.object.is_some_and(|it| it.values.contains_key(key));
         let mut unfit: Vec<(String, String)> = Vec::new();
         for (key, [one, other]) in twice {
             unfit.push((
@@ -170,7 +198,7 @@ impl Planner<'_> {
             for path in nameless {
                 unfit.push((
                     (*path).to_owned(),
-                    "the name is too long for a ConfigMap, which takes 253 characters".to_owned(),
+                    "the name is too long for Kubernetes, which takes 253 characters".to_owned(),
                 ));
             }
         }
@@ -182,7 +210,7 @@ impl Planner<'_> {
             return;
         }
         let znode = self.keys.values.get(key).copied();
-        let value = self.config_map.and_then(|it| it.values.get(key));
+        let value = self.object.and_then(|it| it.values.get(key));
         let data = znode.map(|(_, znode)| &znode.data);
         let longest = [value, data].into_iter().flatten().map(Bytes::len).max().unwrap_or_default();
         if longest > MAX_VALUE && value != data {
@@ -190,12 +218,14 @@ impl Planner<'_> {
             return self.problem(Reason::TooLong, key, why);
         }
         let was = self.agreed.get(key).copied();
-        // A side that does not exist has changed nothing.
-        let kubernetes = self.config_map.map_or(was, |_| value.map(|value| Digest::of(value)));
-        let zookeeper = self.znodes.map_or(was, |_| data.map(|data| Digest::of(data)));
+        let kubernetes = value.map(|value| self.terms.hasher.of(value));
+        let zookeeper = data.map(|data| self.terms.hasher.of(data));
         let merged = merge(self.binding.direction, self.binding.wins(), was, kubernetes, zookeeper);
         let (from, now, other) = match merged {
-            Merged::Foreign => return,
+            Merged::Foreign => {
+                self.plan.fates.insert(key.to_owned(), Fate::Foreign);
+                return;
+            }
             Merged::Undecided => return self.undecided(key, [kubernetes, zookeeper], znode),
             Merged::Same => (None, kubernetes, None),
             Merged::Take { from: Side::Kubernetes, loses } => {
@@ -205,11 +235,11 @@ impl Planner<'_> {
                 (Some(Side::Zookeeper), zookeeper, loses.then_some(kubernetes))
             }
         };
+        let fate = from.map_or(Fate::Equal, |from| Fate::Copied { from, replaces: other.is_some() });
+        self.plan.fates.insert(key.to_owned(), fate);
         let is_done = match from {
             Some(Side::Kubernetes) => self.write_znode(key, value, znode),
-            None if self.znodes.is_none() => self.write_znode(key, value, None),
             Some(Side::Zookeeper) => self.write_key(key, data),
-            None if self.config_map.is_none() => self.write_key(key, data),
             None => true,
         };
         let lost = other.map(|value| Lost { value });
@@ -225,16 +255,17 @@ impl Planner<'_> {
             Some((path, znode)) => format!("{root}/{path} (version {})", znode.version),
             None => format!("{root}, where it was deleted"),
         };
-        let version = self.config_map.map_or("", |it| &it.resource_version);
+        let version = self.object.map_or("", |it| &it.resource_version);
+        let kind = self.binding.kind();
         let subject = Subject { values: Some(values), ..Subject::key(Reason::Undecided, key) };
         let text = format!(
-            "key {key}: both the ConfigMap (resourceVersion {version}) and {there} have changed, and stay as they are until \
+            "key {key}: both the {kind} (resourceVersion {version}) and {there} have changed, and stay as they are until \
              you make them equal; `zoobridge config diff {name}` shows both"
         );
         self.plan.problems.insert(subject, text);
     }
 
-    /// Writes a value of the ConfigMap to its znode. Returns whether that is possible now.
+    /// Writes a value of the object to its znode. Returns whether that is possible now.
     fn write_znode(&mut self, key: &str, value: Option<&Bytes>, znode: Option<(&str, &Znode)>) -> bool {
         let Some(path) = znode.map(|(path, _)| path.to_owned()).or_else(|| new_znode(key)) else {
             self.problem(
@@ -244,7 +275,7 @@ impl Planner<'_> {
             );
             return false;
         };
-        if let Some(answer) = self.refusals.znodes.get(&path) {
+        if let Some(answer) = self.refusals.znodes.get(&path).or(self.refusals.znodes.get(ROOT)) {
             let why = format!("ZooKeeper refuses to write {}/{path}: {answer}", self.binding.path);
             self.problem(Reason::Rejected, key, why);
             return false;
@@ -269,6 +300,17 @@ impl Planner<'_> {
             }
             (Some(value), None) => ZnodeWrite::Create { path, data: value.clone() },
         };
+        let (verb, forbidden_from) = match value {
+            Some(_) => ("change", Policy::CreateOnly),
+            None => ("delete", Policy::UpsertOnly),
+        };
+        if there.is_some() && self.terms.policy >= forbidden_from {
+            let why = format!(
+                "the policy lets the bridge {verb} no znode; {verb} it yourself, or set policy: sync"
+            );
+            self.problem(Reason::Withheld, key, why);
+            return false;
+        }
         let bytes = OPERATION + self.binding.path.as_str().len() + write.bytes();
         if self.bytes + bytes > MAX_TRANSACTION {
             return false;
@@ -281,7 +323,7 @@ impl Planner<'_> {
         true
     }
 
-    /// Writes a znode's data to the ConfigMap.
+    /// Writes a znode's data to the object.
     fn write_key(&mut self, key: &str, data: Option<&Bytes>) -> bool {
         match data {
             Some(data) => drop(self.write.set.insert(key.to_owned(), data.clone())),
@@ -309,35 +351,39 @@ impl Planner<'_> {
         }
     }
 
-    /// Leaves the ConfigMap as it is if Kubernetes would not take it.
-    fn check_config_map(&mut self) {
-        let ConfigMapWrite { set, remove } = &self.write;
-        let there = self.config_map.into_iter().flat_map(|it| &it.values);
+    /// Leaves the object as it is if Kubernetes would not take it.
+    fn check_object(&mut self) {
+        let ObjectWrite { set, remove } = &self.write;
+        let there = self.object.into_iter().flat_map(|it| &it.values);
         let staying = there.filter(|(key, _)| !set.contains_key(*key) && !remove.contains(*key));
         let bytes: usize = staying.chain(set).map(|(_, value)| value.len()).sum();
-        let problem = match &self.refusals.config_map {
+        let kind = self.binding.kind();
+        let problem = match &self.refusals.object {
             _ if self.write.is_empty() => return,
-            Some(answer) => {
-                (Reason::Rejected, format!("Kubernetes refuses to change the ConfigMap: {answer}"))
-            }
-            None if bytes > MAX_CONFIG_MAP => {
+            Some(answer) => (Reason::Rejected, format!("Kubernetes refuses to change the {kind}: {answer}")),
+            None if bytes > MAX_OBJECT => {
                 let why = format!(
-                    "the ConfigMap would have {bytes} bytes, and Kubernetes takes {MAX_CONFIG_MAP}; it stays as it is"
+                    "the {kind} would have {bytes} bytes, and Kubernetes takes {MAX_OBJECT}; it stays as it is"
                 );
                 (Reason::TooLong, why)
             }
             None => return,
         };
         self.plan.problems.insert(Subject::all(problem.0), problem.1);
-        self.write = ConfigMapWrite::default();
+        self.write = ObjectWrite::default();
+        self.plan.fates.retain(|_, fate| !matches!(fate, Fate::Copied { from: Side::Zookeeper, .. }));
         self.changes.retain(|change| change.from != Some(Side::Zookeeper));
     }
 
     fn finish(mut self) -> Plan {
+        if self.znodes.is_none() && !self.plan.znodes.is_empty() {
+            // In the same transaction: a path without its znodes would mean that somebody has deleted the keys.
+            self.plan.znodes.insert(0, ZnodeWrite::Create { path: ROOT.to_owned(), data: Bytes::new() });
+        }
         self.delete_empty_directories();
-        self.check_config_map();
-        let Planner { agreed, config_map, keys, mut plan, changes, write, .. } = self;
-        plan.config_map = (!write.is_empty()).then_some(write);
+        self.check_object();
+        let Planner { terms, agreed, object, keys, mut plan, changes, write, .. } = self;
+        plan.object = (!write.is_empty()).then_some(write);
         if changes.is_empty() {
             return plan;
         }
@@ -348,9 +394,9 @@ impl Planner<'_> {
                 None => drop(values.remove(key)),
             }
         }
-        for change in &changes {
+        for change in changes.iter().filter(|_| !terms.binding.is_secret()) {
             let named = [change.now, change.lost.as_ref().and_then(|lost| lost.value)];
-            let value = config_map.and_then(|it| it.values.get(&change.key));
+            let value = object.and_then(|it| it.values.get(&change.key));
             let data = keys.values.get(&change.key).map(|(_, znode)| &znode.data);
             for value in [value, data].into_iter().flatten() {
                 let digest = Digest::of(value);
@@ -359,18 +405,18 @@ impl Planner<'_> {
                 }
             }
         }
-        let resource_version = config_map.map(|it| it.resource_version.clone());
+        let resource_version = object.map(|it| it.resource_version.clone());
         let revision = Revision {
             by: String::new(),
+            scope: terms.scope(),
             resource_version,
-            mark: config_map.and_then(|it| it.mark.clone()),
+            mark: object.and_then(|it| it.mark.clone()),
             changes,
             values,
         };
         let bytes = serde_json::to_vec(&revision).map_or(usize::MAX, |json| json.len());
         if bytes > MAX_VALUE {
-            let why =
-                "there are too many keys for one binding; make several ConfigMaps of this one".to_owned();
+            let why = "there are too many keys for one binding; split it into several".to_owned();
             return Plan { problems: [(Subject::all(Reason::TooLong), why)].into(), ..Plan::default() };
         }
         plan.revision = Some(revision);
@@ -378,7 +424,7 @@ impl Planner<'_> {
     }
 }
 
-impl ConfigMapWrite {
+impl ObjectWrite {
     fn is_empty(&self) -> bool {
         self.set.is_empty() && self.remove.is_empty()
     }

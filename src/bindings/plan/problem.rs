@@ -17,6 +17,10 @@ pub enum Reason {
     Undecided,
     /// Kubernetes or ZooKeeper refuses a write.
     Rejected,
+    /// The ensemble's `policy` does not allow a write.
+    Withheld,
+    /// The znodes of a Secret are open to everybody.
+    Exposed,
 }
 
 /// What a problem is about. A binding has one Event for each, until it is gone.
@@ -41,6 +45,8 @@ impl Reason {
             Reason::TooLong => "TooLong",
             Reason::Undecided => "Undecided",
             Reason::Rejected => "Rejected",
+            Reason::Withheld => "Withheld",
+            Reason::Exposed => "Exposed",
         }
     }
 }

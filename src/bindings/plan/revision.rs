@@ -1,7 +1,7 @@
-//! The agreed states of a binding. The bridge keeps the last ones, with the texts of all values, below its own path.
+//! The agreed states of a binding. The bridge keeps the last ones, with the values of ConfigMaps, below its own path.
 //!
-//! A revision is recorded in the transaction that writes the znodes. If the ConfigMap is to be written too, that comes
-//! after it. So a leader that finds such a revision has to find out whether that happened: the ConfigMap then has the
+//! A revision is recorded in the transaction that writes the znodes. If the object is to be written too, that comes
+//! after it. So a leader that finds such a revision has to find out whether that happened: the object then has the
 //! revision's mark.
 
 use std::collections::BTreeMap;
@@ -10,17 +10,20 @@ use serde::{Deserialize, Serialize};
 
 use super::digest::Digest;
 use super::merge::Side;
-use super::state::ConfigMap;
+use super::state::Object;
+use super::terms::Terms;
 
 /// What changed, and what both sides have since.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Revision {
     /// The replica that recorded it.
     pub by: String,
-    /// The ConfigMap's resourceVersion before; `None` if there was none.
+    /// See [`Terms::scope`].
+    pub scope: Digest,
+    /// The object's resourceVersion before; `None` if there was none.
     pub resource_version: Option<String>,
-    /// The ConfigMap's mark before.
+    /// The object's mark before.
     pub mark: Option<String>,
     /// The changes since the last revision.
     pub changes: Vec<Change>,
@@ -56,19 +59,19 @@ pub struct Lost {
     pub value: Option<Digest>,
 }
 
-/// Whether the ConfigMap was written as a revision says.
+/// Whether the object was written as a revision says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Written {
     /// It was, or there was nothing to write.
     Yes,
     /// It was not.
     No,
-    /// Nobody knows: somebody has replaced the ConfigMap, or deleted it.
+    /// Nobody knows: somebody has replaced the object, or deleted it.
     Unknown,
 }
 
 impl Revision {
-    /// Whether the ConfigMap has to be written, too.
+    /// Whether the object has to be written, too.
     #[must_use]
     pub fn writes_kubernetes(&self) -> bool {
         self.changes.iter().any(|change| change.from == Some(Side::Zookeeper))
@@ -79,16 +82,16 @@ impl Revision {
         self.changes.iter().filter(|change| change.lost.is_some())
     }
 
-    /// What the ConfigMap is marked with when it is written. No other write has the same mark, as it names the
+    /// What the object is marked with when it is written. No other write has the same mark, as it names the
     /// version that it replaces.
     #[must_use]
     pub fn new_mark(&self, binding: &str, number: u64) -> String {
         format!("{binding}/{number}/{}", self.resource_version.as_deref().unwrap_or("0"))
     }
 
-    /// Finds out whether the ConfigMap was written. `mark` is this revision's.
+    /// Finds out whether the object was written. `mark` is this revision's.
     #[must_use]
-    pub fn written(&self, mark: &str, there: Option<&ConfigMap>) -> Written {
+    pub fn written(&self, mark: &str, there: Option<&Object>) -> Written {
         if !self.writes_kubernetes() {
             return Written::Yes;
         }
@@ -107,11 +110,14 @@ impl Revision {
 
     /// What both sides had last, for the next decision.
     #[must_use]
-    pub fn agreed(&self, written: Written, there: Option<&ConfigMap>) -> Agreed {
+    pub fn agreed(&self, terms: &Terms, written: Written, there: Option<&Object>) -> Agreed {
+        if self.scope != terms.scope() {
+            return Agreed::new();
+        }
         let mut agreed = self.values.clone();
         for Change { key, was, now, .. } in self.changes.iter().filter(|it| it.from == Some(Side::Zookeeper))
         {
-            let has = there.and_then(|there| there.values.get(key)).map(|value| Digest::of(value));
+            let has = there.and_then(|there| there.values.get(key)).map(|value| terms.hasher.of(value));
             let before = match written {
                 Written::Yes => *now,
                 Written::No => *was,

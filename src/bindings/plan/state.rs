@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 pub use super::form::{Znode, Znodes};
 
-/// A ConfigMap, as far as bindings are concerned.
+/// A ConfigMap or a Secret, as far as bindings are concerned.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ConfigMap {
+pub struct Object {
     /// Its uid.
     pub uid: String,
     /// Its resourceVersion.
@@ -26,14 +26,14 @@ pub struct ConfigMap {
 pub struct Refusals {
     /// Znodes, relative to the binding's path, that ZooKeeper does not let the bridge write.
     pub znodes: BTreeMap<String, String>,
-    /// Why Kubernetes does not take a change of the ConfigMap.
-    pub config_map: Option<String>,
+    /// Why Kubernetes does not take a change of the object.
+    pub object: Option<String>,
 }
 
 impl Refusals {
     /// Whether nothing was refused.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.znodes.is_empty() && self.config_map.is_none()
+        self.znodes.is_empty() && self.object.is_none()
     }
 }

@@ -12,9 +12,8 @@ struct Cell {
 }
 
 /// Both sides, and what the bridge keeps in ZooKeeper.
-#[derive(Debug)]
 struct World {
-    binding: Binding,
+    terms: Terms,
     kubernetes: BTreeMap<String, Cell>,
     resource_version: u64,
     mark: Option<String>,
@@ -39,7 +38,7 @@ enum By {
 
 /// What the bridge has read, with the edits behind it.
 struct Seen {
-    config_map: ConfigMap,
+    object: Object,
     znodes: Znodes,
     kubernetes: BTreeMap<String, Cell>,
     zookeeper: BTreeMap<String, Cell>,
@@ -49,17 +48,16 @@ const KEYS: [&str; 2] = ["a", "b.c"];
 const VALUES: [Option<&str>; 4] = [None, Some("1"), Some("2"), Some("")];
 const NOTHING: Cell = Cell { value: None, edit: 0 };
 
-fn binding(direction: Direction, wins: Wins) -> Binding {
-    Binding {
-        name: "orders".to_owned(),
-        ensemble: crate::model::EnsembleName::default(),
-        namespace: "shop".to_owned(),
-        config_map: "orders".to_owned(),
-        path: crate::model::ZnodePath::new("/config/orders").unwrap(),
-        form: Form::Properties,
-        direction,
-        wins: Some(wins),
-    }
+fn terms(direction: Direction, wins: Wins, is_secret: bool) -> Terms {
+    let (kind, hasher) = match is_secret {
+        true => ("secret", Hasher::keyed(&[1; 16]).unwrap()),
+        false => ("configMap", Hasher::default()),
+    };
+    let yaml =
+        format!("{{name: orders, namespace: shop, {kind}: orders, path: /config/orders, direction: both}}");
+    let binding = serde_saphyr::from_str(&yaml).unwrap();
+    let binding = Binding { form: Form::Properties, direction, wins: Some(wins), ..binding };
+    Terms { binding, policy: Policy::Sync, hasher }
 }
 
 fn cell(cells: &BTreeMap<String, Cell>, key: &str) -> Cell {
@@ -71,9 +69,9 @@ fn bytes(value: &str) -> Bytes {
 }
 
 impl World {
-    fn new(binding: Binding) -> World {
+    fn new(terms: Terms) -> World {
         World {
-            binding,
+            terms,
             kubernetes: BTreeMap::new(),
             resource_version: 2,
             mark: None,
@@ -114,11 +112,11 @@ impl World {
             (key, Znode { data, version, ..Znode::default() })
         };
         Seen {
-            config_map: ConfigMap {
+            object: Object {
                 resource_version: self.resource_version.to_string(),
                 values: values(&self.kubernetes),
                 mark: self.mark.clone(),
-                ..ConfigMap::default()
+                ..Object::default()
             },
             znodes: values(&self.zookeeper).into_iter().map(znode).collect(),
             kubernetes: self.kubernetes.clone(),
@@ -131,10 +129,10 @@ impl World {
             None => Agreed::new(),
             Some(last) => {
                 let mark = last.new_mark("orders", self.revisions.len() as u64);
-                last.agreed(last.written(&mark, Some(&seen.config_map)), Some(&seen.config_map))
+                last.agreed(&self.terms, last.written(&mark, Some(&seen.object)), Some(&seen.object))
             }
         };
-        plan(&self.binding, &agreed, Some(&seen.config_map), Some(&seen.znodes), &Refusals::default())
+        plan(&self.terms, &agreed, Some(&seen.object), Some(&seen.znodes), &Refusals::default())
     }
 
     /// One transaction: it succeeds as a whole if all versions are as they were.
@@ -157,15 +155,23 @@ impl World {
                     if change.from == Some(Side::Kubernetes) { &seen.zookeeper } else { &seen.kubernetes };
                 let lost = cell(of, &change.key);
                 assert_eq!(
-                    lost.value.map(|it| Digest::of(it.as_bytes())),
+                    lost.value.map(|it| self.terms.hasher.of(it.as_bytes())),
                     change.lost.as_ref().unwrap().value
                 );
-                assert!(change.lost.as_ref().unwrap().value.is_none_or(|it| plan.texts.contains_key(&it)));
+                let is_kept =
+                    change.lost.as_ref().unwrap().value.is_none_or(|it| plan.texts.contains_key(&it));
+                assert!(is_kept || self.terms.binding.is_secret());
                 self.told.insert(lost.edit);
             }
             self.revisions.push(revision.clone());
         }
+        assert!(plan.texts.is_empty() || !self.terms.binding.is_secret());
         for write in &plan.znodes {
+            match write {
+                ZnodeWrite::Create { .. } => {}
+                ZnodeWrite::Set { .. } => assert_ne!(self.terms.policy, Policy::CreateOnly),
+                ZnodeWrite::Delete { .. } => assert_eq!(self.terms.policy, Policy::Sync),
+            }
             let copied = cell(&seen.kubernetes, write.path());
             self.overwrite(Side::Zookeeper, write.path(), copied);
         }
@@ -173,8 +179,8 @@ impl World {
     }
 
     fn patch(&mut self, plan: &Plan, seen: &Seen) -> bool {
-        let Some(write) = &plan.config_map else { return true };
-        if seen.config_map.resource_version != self.resource_version.to_string() {
+        let Some(write) = &plan.object else { return true };
+        if seen.object.resource_version != self.resource_version.to_string() {
             return false;
         }
         for key in write.set.keys().chain(&write.remove) {
@@ -241,13 +247,18 @@ impl World {
         }
         let seen = self.look();
         let plan = self.plan(&seen);
-        assert!(plan.znodes.is_empty() && plan.config_map.is_none() && plan.revision.is_none(), "{plan:?}");
+        assert!(plan.znodes.is_empty() && plan.object.is_none() && plan.revision.is_none(), "{plan:?}");
         let values =
             |cells: &BTreeMap<String, Cell>| -> Vec<_> { KEYS.map(|key| cell(cells, key).value).into() };
-        if self.binding.direction == Direction::Both && plan.problems.is_empty() {
+        if self.terms.binding.direction == Direction::Both && plan.problems.is_empty() {
             assert_eq!(values(&self.kubernetes), values(&self.zookeeper));
         }
-        assert!(plan.problems.is_empty() || self.binding.wins() == Wins::Nobody, "{:?}", plan.problems);
+        for Subject { reason, .. } in plan.problems.keys() {
+            match reason {
+                Reason::Withheld => assert_ne!(self.terms.policy, Policy::Sync),
+                _ => assert_eq!((*reason, self.terms.binding.wins()), (Reason::Undecided, Wins::Nobody)),
+            }
+        }
     }
 }
 
@@ -263,6 +274,7 @@ fn rule() -> impl Strategy<Value = (Direction, Wins)> {
         Just((Direction::ToZookeeper, Wins::Kubernetes)),
         Just((Direction::ToKubernetes, Wins::Zookeeper)),
         Just((Direction::ToZookeeper, Wins::Nobody)),
+        Just((Direction::ToKubernetes, Wins::Nobody)),
     ]
 }
 
@@ -270,14 +282,53 @@ proptest! {
     #[test]
     fn no_edit_is_replaced_unseen_and_both_sides_come_to_rest(
         (direction, wins) in rule(),
+        policy in prop_oneof![4 => Just(Policy::Sync), 1 => Just(Policy::UpsertOnly), 1 => Just(Policy::CreateOnly)],
+        is_secret: bool,
         rounds in prop::collection::vec(
             (0usize..4, prop::collection::vec((0usize..4, by(), 0..KEYS.len(), 0..VALUES.len()), 0..4)), 1..12,
         ),
     ) {
-        let mut world = World::new(binding(direction, wins));
+        let mut world = World::new(Terms { policy, ..terms(direction, wins, is_secret) });
         for (killed_before, edits) in rounds {
             world.round(killed_before, &edits);
         }
         world.settle();
     }
+}
+
+#[test]
+fn a_binding_that_gets_another_side_or_key_deletes_nothing() {
+    let changes: [fn(&mut Terms); 5] = [
+        |terms| terms.binding.path = crate::model::ZnodePath::new("/config/new").unwrap(),
+        |terms| terms.binding.secret = Some("new".to_owned()),
+        |terms| terms.binding.namespace = "new".to_owned(),
+        |terms| terms.binding.form = Form::Documents,
+        |terms| terms.hasher = Hasher::keyed(&[2; 16]).unwrap(),
+    ];
+    for change in changes {
+        let mut world = World::new(terms(Direction::Both, Wins::Zookeeper, true));
+        world.edit(Side::Kubernetes, "a", Some("1"));
+        world.settle();
+        change(&mut world.terms);
+        world.zookeeper.clear();
+        world.settle();
+        assert_eq!(cell(&world.kubernetes, "a").value, Some("1"));
+    }
+}
+
+/// The leader may be killed after each transaction.
+#[test]
+fn a_path_that_is_made_again_never_looks_as_if_keys_were_deleted() {
+    let terms = terms(Direction::Both, Wins::Nobody, false);
+    let half = Bytes::from(vec![b'x'; 522_000]);
+    let object =
+        Object { values: KEYS.map(|key| (key.to_owned(), half.clone())).into(), ..Object::default() };
+    let agreed = KEYS.map(|key| (key.to_owned(), Digest::of(&half))).into();
+    let first = plan(&terms, &agreed, Some(&object), None, &Refusals::default());
+    assert_eq!(first.znodes.iter().map(ZnodeWrite::path).collect::<Vec<_>>(), [ROOT, "a"]);
+    let znodes = [("a".to_owned(), Znode { data: half, ..Znode::default() })].into();
+    let agreed = first.revision.map_or(agreed, |revision| revision.values);
+    let second = plan(&terms, &agreed, Some(&object), Some(&znodes), &Refusals::default());
+    assert!(second.object.is_none());
+    assert_eq!(second.znodes.iter().map(ZnodeWrite::path).collect::<Vec<_>>(), ["b.c"]);
 }

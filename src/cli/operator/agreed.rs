@@ -1,6 +1,6 @@
 //! `zoobridge config log`, `diff` and `rollback`: the states that both sides of a binding have agreed on.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::process::ExitCode;
 
@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use zk_client::Session;
 use zk_wire::acl::Acl;
 
+use super::bindings::{Bound, history};
 use super::exit;
 use super::output::{Output, json as print_json};
 use super::sight::session;
@@ -24,7 +25,7 @@ use crate::bindings::{History, Recorded, Sides};
 use crate::cli::{ConfigFile, kubernetes};
 use crate::config::Config;
 use crate::format::printable;
-use crate::plan::Direction;
+use crate::plan::Policy;
 
 /// The options of each of these commands.
 #[derive(Debug, clap::Args)]
@@ -40,21 +41,12 @@ pub(in crate::cli) struct BindingArgs {
 
 /// A binding of the configuration, and its history.
 struct Opened {
-    /// Of new znodes.
+    policy: Policy,
+    /// Of the bridge's directories.
     acl: Vec<Acl>,
     binding: Binding,
     session: Session,
     history: History,
-}
-
-/// The state of a binding for `status`.
-#[derive(Serialize)]
-pub(super) struct State {
-    pub(super) name: String,
-    /// The last revision.
-    pub(super) revision: Option<u64>,
-    /// The number of keys that are different now.
-    pub(super) different: usize,
 }
 
 /// A revision as `log` prints it.
@@ -93,12 +85,9 @@ impl BindingArgs {
 impl Opened {
     async fn new(config: &Config, binding: &Binding) -> anyhow::Result<Opened> {
         let session = session(config).await?;
-        session.sync("/").await.context("cannot read ZooKeeper")?;
-        let history = History::read(&session, &config.own()?, &binding.name).await;
-        let history =
-            history.context("cannot read the history; it can only be read with the bridge's identity")?;
+        let history = history(config, &session, binding).await?;
         let acl = config.zookeeper.ensemble()?.acls.parents;
-        Ok(Opened { acl, binding: binding.clone(), session, history })
+        Ok(Opened { policy: config.policy, acl, binding: binding.clone(), session, history })
     }
 
     async fn revision(&self, number: u64) -> anyhow::Result<Recorded> {
@@ -108,10 +97,25 @@ impl Opened {
         })
     }
 
-    async fn text(&self, digest: Option<Digest>) -> anyhow::Result<Option<Bytes>> {
-        let Some(digest) = digest else { return Ok(None) };
+    async fn sides(&self, client: &Client) -> anyhow::Result<Sides> {
+        Ok(Sides::read(client, &self.session, &self.binding, self.policy).await?)
+    }
+
+    /// A value of the history, as [`Opened::shown`] has it.
+    async fn kept(&self, digest: Option<Digest>) -> anyhow::Result<Value> {
+        let Some(digest) = digest else { return Ok(Value::Null) };
         let text = self.history.text(&self.session, digest).await?;
-        text.map(Some).context("a value is not kept any more")
+        Ok(text.map_or_else(|| json!({"hidden": "not kept"}), |text| self.shown(Some(&text))))
+    }
+
+    /// A value for people and for JSON: text, bytes in base64, why it is hidden, or `null` for a missing key.
+    fn shown(&self, value: Option<&Bytes>) -> Value {
+        match value.map(|bytes| (std::str::from_utf8(bytes), bytes)) {
+            None => Value::Null,
+            Some(_) if self.binding.is_secret() => json!({"hidden": "secret"}),
+            Some((Ok(text), _)) => text.into(),
+            Some((Err(_), bytes)) => json!({"base64": BASE64_STANDARD.encode(bytes)}),
+        }
     }
 }
 
@@ -155,12 +159,12 @@ pub(in crate::cli) async fn diff(args: BindingArgs, revision: Option<u64>) -> an
     let mut differences = Vec::new();
     for Change { key, from, was, now, lost, .. } in opened.revision(number).await?.revision.changes {
         let mut values = BTreeMap::new();
-        values.insert("before", shown(opened.text(was).await.unwrap_or_default().as_ref()));
-        values.insert("since", shown(opened.text(now).await?.as_ref()));
+        values.insert("before", opened.kept(was).await?);
+        values.insert("since", opened.kept(now).await?);
         if let Some(lost) = lost {
             let side =
                 if from == Some(Side::Kubernetes) { "replacedInZookeeper" } else { "replacedInKubernetes" };
-            values.insert(side, shown(opened.text(lost.value).await?.as_ref()));
+            values.insert(side, opened.kept(lost.value).await?);
         }
         differences.push(Difference { key, values });
     }
@@ -168,42 +172,18 @@ pub(in crate::cli) async fn diff(args: BindingArgs, revision: Option<u64>) -> an
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reads the state of each binding of an ensemble.
-pub(super) async fn states(config: &Config, client: &Client) -> anyhow::Result<Vec<State>> {
-    let mut states = Vec::new();
-    for binding in config.bound() {
-        let opened = Opened::new(config, binding).await?;
-        let different = now(&opened, client).await?.len();
-        let revision = opened.history.last.as_ref().map(|last| last.number);
-        states.push(State { name: binding.name.clone(), revision, different });
-    }
-    Ok(states)
-}
-
 /// The keys that both sides have with different values.
 async fn now(opened: &Opened, client: &Client) -> anyhow::Result<Vec<Difference>> {
-    let Sides { config_map, znodes } = Sides::read(client, &opened.session, &opened.binding).await?;
-    let last = opened.history.last.as_ref().map(|last| &last.revision.values);
-    let is_foreign = |key: &String| {
-        let of_source = match opened.binding.direction {
-            Direction::ToZookeeper => config_map.contains_key(key),
-            Direction::ToKubernetes => znodes.contains_key(key),
-            Direction::Both => true,
-        };
-        !of_source && last.is_none_or(|values| !values.contains_key(key))
-    };
-    let keys: BTreeSet<_> = config_map.keys().chain(znodes.keys()).filter(|key| !is_foreign(key)).collect();
+    let sides = opened.sides(client).await?;
+    let (agreed, values, znodes) = (sides.agreed(&opened.history), sides.kubernetes(), sides.zookeeper());
     let mut differences = Vec::new();
-    for key in keys.into_iter().filter(|key| config_map.get(*key) != znodes.get(*key)) {
-        let agreed = last.and_then(|values| values.get(key)).copied();
-        let agreed = opened.text(agreed).await.unwrap_or_default();
-        let all = [
-            ("agreed", agreed.as_ref()),
-            ("kubernetes", config_map.get(key)),
-            ("zookeeper", znodes.get(key)),
+    for key in Bound::new(&opened.binding, &opened.history, &sides).different() {
+        let values = [
+            ("agreed", opened.kept(agreed.get(key).copied()).await?),
+            ("kubernetes", opened.shown(values.get(key))),
+            ("zookeeper", opened.shown(znodes.get(key).map(|(_, data)| data))),
         ];
-        let values = all.into_iter().map(|(name, value)| (name, shown(value))).collect();
-        differences.push(Difference { key: key.clone(), values });
+        differences.push(Difference { key: key.clone(), values: values.into() });
     }
     Ok(differences)
 }
@@ -211,22 +191,23 @@ async fn now(opened: &Opened, client: &Client) -> anyhow::Result<Vec<Difference>
 /// Gives the side that the bridge follows the values of an earlier revision. The bridge then writes the other side.
 pub(in crate::cli) async fn rollback(args: BindingArgs, number: u64, yes: bool) -> anyhow::Result<ExitCode> {
     let opened = args.open().await?;
+    if opened.binding.is_secret() {
+        bail!("cannot roll a Secret back: the bridge keeps none of its values");
+    }
     let mut values = BTreeMap::new();
     for (key, digest) in opened.revision(number).await?.revision.values {
-        let text = opened.text(Some(digest)).await?;
-        values.insert(key, text.unwrap_or_default());
+        let text = opened.history.text(&opened.session, digest).await?;
+        let text = text.with_context(|| format!("the value of {key} is not kept any more"))?;
+        values.insert(key, text);
     }
-    let agreed = opened.history.last.as_ref().map(|last| last.revision.values.clone()).unwrap_or_default();
     let (client, _) = kubernetes().await?;
-    let changed = Sides::restore(
-        &client,
-        &opened.session,
-        &opened.binding,
-        &agreed,
-        values,
-        yes.then_some(&opened.acl[..]),
-    )
-    .await?;
+    let sides = opened.sides(&client).await?;
+    let agreed = sides.agreed(&opened.history);
+    let changed = sides.unlike(&agreed, &values);
+    if yes && !changed.is_empty() {
+        let restored = sides.restore(&client, &opened.session, &agreed, values, &opened.acl).await;
+        restored.with_context(|| format!("cannot roll binding {} back", opened.binding.name))?;
+    }
     if args.output == Output::Json {
         print_json(&json!({"changed": changed, "written": yes}))?;
         return Ok(ExitCode::SUCCESS);
@@ -250,15 +231,6 @@ fn short(keys: &[String]) -> String {
     match keys.len().checked_sub(NAMED) {
         None | Some(0) => keys.join(", "),
         Some(more) => format!("{} and {more} more", keys[..NAMED].join(", ")),
-    }
-}
-
-/// A value for people and for JSON: text, bytes in base64, or `null` for a missing key.
-fn shown(value: Option<&Bytes>) -> Value {
-    match value.map(|bytes| (std::str::from_utf8(bytes), bytes)) {
-        None => Value::Null,
-        Some((Ok(text), _)) => text.into(),
-        Some((Err(_), bytes)) => json!({"base64": BASE64_STANDARD.encode(bytes)}),
     }
 }
 
@@ -287,7 +259,10 @@ fn print(output: Output, differences: &[Difference], nothing: &str) -> anyhow::R
                     writeln!(out, "  {name}:")?;
                     text.lines().try_for_each(|line| writeln!(out, "    {}", printable(line)))?;
                 }
-                other => writeln!(out, "  {name}: {other}")?,
+                other => match other["hidden"].as_str() {
+                    Some(why) => writeln!(out, "  {name}: ({why})")?,
+                    None => writeln!(out, "  {name}: {other}")?,
+                },
             }
         }
     }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 
+use super::bindings::{self, Bound};
 use super::imports::{Imports, refusals};
 use super::sight::Sight;
 use super::table::table;
@@ -21,7 +22,16 @@ struct Diff {
     writes: Vec<Line>,
     /// Writes of imports, in Kubernetes.
     imports: Vec<ImportLine>,
+    /// Writes of bindings, on either side.
+    bindings: Vec<BindingLine>,
     refusals: Vec<Of>,
+}
+
+#[derive(Serialize)]
+struct BindingLine {
+    object: String,
+    #[serde(flatten)]
+    write: bindings::Write,
 }
 
 #[derive(Serialize)]
@@ -54,12 +64,14 @@ pub(in crate::cli) async fn run(args: SomeArgs) -> anyhow::Result<ExitCode> {
     let (client, namespace) = kubernetes().await?;
     let of = async |config: &Config| {
         let sight = Sight::read(config, &client, &namespace).await?;
-        Ok(diff(&args, &sight.rehearsed, &sight.imports))
+        let Told { what: bound, problems, .. } =
+            bindings::read(config, &client, |key| args.is_about(key)).await;
+        Ok(Told { problems, ..diff(&args, &sight.rehearsed, &sight.imports, bound) })
     };
     args.common.each(&meant, of, human).await
 }
 
-fn diff(args: &SomeArgs, rehearsed: &Rehearsed, imports: &Imports) -> Told<Diff> {
+fn diff(args: &SomeArgs, rehearsed: &Rehearsed, imports: &Imports, bound: Vec<Bound>) -> Told<Diff> {
     let is_wanted = |key: &Option<_>| key.as_ref().map_or(args.services.is_empty(), |key| args.is_about(key));
     let writes = rehearsed.writes.iter().filter(|(key, _)| is_wanted(key));
     let writes: Vec<_> = writes
@@ -76,7 +88,15 @@ fn diff(args: &SomeArgs, rehearsed: &Rehearsed, imports: &Imports) -> Told<Diff>
     let of_imports = imports().flat_map(|(key, import)| {
         self::refusals(import).map(|refused| Of { service: key.to_string(), refused })
     });
-    let refusals = of_rules.chain(of_imports).collect();
+    let mut refusals: Vec<_> = of_rules.chain(of_imports).collect();
+    let mut bindings = Vec::new();
+    for bound in bound {
+        bindings.extend(
+            bound.writes().map(|write| BindingLine { object: bound.object.clone(), write: write.clone() }),
+        );
+        refusals
+            .extend(bound.refusals.into_iter().map(|refused| Of { service: bound.object.clone(), refused }));
+    }
     let of_import = imports().flat_map(|(key, import)| {
         import.writes.iter().map(|write| ImportLine {
             service: key.to_string(),
@@ -85,8 +105,11 @@ fn diff(args: &SomeArgs, rehearsed: &Rehearsed, imports: &Imports) -> Told<Diff>
             name: write.name.clone(),
         })
     });
-    let diff = Diff { writes, imports: of_import.collect(), refusals };
-    Told { differs: !diff.writes.is_empty() || !diff.imports.is_empty(), ..diff.into() }
+    let diff = Diff { writes, imports: of_import.collect(), bindings, refusals };
+    Told {
+        differs: !diff.writes.is_empty() || !diff.imports.is_empty() || !diff.bindings.is_empty(),
+        ..diff.into()
+    }
 }
 
 /// The kind of a write, and the path.
@@ -100,7 +123,7 @@ pub(in crate::cli) fn said(write: &Write) -> (&'static str, String) {
     }
 }
 
-fn human(Diff { writes, imports, refusals }: &Diff) -> std::io::Result<()> {
+fn human(Diff { writes, imports, bindings, refusals }: &Diff) -> std::io::Result<()> {
     let nobody = || "(nobody's)".to_owned();
     let mut rows: Vec<_> = writes
         .iter()
@@ -111,6 +134,7 @@ fn human(Diff { writes, imports, refusals }: &Diff) -> std::io::Result<()> {
     rows.extend(imports.iter().map(|ImportLine { service, op, kind, name }| {
         [service.clone(), (*op).to_owned(), format!("{kind} {name}")]
     }));
+    rows.extend(bindings.iter().map(|it| [it.object.clone(), it.write.op.to_owned(), it.write.path.clone()]));
     table(["SERVICE", "WRITE", "PATH"], &rows)?;
     let mut out = std::io::stdout();
     if rows.is_empty() {

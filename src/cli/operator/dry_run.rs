@@ -1,7 +1,11 @@
 //! `zoobridge run --dry-run`: a bridge that keeps planning and only prints what it would write.
 //!
 //! It reads ZooKeeper once, and then simulates its own writes, so each write is printed once. It does not notice later
-//! changes by others.
+//! changes by others, except those of bindings.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures::{FutureExt, StreamExt};
@@ -9,14 +13,18 @@ use kube::Client;
 use tokio::sync::watch;
 use tracing::{Instrument, Span};
 
+use super::bindings::Bound;
 use super::diff::said;
-use super::sight::{now_ms, there};
+use super::sight::{now_ms, session, there};
 use crate::apply::Rehearsal;
 use crate::cli::asked_to_stop;
 use crate::config::Config;
 use crate::observe::watch::observations;
 use crate::observe::{Store, WatchMetrics};
 use crate::plan::Rules;
+
+/// The interval at which both sides of each binding are read.
+const BINDINGS_EVERY: Duration = Duration::from_secs(2);
 
 /// Runs until asked to stop. It takes no Lease, keeps no session, and writes no Secret and no Event.
 pub(in crate::cli) async fn run(
@@ -55,10 +63,12 @@ async fn rehearse(
     let metrics = WatchMetrics::default();
     let mut observations = std::pin::pin!(observations(client, &metrics, &extra));
     let mut asked = std::pin::pin!(asked_to_stop());
+    let mut bindings = std::pin::pin!(rehearse_bindings(config, rules.clone(), client));
     let mut was_synced = false;
     loop {
         tokio::select! {
             stopped = &mut asked => return stopped,
+            never = &mut bindings => match never {},
             observation = observations.next() => {
                 let Some(observation) = observation else { bail!("the watches of the API server ended") };
                 rehearsal.observed(store.observe(observation));
@@ -81,5 +91,37 @@ async fn rehearse(
         if store.is_synced() && !std::mem::replace(&mut was_synced, true) {
             tracing::info!(writes = rehearsed.writes.len(), "these are all writes for now");
         }
+    }
+}
+
+/// Logs what bindings would write or refuse, each line once for as long as it is true.
+async fn rehearse_bindings(config: &Config, rules: watch::Receiver<Rules>, client: &Client) -> Infallible {
+    let (mut open, mut logged) = (None, BTreeSet::new());
+    loop {
+        let rules = rules.borrow().clone();
+        let mut lines = BTreeSet::new();
+        for binding in config.bound() {
+            let reading = async {
+                let session =
+                    match open.take().filter(|it: &zk_client::Session| it.lost().now_or_never().is_none()) {
+                        Some(session) => session,
+                        None => session(config).await?,
+                    };
+                Bound::read(config, &rules, client, open.insert(session), binding).await
+            };
+            let mut line = |text: String| lines.extend([(&binding.name, text)]);
+            match reading.await {
+                Ok(bound) => {
+                    bound.writes().for_each(|write| line(format!("would {} {}", write.op, write.path)));
+                    bound.refusals.iter().for_each(|it| line(format!("would refuse: {}", it.message)));
+                }
+                Err(error) => line(format!("would write nothing: {error:#}")),
+            }
+        }
+        for (binding, text) in lines.difference(&logged) {
+            tracing::info!(binding, "{}", crate::format::printable(text));
+        }
+        logged = lines;
+        tokio::time::sleep(BINDINGS_EVERY).await;
     }
 }

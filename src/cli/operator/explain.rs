@@ -8,6 +8,7 @@ use anyhow::bail;
 use jiff::Timestamp;
 use serde::Serialize;
 
+use super::bindings::{self, Bound};
 use super::imports::Imported;
 use super::members::explain_members;
 use super::sight::Sight;
@@ -57,6 +58,14 @@ pub(super) struct Endpoint {
 pub(in crate::cli) async fn run(args: OneArgs) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
     let (client, namespace) = kubernetes().await?;
+    if bindings::is_object(&args.service) {
+        if !meant.iter().flat_map(Config::bound).any(|binding| bindings::key_of(binding) == args.service) {
+            bail!("no binding has {}; see `bindings` in the configuration", args.service.name);
+        }
+        let of =
+            async |config: &Config| Ok(bindings::read(config, &client, |key| *key == args.service).await);
+        return args.common.each(&meant, of, |bound| bound.iter().try_for_each(Bound::explain)).await;
+    }
     let of = async |config: &Config| {
         let (sight, why) = Sight::read_or_half(config, &client, &namespace).await?;
         let told = match MemberSource::of(&args.service) {

@@ -50,6 +50,9 @@ struct Entry {
 /// Reads only ZooKeeper, since the Service may no longer exist.
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let Args { of: OneArgs { common, service }, since, last } = args;
+    if super::bindings::is_object(&service) {
+        anyhow::bail!("a binding has a history of its own; run `zoobridge config log BINDING`");
+    }
     let service = service.to_string();
     let since = match since {
         Some(since) => Timestamp::now().checked_sub(since)?,

@@ -2,6 +2,7 @@
 //! would do. Only `gc` and `uninstall` write, and only with `--yes`.
 
 pub(super) mod agreed;
+mod bindings;
 mod diff;
 mod doctor;
 mod dry_run;
@@ -61,7 +62,8 @@ pub(super) struct Common {
 pub(super) struct SomeArgs {
     #[command(flatten)]
     common: Common,
-    /// Only these Services. `nodes` and `lease/NAMESPACE/NAME` stand for the members of groups.
+    /// Only these Services. `nodes` and `lease/NAMESPACE/NAME` stand for the members of groups,
+    /// `configmap/NAMESPACE/NAME` and `secret/NAMESPACE/NAME` for bindings.
     #[arg(value_name = "NAMESPACE/SERVICE", value_parser = service)]
     services: Vec<ServiceKey>,
 }
@@ -71,7 +73,8 @@ pub(super) struct SomeArgs {
 pub(super) struct OneArgs {
     #[command(flatten)]
     common: Common,
-    /// The Service. `nodes` and `lease/NAMESPACE/NAME` stand for the members of groups.
+    /// The Service. `nodes` and `lease/NAMESPACE/NAME` stand for the members of groups,
+    /// `configmap/NAMESPACE/NAME` and `secret/NAMESPACE/NAME` for bindings.
     #[arg(value_name = "NAMESPACE/SERVICE", value_parser = service)]
     service: ServiceKey,
 }
@@ -87,9 +90,9 @@ impl SomeArgs {
 }
 
 fn service(text: &str) -> Result<ServiceKey, String> {
-    let members = ServiceKey::new("", text);
-    if MemberSource::of(&members).is_some() {
-        return Ok(members);
+    let other = ServiceKey::new("", text);
+    if MemberSource::of(&other).is_some() || bindings::is_object(&other) {
+        return Ok(other);
     }
     match text.split_once('/') {
         Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() && !name.contains('/') => {

@@ -1,4 +1,5 @@
-//! `zoobridge plan`: the znodes that should be in ZooKeeper, and the Services that imports should make.
+//! `zoobridge plan`: the znodes that should be in ZooKeeper, the Services that imports should make, and the keys of
+//! bindings.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -6,6 +7,7 @@ use std::time::Duration;
 use kube::Client;
 use serde::Serialize;
 
+use super::bindings::{self, Bound};
 use super::imports::{Imported, imports};
 use super::members::wanted;
 use super::sight::{services, there};
@@ -22,6 +24,7 @@ struct Plan {
     services: Vec<Service>,
     /// Services that are made for what is registered in ZooKeeper.
     imports: Vec<Imported>,
+    bindings: Vec<Bound>,
 }
 
 #[derive(Serialize)]
@@ -43,7 +46,7 @@ struct Znode {
     data: String,
 }
 
-/// Reads only Kubernetes and the configuration, and in ZooKeeper only what is imported.
+/// Reads only Kubernetes and the configuration, and in ZooKeeper only what is imported or bound.
 pub(in crate::cli) async fn run(args: SomeArgs) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
     let (client, namespace) = kubernetes().await?;
@@ -60,7 +63,9 @@ async fn plan(
     let roots = config.roots()?;
     let mut keys: Vec<_> = store.keys().chain(store.sources()).filter(|key| args.is_about(key)).collect();
     keys.sort();
-    let mut plan = Plan { services: Vec::new(), imports: Vec::new() };
+    let Told { what: bindings, mut problems, .. } =
+        bindings::read(config, client, |key| args.is_about(key)).await;
+    let mut plan = Plan { services: Vec::new(), imports: Vec::new(), bindings };
     for key in keys {
         let Known::Known((service, slices)) = store.get(&key) else { continue };
         let source = MemberSource::of(&key);
@@ -104,7 +109,6 @@ async fn plan(
             refusals: desired.refusals.iter().map(Refused::from).collect(),
         });
     }
-    let mut problems = Vec::new();
     if config.imports.iter().any(|import| import.ensemble == config.ensemble) {
         match imported(args, config, client, namespace).await {
             Ok(imported) => plan.imports = imported,
@@ -127,7 +131,7 @@ async fn imported(
     Ok(imports.map(|(key, import)| Imported::new(key, import)).collect())
 }
 
-fn human(Plan { services, imports }: &Plan) -> std::io::Result<()> {
+fn human(Plan { services, imports, bindings }: &Plan) -> std::io::Result<()> {
     let mut rows = Vec::new();
     for Service { service, directories, companions, znodes, undetermined, refusals } in services {
         let mut row = |what: &str, it: &str| rows.push([service.clone(), what.to_owned(), it.to_owned()]);
@@ -150,6 +154,17 @@ fn human(Plan { services, imports }: &Plan) -> std::io::Result<()> {
             row("refused", format!("{}: {}", readable::path(&instance.znode), instance.refused.message));
         }
         import.refusals.iter().for_each(|refused| row("refused", refused.message.clone()));
+    }
+    for bound in bindings {
+        let mut row = |what: &str, it: String| rows.push([bound.object.clone(), what.to_owned(), it]);
+        for key in bound.keys.iter().filter(|key| key.equal.is_some()) {
+            if let Some(znode) = &key.znode
+                && key.write.as_ref().is_none_or(|write| write.op != "delete")
+            {
+                row("key", format!("{} is {znode}", key.key));
+            }
+        }
+        bound.refusals.iter().for_each(|refused| row("refused", refused.message.clone()));
     }
     table(["SERVICE", "WHAT", ""], &rows)
 }

@@ -10,7 +10,7 @@ use kube::{Api, Client};
 use serde::Serialize;
 use zk_wire::ids::SessionId;
 
-use super::agreed::{State, states};
+use super::bindings::{self, Bound};
 use super::history::last_expiry;
 use super::sight::{Sight, refused, session, who_leads};
 use super::table::lines;
@@ -33,8 +33,39 @@ struct Status {
     #[serde(flatten)]
     counts: Option<Counts>,
     /// Only with bindings.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    bindings: Option<Vec<State>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    bindings: Vec<BindingState>,
+}
+
+#[derive(Serialize)]
+struct BindingState {
+    name: String,
+    /// The last revision.
+    revision: Option<u64>,
+    /// The number of keys that are different now.
+    different: usize,
+    /// The reasons of its refusals.
+    refused: std::collections::BTreeSet<&'static str>,
+}
+
+impl BindingState {
+    fn new(bound: Bound) -> Self {
+        let (different, refused) =
+            (bound.different().count(), bound.refusals.iter().map(|it| it.reason).collect());
+        BindingState { name: bound.name, revision: bound.revision, different, refused }
+    }
+
+    fn human(&self) -> String {
+        let mut parts: Vec<_> = self.refused.iter().map(|reason| format!("refused ({reason})")).collect();
+        match self.different {
+            0 if parts.is_empty() => parts.push("equal".to_owned()),
+            0 => {}
+            1 => parts.push("1 key is different".to_owned()),
+            keys => parts.push(format!("{keys} keys are different")),
+        }
+        parts.extend(self.revision.map(|revision| format!("revision {revision}")));
+        format!("{}: {}", self.name, parts.join(", "))
+    }
 }
 
 /// The leader, as ZooKeeper has it.
@@ -129,15 +160,15 @@ async fn status(config: &Config, client: Client, namespace: &str) -> anyhow::Res
         leader(config, client.clone(), namespace),
         leads(config),
         counts(config, &client, namespace),
-        states(config, &client)
+        bindings::read(config, &client, |_| true)
     );
-    let mut problems = Vec::new();
+    let mut problems = bindings.problems;
     let status = Status {
         cluster: config.cluster.clone(),
         leader: known(leader, &mut problems),
         ensemble: known(ensemble, &mut problems),
         counts: known(counts, &mut problems),
-        bindings: known(bindings, &mut problems).filter(|bindings| !bindings.is_empty()),
+        bindings: bindings.what.into_iter().map(BindingState::new).collect(),
     };
     Ok(Told { problems, ..status.into() })
 }
@@ -297,14 +328,7 @@ fn human(Status { cluster, leader, ensemble, counts, bindings }: &Status) -> std
         let sessions = counts.sessions.iter().map(|it| format!("{}, {} znodes", it.id, it.znodes));
         rows.extend(sessions.map(|session| ("session", session)));
     }
-    let equal = |it: &State| match (it.revision, it.different) {
-        (None, _) => format!("{}: nothing is agreed yet", it.name),
-        (Some(revision), 0) => format!("{}: equal, revision {revision}", it.name),
-        (Some(revision), different) => {
-            format!("{}: {different} keys are different, revision {revision}", it.name)
-        }
-    };
-    rows.extend(bindings.iter().flatten().map(|binding| ("binding", equal(binding))));
+    rows.extend(bindings.iter().map(|binding| ("binding", binding.human())));
     lines(&rows)
 }
 

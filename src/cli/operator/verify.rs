@@ -73,6 +73,9 @@ impl Verified {
 
 /// Exit code 3 if consumers see other endpoints than the ready ones.
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
+    if args.some.services.iter().any(super::bindings::is_object) {
+        anyhow::bail!("verify reads no bindings; run `zoobridge config diff BINDING`");
+    }
     let meant = args.some.common.load()?;
     let (client, namespace) = kubernetes().await?;
     let of = async |config: &Config| verify_within(&args, config, &client, &namespace).await;

@@ -148,7 +148,7 @@ def main():
     parser.add_argument("--zoobridge", default=f"{ROOT}/target/release/zoobridge")
     arguments = parser.parse_args()
     kubeconfig = os.environ["KUBECONFIG"]
-    make_image(arguments.zoobridge, "0.1.0")
+    make_image(arguments.zoobridge, "0.2.0")
     adapter = build_adapter()
     with tempfile.TemporaryDirectory() as folder:
         place = pathlib.Path(folder)

@@ -21,7 +21,7 @@ RELEASE = "zoobridge"
 NAMESPACE = "zoobridge"
 
 # The values that must be set, and with them everything that needs a right or adds objects.
-PLAIN = {"image": "zoobridge:0.1.0"}
+PLAIN = {"image": "zoobridge:0.2.0"}
 EVERYTHING = {
     **PLAIN,
     "config": {
@@ -32,16 +32,26 @@ EVERYTHING = {
         "imports": [
             {"name": "old", "format": "curator", "root": "/old", "namespace": NAMESPACE, "addresses": [], "endpoints": True}
         ],
-        "bindings": [{"name": "orders", "namespace": NAMESPACE, "configMap": "orders", "path": "/config", "direction": "both"}],
+        "bindings": [
+            {"name": "orders", "namespace": NAMESPACE, "configMap": "orders", "path": "/config", "direction": "both"},
+            {"name": "db", "namespace": NAMESPACE, "secret": "db", "hashKeyFile": "/key", "path": "/db", "direction": "both"},
+        ],
     },
     "admission": True,
     "server": {"observers": {"enabled": True}},
 }
 COMPONENTS = ["members", "observers", "imports", "ensembles", "bindings", "nodes", "leases", "readiness", "operator"]
 
-# With kustomize, the operators get the Secret of a further ensemble by a patch.
+# With kustomize these come by patches: a bound Secret, and for the operators further ensembles and bindings.
 ONLY_CHART_GRANTS = {
-    ("zoobridge-operator", NAMESPACE, "", "secrets", "zoobridge-sessions-legacy", verb) for verb in ("get", "update", "delete")
+    (account, NAMESPACE, "", resource, name, verb)
+    for account, resource, name, verbs in [
+        ("zoobridge", "secrets", "db", "get list watch patch"),
+        ("zoobridge-operator", "secrets", "db", "get"),
+        ("zoobridge-operator", "configmaps", "orders", "get"),
+        ("zoobridge-operator", "secrets", "zoobridge-sessions-legacy", "get update delete"),
+    ]
+    for verb in verbs.split()
 }
 
 WRONG_VALUES = [

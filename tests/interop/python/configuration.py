@@ -101,6 +101,7 @@ class Configuration(Cluster):
     def steps(self):
         self.readers()
         self.refusal()
+        self.late_event()
         self.edits()
         self.rest()
 
@@ -143,6 +144,21 @@ class Configuration(Cluster):
         self.kubectl("delete", "configmap", "zookeeper")
         eventually("the ConfigMap is made again", lambda: self.maps().get("zookeeper") == {"a": "2"})
         print("  an immutable ConfigMap has an Event", flush=True)
+
+    def late_event(self):
+        """The Event about a replaced change comes even if Kubernetes refuses it at first."""
+
+        def allow(verbs):
+            patch = [{"op": "replace", "path": "/rules/2/verbs", "value": verbs}]
+            self.kubectl("patch", "clusterrole", f"zoobridge-{self.namespace}", "--type=json", "-p", json.dumps(patch))
+
+        allow(["get"])
+        time.sleep(1)
+        self.kazoo.set("/config/orders/orders.limit", b"by hand")
+        eventually("the Event is refused", lambda: "cannot write an Event" in self.processes.log(self.leader()))
+        allow(["create", "patch"])
+        eventually("the Event", lambda: "key orders.limit" in self.kubectl("get", "events", "-o", "jsonpath={.items[*].message}"))
+        print("  an Event that was refused is written later", flush=True)
 
     def maps(self):
         found = json.loads(self.kubectl("get", "configmaps", "-o", "json"))["items"]

@@ -108,7 +108,7 @@ def main():
     parser.add_argument("--zoobridge", default=f"{ROOT}/target/release/zoobridge")
     arguments = parser.parse_args()
     plane = pathlib.Path(os.environ["KUBECONFIG"]).parent
-    make_image(arguments.zoobridge, "0.1.0")
+    make_image(arguments.zoobridge, "0.2.0")
     with tempfile.TemporaryDirectory() as folder:
         page = Page(ROOT / "docs/statefulset.md", arguments.zoobridge, pathlib.Path(folder))
         script = pathlib.Path(folder) / "bin/zkServer.sh"

@@ -74,7 +74,7 @@ def main():
     parser.add_argument("--witness", default=f"{ROOT}/target/release/examples/witness")
     arguments = parser.parse_args()
     for container in ("server", "zoobridge"):
-        make_image(arguments.zoobridge, "0.1.0", container)
+        make_image(arguments.zoobridge, "0.2.0", container)
     with tempfile.TemporaryDirectory() as folder:
         place = pathlib.Path(folder)
         (place / "zoobridge").symlink_to(ROOT)

@@ -1,0 +1,211 @@
+//! Reads and writes ConfigMaps and Secrets. Each write names the version that it replaces.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
+use kube::runtime::watcher;
+use kube::{Api, Client};
+use serde_json::{Map, Value, json};
+
+use super::plan::{Binding, Object, ObjectWrite};
+use crate::api_error::said;
+use crate::model::ANNOTATION_PREFIX;
+use crate::observe::watch::watch;
+
+/// The annotation with the mark of the last revision that was written.
+const MARK: &str = "binding";
+const FIELD_MANAGER: &str = "zoobridge";
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why an object was not read or written.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum KubernetesError {
+    /// Somebody has changed it since it was read. Nothing was written.
+    #[error("somebody has changed it meanwhile")]
+    Changed,
+    /// The API server refuses the request.
+    #[error("{0}")]
+    Refused(String),
+    /// It does not answer, so the write may have taken effect.
+    #[error("{0}")]
+    Unknown(String),
+}
+
+fn config_maps(client: &Client, binding: &Binding) -> Api<ConfigMap> {
+    Api::namespaced(client.clone(), &binding.namespace)
+}
+
+fn secrets(client: &Client, binding: &Binding) -> Api<Secret> {
+    Api::namespaced(client.clone(), &binding.namespace)
+}
+
+fn annotation() -> String {
+    format!("{ANNOTATION_PREFIX}{MARK}")
+}
+
+/// Has an item whenever the object may have changed. Never ends.
+pub(super) fn changes(client: &Client, binding: &Binding) -> BoxStream<'static, ()> {
+    // A right for single objects covers only requests that name them.
+    let one = watcher::Config::default().fields(&format!("metadata.name={}", binding.object_name()));
+    match binding.is_secret() {
+        true => watch(secrets(client, binding), one, None).map(drop).boxed(),
+        false => watch(config_maps(client, binding), one, None).map(drop).boxed(),
+    }
+}
+
+/// Reads the object as it is now; `None` if it does not exist.
+pub(super) async fn read(client: &Client, binding: &Binding) -> Result<Option<Object>, KubernetesError> {
+    let name = binding.object_name();
+    let reading = async {
+        Ok(if binding.is_secret() {
+            let secret = secrets(client, binding).get_opt(name).await?;
+            secret.map(|it| object(it.metadata, None, it.data))
+        } else {
+            let config_map = config_maps(client, binding).get_opt(name).await?;
+            config_map.map(|it| object(it.metadata, it.data, it.binary_data))
+        })
+    };
+    in_time(reading).await?.map_err(|error| failure(&error, said(&error)))
+}
+
+fn object(
+    metadata: ObjectMeta,
+    text: Option<BTreeMap<String, String>>,
+    binary: Option<BTreeMap<String, ByteString>>,
+) -> Object {
+    let binary = binary.unwrap_or_default();
+    let binary_keys = binary.keys().cloned().collect();
+    let text = text.unwrap_or_default().into_iter().map(|(key, text)| (key, Bytes::from(text)));
+    let binary = binary.into_iter().map(|(key, ByteString(bytes))| (key, Bytes::from(bytes)));
+    Object {
+        uid: metadata.uid.unwrap_or_default(),
+        resource_version: metadata.resource_version.unwrap_or_default(),
+        values: text.chain(binary).collect(),
+        binary: binary_keys,
+        mark: metadata.annotations.and_then(|mut all| all.remove(&annotation())),
+    }
+}
+
+/// Writes some keys of an object, if it still has the version that was read; `there` is `None` if there was none. With
+/// `dry_run` the API server only says whether it would. Only the bridge itself has a `mark`.
+pub(super) async fn write(
+    client: &Client,
+    binding: &Binding,
+    there: Option<&Object>,
+    write: &ObjectWrite,
+    mark: Option<&str>,
+    dry_run: bool,
+) -> Result<(), KubernetesError> {
+    let (name, body) = (binding.object_name(), body(binding, there, write, mark));
+    let field_manager = Some(FIELD_MANAGER.to_owned());
+    let patch = PatchParams { field_manager: field_manager.clone(), dry_run, ..PatchParams::default() };
+    let writing = async {
+        if binding.is_secret() {
+            secrets(client, binding).patch(name, &patch, &Patch::Merge(&body)).await.map(drop)
+        } else if there.is_some() {
+            config_maps(client, binding).patch(name, &patch, &Patch::Merge(&body)).await.map(drop)
+        } else {
+            let new = serde_json::from_value(body).map_err(kube::Error::SerdeError)?;
+            config_maps(client, binding).create(&PostParams { field_manager, dry_run }, &new).await.map(drop)
+        }
+    };
+    in_time(writing).await?.map_err(|error| match &error {
+        kube::Error::Api(status) if status.code == 409 => KubernetesError::Changed,
+        // Deleted since it was read. For a new object the same code means that there is no such namespace.
+        kube::Error::Api(status) if status.code == 404 && there.is_some() => KubernetesError::Changed,
+        // The message of a validation or a webhook may quote a value.
+        kube::Error::Api(status) if binding.is_secret() => {
+            failure(&error, format!("{} ({})", status.reason, status.code))
+        }
+        _ => failure(&error, said(&error)),
+    })
+}
+
+async fn in_time<T>(
+    request: impl Future<Output = kube::Result<T>>,
+) -> Result<kube::Result<T>, KubernetesError> {
+    let answer = tokio::time::timeout(TIMEOUT, request).await;
+    answer.map_err(|_| KubernetesError::Unknown("the API server does not answer".to_owned()))
+}
+
+fn failure(error: &kube::Error, text: String) -> KubernetesError {
+    match error {
+        kube::Error::Api(status) if status.code < 500 && status.code != 429 => KubernetesError::Refused(text),
+        _ => KubernetesError::Unknown(text),
+    }
+}
+
+/// A merge patch for an object that exists, or a whole new ConfigMap.
+fn body(binding: &Binding, there: Option<&Object>, write: &ObjectWrite, mark: Option<&str>) -> Value {
+    let (mut data, mut binary_data) = (Map::new(), Map::new());
+    let is_binary =
+        |key: &String| binding.is_secret() || there.is_some_and(|there| there.binary.contains(key));
+    let is_there = |key: &String| there.is_some_and(|there| there.values.contains_key(key));
+    for (key, bytes) in &write.set {
+        match std::str::from_utf8(bytes) {
+            // What somebody has put into binaryData stays there.
+            Ok(text) if !is_binary(key) => drop(data.insert(key.clone(), text.into())),
+            _ => {
+                binary_data.insert(key.clone(), BASE64_STANDARD.encode(bytes).into());
+                if is_there(key) && !is_binary(key) {
+                    data.insert(key.clone(), Value::Null);
+                }
+            }
+        }
+    }
+    for key in &write.remove {
+        let of = if is_binary(key) { &mut binary_data } else { &mut data };
+        of.insert(key.clone(), Value::Null);
+    }
+    let mut metadata = json!({"name": binding.object_name()});
+    if let Some(mark) = mark {
+        metadata["annotations"] = BTreeMap::from([(annotation(), mark)]).into_iter().collect();
+    }
+    if let Some(there) = there {
+        metadata["resourceVersion"] = there.resource_version.as_str().into();
+    }
+    if binding.is_secret() {
+        return json!({"metadata": metadata, "data": binary_data});
+    }
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data, "binaryData": binary_data})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_in_data_and_anything_else_in_binary_data() {
+        let yaml = "{name: orders, namespace: shop, configMap: orders, path: /config, direction: both}";
+        let binding = serde_saphyr::from_str(yaml).unwrap();
+        let values = [("text", "a"), ("binary", "b"), ("old", "c")];
+        let there = Object {
+            uid: String::new(),
+            resource_version: "7".to_owned(),
+            values: values.map(|(key, value)| (key.to_owned(), Bytes::from(value))).into(),
+            binary: ["binary".to_owned(), "old".to_owned()].into(),
+            mark: None,
+        };
+        let set = [("text", &b"\xff"[..]), ("binary", b"text"), ("new", b"text")];
+        let set = set.map(|(key, value)| (key.to_owned(), Bytes::from_static(value))).into();
+        let write = ObjectWrite { set, remove: ["old".to_owned()].into() };
+        let patch = body(&binding, Some(&there), &write, Some("orders/1/7"));
+        assert_eq!(patch["data"], json!({"text": null, "new": "text"}));
+        assert_eq!(patch["binaryData"], json!({"text": "/w==", "binary": "dGV4dA==", "old": null}));
+        assert_eq!(patch["metadata"]["resourceVersion"], "7");
+        assert_eq!(patch["metadata"]["annotations"]["zoobridge.io/binding"], "orders/1/7");
+        let new = body(&binding, None, &write, Some("orders/1/0"));
+        assert_eq!(
+            (&new["data"]["binary"], &new["metadata"]["resourceVersion"]),
+            (&json!("text"), &Value::Null)
+        );
+    }
+}

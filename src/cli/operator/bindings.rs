@@ -1,0 +1,212 @@
+//! Bindings for `plan`, `diff`, `explain`, `status` and dry runs: what the bridge's own plan says of each key. Values
+//! are left out; `zoobridge config diff` shows those of ConfigMaps.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write as _};
+
+use anyhow::Context;
+use kube::Client;
+use serde::Serialize;
+use zk_client::Session;
+
+use super::Told;
+use super::sight::session;
+use super::table::table;
+use crate::api_error::with_causes;
+use crate::bindings::plan::{Binding, Fate, Reason, Refusals, Side, new_znode};
+use crate::bindings::{History, Sides};
+use crate::config::Config;
+use crate::format::printable;
+use crate::model::ServiceKey;
+use crate::plan::{Refused, Rules};
+
+/// The state of one binding.
+#[derive(Serialize)]
+pub(super) struct Bound {
+    pub(super) name: String,
+    /// As on the command line: `configmap/shop/orders`.
+    pub(super) object: String,
+    path: String,
+    /// The last revision.
+    pub(super) revision: Option<u64>,
+    pub(super) keys: Vec<Key>,
+    pub(super) refusals: Vec<Refused>,
+}
+
+#[derive(Serialize)]
+pub(super) struct Key {
+    pub(super) key: String,
+    /// `null` if ZooKeeper has no name for it.
+    pub(super) znode: Option<String>,
+    /// `null` if the binding leaves it alone.
+    pub(super) equal: Option<bool>,
+    because: &'static str,
+    pub(super) write: Option<Write>,
+}
+
+/// What the bridge would write now for one key.
+#[derive(Serialize, Clone)]
+pub(super) struct Write {
+    pub(super) op: &'static str,
+    side: Side,
+    /// The znode, or `data[KEY]` of the object.
+    pub(super) path: String,
+}
+
+/// Whether a name on the command line is that of a bound object.
+pub(super) fn is_object(key: &ServiceKey) -> bool {
+    let parts: Vec<_> = key.name.split('/').collect();
+    matches!(parts[..], ["configmap" | "secret", _, _])
+}
+
+/// The name of a binding's object on the command line.
+pub(super) fn key_of(binding: &Binding) -> ServiceKey {
+    let name = format!("{}/{}/{}", binding.kind().to_lowercase(), binding.namespace, binding.object_name());
+    ServiceKey::new("", &name)
+}
+
+/// Reads the selected bindings of an ensemble. One that cannot be read is a problem, and hides no other.
+pub(super) async fn read(
+    config: &Config,
+    client: &Client,
+    is_about: impl Fn(&ServiceKey) -> bool,
+) -> Told<Vec<Bound>> {
+    let mut told = Told::from(Vec::new());
+    let selected: Vec<_> = config.bound().filter(|binding| is_about(&key_of(binding))).collect();
+    if selected.is_empty() {
+        return told;
+    }
+    let session = match session(config).await {
+        Ok(session) => session,
+        Err(error) => return Told { problems: vec![with_causes(error.as_ref())], ..told },
+    };
+    for binding in selected {
+        match Bound::read(config, &config.rules, client, &session, binding).await {
+            Ok(bound) => told.what.push(bound),
+            Err(error) => told.problems.push(format!("binding {}: {error:#}", binding.name)),
+        }
+    }
+    let _ = session.close().await;
+    told
+}
+
+/// Reads the agreed states of a binding.
+pub(super) async fn history(
+    config: &Config,
+    session: &Session,
+    binding: &Binding,
+) -> anyhow::Result<History> {
+    session.sync("/").await.context("cannot read ZooKeeper")?;
+    let history = History::read(session, &config.own()?, &binding.name).await;
+    history.context("cannot read the history; it can only be read with the bridge's identity")
+}
+
+impl Bound {
+    /// Reads both sides, if a rule grants that.
+    pub(super) async fn read(
+        config: &Config,
+        rules: &Rules,
+        client: &Client,
+        session: &Session,
+        binding: &Binding,
+    ) -> anyhow::Result<Bound> {
+        let history = history(config, session, binding).await?;
+        if let Some(message) = binding.missing_rule(rules) {
+            let refusals = vec![Refused { reason: Reason::NotGranted.name(), message }];
+            return Ok(Bound { refusals, ..Bound::empty(binding, &history) });
+        }
+        let sides = Sides::read(client, session, binding, config.policy).await?;
+        Ok(Bound::new(binding, &history, &sides))
+    }
+
+    fn empty(binding: &Binding, history: &History) -> Bound {
+        Bound {
+            name: binding.name.clone(),
+            object: key_of(binding).name.to_string(),
+            path: binding.path.to_string(),
+            revision: history.last.as_ref().map(|last| last.number),
+            keys: Vec::new(),
+            refusals: Vec::new(),
+        }
+    }
+
+    pub(super) fn new(binding: &Binding, history: &History, sides: &Sides) -> Bound {
+        let plan = sides.plan(&sides.agreed(history), &Refusals::default());
+        let (values, znodes) = (sides.kubernetes(), sides.zookeeper());
+        let describe = |key: &String| {
+            let below = znodes.get(key).map(|(path, _)| path.clone()).or_else(|| new_znode(key));
+            let znode = below.map(|below| format!("{}/{below}", binding.path));
+            let (has_value, has_znode) = (values.contains_key(key), znodes.contains_key(key));
+            let fate = plan.fates.get(key).copied();
+            let write = match fate {
+                Some(Fate::Copied { from: Side::Kubernetes, .. }) => znode.clone().map(|path| Write {
+                    op: op(has_value, has_znode),
+                    side: Side::Zookeeper,
+                    path,
+                }),
+                Some(Fate::Copied { from: Side::Zookeeper, .. }) => Some(Write {
+                    op: op(has_znode, has_value),
+                    side: Side::Kubernetes,
+                    path: format!("data[{key}]"),
+                }),
+                _ => None,
+            };
+            let equal = (fate != Some(Fate::Foreign)).then_some(fate == Some(Fate::Equal));
+            Key { key: key.clone(), znode, equal, because: because(fate), write }
+        };
+        let keys: BTreeSet<_> = values.keys().chain(znodes.keys()).collect();
+        let keys = keys.into_iter().map(describe).collect();
+        let refusals = plan
+            .problems
+            .into_iter()
+            .map(|(subject, message)| Refused { reason: subject.reason.name(), message });
+        Bound { keys, refusals: refusals.collect(), ..Bound::empty(binding, history) }
+    }
+
+    /// What the bridge would write now.
+    pub(super) fn writes(&self) -> impl Iterator<Item = &Write> {
+        self.keys.iter().filter_map(|key| key.write.as_ref())
+    }
+
+    /// The keys that should be equal on both sides, and are not.
+    pub(super) fn different(&self) -> impl Iterator<Item = &String> {
+        self.keys.iter().filter(|key| key.equal == Some(false)).map(|key| &key.key)
+    }
+
+    /// Prints it for `explain`.
+    pub(super) fn explain(&self) -> io::Result<()> {
+        let Bound { name, object, path, keys, refusals, .. } = self;
+        let mut out = io::stdout();
+        writeln!(out, "binding {name}: {object} and {path}")?;
+        let row = |key: &Key| {
+            let equal = if key.equal == Some(true) { "yes" } else { "no" };
+            [format!("  {}", key.key), equal.to_owned(), key.because.to_owned()]
+        };
+        table(["  KEY", "EQUAL", "BECAUSE"], &keys.iter().map(row).collect::<Vec<_>>())?;
+        refusals
+            .iter()
+            .try_for_each(|it| writeln!(out, "refused ({}): {}", it.reason, printable(&it.message)))
+    }
+}
+
+fn op(is_in_source: bool, is_in_target: bool) -> &'static str {
+    match (is_in_source, is_in_target) {
+        (true, true) => "set",
+        (true, false) => "create",
+        (false, _) => "delete",
+    }
+}
+
+fn because(fate: Option<Fate>) -> &'static str {
+    match fate {
+        None => "it is refused",
+        Some(Fate::Equal) => "both sides have the same value",
+        Some(Fate::Foreign) => "only the side that is written has it, so it is left alone",
+        Some(Fate::Copied { from, replaces }) => match (from, replaces) {
+            (Side::Kubernetes, false) => "it has changed in Kubernetes, and ZooKeeper is not written yet",
+            (Side::Zookeeper, false) => "it has changed in ZooKeeper, and Kubernetes is not written yet",
+            (Side::Kubernetes, true) => "Kubernetes wins, and will replace a change in ZooKeeper",
+            (Side::Zookeeper, true) => "ZooKeeper wins, and will replace a change in Kubernetes",
+        },
+    }
+}

@@ -1,0 +1,147 @@
+//! A bound Secret: its values reach the znodes, and nothing else.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use k8s_openapi::api::core::v1::{Event, Secret};
+use kube::Api;
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use serde_json::json;
+use zk_client::RequestError;
+use zk_wire::acl::Acl;
+use zk_wire::codes::{CreateMode, ErrorCode};
+use zk_wire::request::{Request, SetAclRequest};
+use zoobridge::bindings::plan::Digest;
+
+use crate::authority::Authority;
+use crate::operators::Files;
+use crate::sides::Sides;
+use crate::world::{eventually, session};
+
+const ZNODE: &str = "/db/password";
+/// The tests' own client.
+const READER: &str = "ip:127.0.0.1:cdrwa";
+
+struct Bound {
+    sides: Sides,
+    files: Files,
+    secrets: Api<Secret>,
+}
+
+impl Bound {
+    /// A Secret with the password `first-value`, and the files of a bridge.
+    async fn new(more: &str) -> Bound {
+        let (dir, authority) = (tempfile::tempdir().unwrap(), Authority::new("test"));
+        authority.write_client(dir.path(), "bridge");
+        std::fs::write(dir.path().join("digest"), "bridge:x").unwrap();
+        std::fs::write(dir.path().join("key"), [7; 32]).unwrap();
+        let sides = Sides::with(authority.server(dir.path()), dir).await;
+        let (dir, secure) = (sides.dir.path().display(), sides.server.secure_client_address().unwrap());
+        let zookeeper = format!(
+            "connect: '{secure}', digestFile: {dir}/digest, \
+             tls: {{caFile: {dir}/ca.crt, certFile: {dir}/tls.crt, keyFile: {dir}/tls.key, serverName: zoo}}"
+        );
+        let rest = format!(
+            "rules: [{{formats: [], bindings: {{paths: [/db], secrets: [db]}}}}]\n\
+             bindings: [{{name: db, namespace: default, secret: db, hashKeyFile: {dir}/key, path: /db, {more}}}]"
+        );
+        let files = Files::of(&sides.kube, &zookeeper, &rest);
+        let secrets = Api::default_namespaced(sides.client.clone());
+        let empty = serde_json::from_value(json!({"metadata": {"name": "db"}})).unwrap();
+        secrets.create(&PostParams::default(), &empty).await.unwrap();
+        let bound = Bound { sides, files, secrets };
+        bound.set("first-value").await;
+        bound
+    }
+
+    async fn set(&self, value: &str) {
+        let patch = Patch::Merge(json!({"data": {"password": BASE64_STANDARD.encode(value)}}));
+        self.secrets.patch("db", &PatchParams::default(), &patch).await.unwrap();
+    }
+
+    async fn value(&self) -> Vec<u8> {
+        self.secrets.get("db").await.unwrap().data.unwrap().remove("password").unwrap().0
+    }
+
+    async fn events(&self) -> String {
+        let api: Api<Event> = Api::default_namespaced(self.sides.client.clone());
+        serde_json::to_string(&api.list(&ListParams::default()).await.unwrap().items).unwrap()
+    }
+
+    /// The names and data of all texts in the history, read with the bridge's identity.
+    async fn history(&self) -> String {
+        let directory = "/zoobridge/test/bindings/db/texts";
+        let (_, names) = self.files.run(&["zk", "ls", directory]).await;
+        let mut all = names.clone();
+        for name in names.lines().skip(1).filter_map(|line| line.split(' ').next()) {
+            all += &self.files.run(&["zk", "get", &format!("{directory}/{name}")]).await.1;
+        }
+        assert!(all.contains("password"), "{all}");
+        all
+    }
+}
+
+#[tokio::test]
+async fn values_go_both_ways_and_are_in_no_log_event_history_or_tool() {
+    let bound = Bound::new(&format!("direction: both, wins: kubernetes, acl: ['{READER}']")).await;
+    let (files, eye) = (&bound.files, session(bound.sides.zookeeper()).await);
+    let znode_is = async |value: &str| eye.get(ZNODE).await.unwrap().is_some_and(|(data, _)| data == value);
+    let bridge = files.start(&["--log", "trace", "run"]);
+    eventually(async || znode_is("first-value").await).await;
+    eye.set(ZNODE, "second-value", -1).await.unwrap();
+    eventually(async || bound.value().await == b"second-value").await;
+    bridge.stop().await;
+
+    eye.set(ZNODE, "losing-value", -1).await.unwrap();
+    bound.set("winning-value").await;
+    let mut printed = String::new();
+    for (command, code, expected) in [
+        ("plan --output json", 0, ZNODE),
+        ("diff", 3, ZNODE),
+        ("explain secret/default/db", 0, "Kubernetes wins"),
+        ("config diff db", 3, "zookeeper: (secret)"),
+        ("config diff db 2", 0, "since: (not kept)"),
+        ("config rollback db 1 --yes", 1, "keeps none of its values"),
+    ] {
+        let (found, text) = files.run(&command.split(' ').collect::<Vec<_>>()).await;
+        assert!(found == code && text.contains(expected), "{command}: {text}");
+        printed += &text;
+    }
+    let bridge = files.start(&["--log", "trace", "run"]);
+    eventually(async || znode_is("winning-value").await && bound.events().await.contains("ChangeReplaced"))
+        .await;
+    bridge.stop().await;
+    assert!(files.log().contains("ChangeReplaced"));
+    let places = [
+        ("tools", printed),
+        ("log", files.log()),
+        ("Events", bound.events().await),
+        ("history", bound.history().await),
+    ];
+    for value in ["first-value", "second-value", "losing-value", "winning-value"] {
+        for form in
+            [value.to_owned(), BASE64_STANDARD.encode(value), Digest::of(value.as_bytes()).to_string()]
+        {
+            for (place, text) in &places {
+                assert_eq!(text.lines().find(|line| line.contains(&form)), None, "{value} in {place}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_written_while_a_znode_is_open_to_everybody() {
+    let bound = Bound::new("direction: to-zookeeper").await;
+    let eye = session(bound.sides.zookeeper()).await;
+    for path in ["/db", ZNODE] {
+        eye.create(path, "", Acl::open(), CreateMode::Persistent).await.unwrap();
+    }
+    let _bridge = bound.files.bridge();
+    eventually(async || bound.events().await.contains("the ACL of /db gives rights to everybody")).await;
+    let closed = SetAclRequest { path: "/db".to_owned(), acl: vec![READER.parse().unwrap()], version: -1 };
+    eye.request(Request::SetAcl(closed)).await.unwrap();
+    let (code, text) = bound.files.run(&["explain", "secret/default/db"]).await;
+    assert!(code == 1 && text.contains("the ACL of /db/password gives"), "{text}");
+    // It still has version 0. The new one is for the bridge alone.
+    eye.delete(ZNODE, 0).await.unwrap();
+    eventually(async || matches!(eye.get(ZNODE).await, Err(RequestError::Refused(ErrorCode::NoAuth)))).await;
+}
