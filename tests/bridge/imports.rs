@@ -637,3 +637,38 @@ async fn a_registry_that_was_wiped_costs_no_endpoints() {
     world.until(kept[0], Some(&["10.1.0.2:80"])).await;
     assert_eq!(world.endpoints(kept[1]).await.unwrap(), ["10.1.0.1:80"]);
 }
+
+#[tokio::test]
+async fn a_registry_that_was_restored_from_a_backup_costs_no_address() {
+    let world = Imports::new(config(ROOT, "")).await;
+    let address = world.local.zookeeper();
+    world.register("old", "10.1.0.1:80").await;
+    world.until("old", Some(&["10.1.0.1:80"])).await;
+    let backup = tempfile::tempdir().unwrap();
+    let mut copy = std::process::Command::new("cp");
+    assert!(copy.arg("-R").arg(world.dir.path().join(".")).arg(backup.path()).status().unwrap().success());
+    let names: Vec<_> = (0..60).map(|number| format!("s{number}")).collect();
+    for name in &names {
+        world.register(name, "10.1.0.2:80").await;
+        world.until(name, Some(&["10.1.0.2:80"])).await;
+    }
+    let addresses = async |world: &Imports| -> Vec<_> {
+        let services = world.services().list(&ListParams::default()).await.unwrap().into_iter();
+        services.map(|service| (service.metadata.uid, service.spec.unwrap().cluster_ip)).collect()
+    };
+    let before = addresses(&world).await;
+    let Imports { local: Local { server, kube, client, bridge }, config, .. } = world;
+    server.stop().await.unwrap();
+    let server = server_at(address, backup.path()).await;
+    let eye = session(address).await;
+    assert_eq!(eye.children(ROOT).await.unwrap().unwrap().0, ["old"]);
+    let world = Imports { local: Local { server, kube, client, bridge }, eye, config, dir: backup };
+    // Its former endpoint goes when the brake is released.
+    world.register("s0", "10.1.0.3:80").await;
+    world.until("s0", Some(&["10.1.0.3:80"])).await;
+    world.until_status(|status| status.pending == 0).await;
+    for name in &names[1..] {
+        assert_eq!(world.endpoints(name).await.unwrap(), ["10.1.0.2:80"]);
+    }
+    assert_eq!(addresses(&world).await, before);
+}

@@ -340,6 +340,10 @@ impl Registry {
 
     /// Takes in the addresses of a host; `None` if there is no answer. Returns the directories that have changed.
     pub fn answer(&mut self, name: &HostName, addresses: Option<BTreeSet<IpAddr>>) -> BTreeSet<ZnodePath> {
+        // Most answers repeat the last one, and the search below goes through all instances.
+        if self.resolved.of(name).is_some_and(|old| addresses.as_ref().is_none_or(|new| new == old)) {
+            return BTreeSet::new();
+        }
         let places: BTreeSet<_> =
             self.names(None).filter(|(_, one)| *one == name).map(|(path, _)| path.clone()).collect();
         let has_changed = !places.is_empty() && self.resolved.answer(name, addresses);
