@@ -1,13 +1,15 @@
 # The two words of daily work: `make verify` reads, `make fix` writes.
 
-.PHONY: verify fix
+.PHONY: verify lint fix
 
-# What CI's first tier runs. Changes nothing.
-verify:
+# Changes nothing.
+verify: lint
+	cargo test --workspace
+
+lint:
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
-	cargo test --workspace
 
 # Formats, and applies what clippy can apply by itself.
 fix:

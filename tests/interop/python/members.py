@@ -5,6 +5,7 @@ lost, no session may expire, and no member may find a digest that differs.
 """
 
 import argparse
+import os
 import pathlib
 import shlex
 import signal
@@ -23,7 +24,9 @@ from kazoo.retry import KazooRetry
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent.parent
 APACHE = HERE.parent / "apache"
-CLASSES = f"{APACHE}/.build/jars/*:{APACHE}"
+# As `apache/run fetch` names it.
+JARS = f"jars-{os.environ.get('ZOOKEEPER_VERSION', '3.9.3')}".removesuffix("-3.9.3")
+CLASSES = f"{APACHE}/.build/{JARS}/*:{APACHE}"
 PATIENCE = 60
 
 
