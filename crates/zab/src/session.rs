@@ -8,6 +8,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
+use foldhash::fast::FixedState;
 use zk_wire::acl::Id;
 use zk_wire::ids::SessionId;
 
@@ -18,7 +19,7 @@ use crate::tree::watches::ConnectionId;
 #[derive(Debug)]
 pub struct Sessions {
     tick: Duration,
-    live: HashMap<SessionId, Session>,
+    live: HashMap<SessionId, Session, FixedState>,
     buckets: BTreeMap<Duration, BTreeSet<SessionId>>,
     next_id: i64,
 }
@@ -57,7 +58,7 @@ impl Sessions {
     pub fn new(tick: Duration, server_id: u8, wall_ms: i64) -> Self {
         let next_id =
             ((((wall_ms as u64) << 24) >> 8) as i64) & 0x00ff_ffff_ffff_ffff | (i64::from(server_id) << 56);
-        Sessions { tick, live: HashMap::new(), buckets: BTreeMap::new(), next_id }
+        Sessions { tick, live: HashMap::default(), buckets: BTreeMap::new(), next_id }
     }
 
     /// A fresh session id.

@@ -108,5 +108,8 @@ fn the_wires_manifest_has_nothing_impure() {
     let names: Vec<&str> =
         dependencies.lines().filter_map(|line| line.split(['.', ' ', '=']).next()).collect();
     let names: Vec<&str> = names.into_iter().filter(|name| !name.is_empty()).collect();
-    assert_eq!(names, ["adler2", "bytes", "crc32fast", "flate2", "md-5", "snap", "thiserror"]);
+    assert_eq!(
+        names,
+        ["adler2", "bytes", "crc32fast", "flate2", "md-5", "simd-adler32", "snap", "thiserror"]
+    );
 }

@@ -45,10 +45,19 @@ impl Digest {
         if path.starts_with("/zookeeper/") {
             return Digest::ZERO;
         }
+        let parts = [path.as_bytes(), data.unwrap_or_default(), &stat_bytes(stat)];
         let mut hasher = crc32fast::Hasher::new();
-        hasher.update(path.as_bytes());
-        hasher.update(data.unwrap_or_default());
-        hasher.update(&stat_bytes(stat));
+        // Each update has a fixed cost, which for a small znode is more than that of a copy.
+        let (mut joined, mut end) = ([0; 256], 0);
+        if parts.iter().map(|part| part.len()).sum::<usize>() <= joined.len() {
+            for part in parts {
+                joined[end..end + part.len()].copy_from_slice(part);
+                end += part.len();
+            }
+            hasher.update(&joined[..end]);
+        } else {
+            parts.iter().for_each(|part| hasher.update(part));
+        }
         Digest(i64::from(hasher.finalize()))
     }
 

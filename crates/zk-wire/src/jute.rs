@@ -142,6 +142,7 @@ impl<'a> Reader<'a> {
         DecodeError::new(self.offset, kind)
     }
 
+    #[inline]
     fn take(&mut self, needed: usize) -> Result<&'a [u8], DecodeError> {
         let left = self.remaining();
         if needed > left {
@@ -159,6 +160,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The length of a string, buffer or vector; `None` is null.
+    #[inline]
     fn length(&mut self) -> Result<Option<usize>, DecodeError> {
         let length: i32 = self.read()?;
         match length {
@@ -170,6 +172,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A string or buffer as it is there; `None` is null.
+    #[inline]
     pub(crate) fn sized(&mut self) -> Result<Option<&'a [u8]>, DecodeError> {
         let Some(length) = self.length()? else {
             return Ok(None);
@@ -301,11 +304,13 @@ impl<T: Jute> Jute for Vec<T> {
 
 /// Appends a length or count. Lengths above `i32::MAX` cannot occur: every producer is bounded by
 /// `jute.maxbuffer`.
+#[inline]
 pub(crate) fn write_length(length: usize, out: &mut Vec<u8>) {
     i32::try_from(length).expect("lengths are bounded by jute.maxbuffer").write(out);
 }
 
 /// Appends a string or buffer; `None` is null.
+#[inline]
 pub fn write_sized(bytes: Option<&[u8]>, out: &mut Vec<u8>) {
     match bytes {
         None => (-1i32).write(out),

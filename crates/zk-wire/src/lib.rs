@@ -9,6 +9,7 @@
 //! is kept as a number.
 
 pub mod acl;
+mod checksum;
 pub mod codes;
 pub mod connect;
 pub mod digest;

@@ -11,6 +11,7 @@ use std::io::{self, Read};
 
 pub use adler2::Adler32;
 
+use crate::checksum::Checksum;
 use crate::jute::{Jute, record, write_sized};
 
 record! {
@@ -56,7 +57,7 @@ pub const END_OF_RECORD: u8 = b'B';
 /// The checksum of an entry.
 #[must_use]
 pub fn adler32(entry: &[u8]) -> u32 {
-    adler2::adler32_slice(entry)
+    Checksum::of(entry).value()
 }
 
 /// Appends the record of one entry to `out`.
@@ -68,10 +69,9 @@ pub fn write_record(entry: &[u8], out: &mut Vec<u8>) {
 
 /// As [`write_record`], with a few bytes after the entry that ZooKeeper's readers ignore.
 pub fn write_record_and(entry: &[u8], more: &[u8], out: &mut Vec<u8>) {
-    let mut adler = Adler32::new();
-    adler.write_slice(entry);
-    adler.write_slice(more);
-    i64::from(adler.checksum()).write(out);
+    let mut adler = Checksum::of(entry);
+    adler.add(more);
+    i64::from(adler.value()).write(out);
     crate::jute::write_length(entry.len() + more.len(), out);
     out.extend_from_slice(entry);
     out.extend_from_slice(more);

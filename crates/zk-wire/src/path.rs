@@ -54,6 +54,7 @@ pub fn validate_component(name: &str) -> Result<(), PathError> {
     match name {
         "" => return Err(PathError::EmptyComponent),
         "." | ".." => return Err(PathError::Relative),
+        _ if name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'/') => return Ok(()),
         _ if name.contains('/') => return Err(PathError::Slash),
         _ => {}
     }
@@ -66,7 +67,7 @@ pub fn validate_component(name: &str) -> Result<(), PathError> {
 /// The parent of a path; `None` for the root. The path must be valid.
 #[must_use]
 pub fn parent(path: &str) -> Option<&str> {
-    match path.rfind('/')? {
+    match path.bytes().rposition(|byte| byte == b'/')? {
         0 if path.len() == 1 => None,
         0 => Some("/"),
         slash => Some(&path[..slash]),

@@ -10,10 +10,10 @@
 
 use std::io::{self, Read, Write};
 
-use adler2::Adler32;
 use bytes::Bytes;
 
 use crate::acl::{Acl, Id};
+use crate::checksum::Checksum;
 use crate::digest::{DIGEST_VERSION, Digest, TxnDigest};
 use crate::ids::{SessionId, Zxid};
 use crate::jute::{DecodeError, DecodeErrorKind, Jute, Reader, write_sized};
@@ -44,14 +44,14 @@ impl SnapshotTail {
 #[derive(Debug)]
 pub struct SnapshotWriter<W> {
     out: W,
-    adler: Adler32,
+    adler: Checksum,
     scratch: Vec<u8>,
 }
 
 impl<W: Write> SnapshotWriter<W> {
     /// A writer that has written nothing yet.
     pub fn new(out: W) -> Self {
-        SnapshotWriter { out, adler: Adler32::new(), scratch: Vec::new() }
+        SnapshotWriter { out, adler: Checksum::of(&[]), scratch: Vec::new() }
     }
 
     /// Writes the header, the sessions with their timeouts in milliseconds, and the ACLs by id.
@@ -87,7 +87,7 @@ impl<W: Write> SnapshotWriter<W> {
     /// # Errors
     /// `W` failed.
     pub fn encoded(&mut self, nodes: &[u8]) -> io::Result<()> {
-        self.adler.write_slice(nodes);
+        self.adler.add(nodes);
         self.out.write_all(nodes)
     }
 
@@ -119,13 +119,13 @@ impl<W: Write> SnapshotWriter<W> {
 
     fn seal(&mut self) -> io::Result<()> {
         self.flush_scratch()?;
-        i64::from(self.adler.checksum()).write(&mut self.scratch);
+        i64::from(self.adler.value()).write(&mut self.scratch);
         write_sized(Some(END.as_bytes()), &mut self.scratch);
         self.flush_scratch()
     }
 
     fn flush_scratch(&mut self) -> io::Result<()> {
-        self.adler.write_slice(&self.scratch);
+        self.adler.add(&self.scratch);
         self.out.write_all(&self.scratch)?;
         self.scratch.clear();
         Ok(())
@@ -256,7 +256,7 @@ impl<R: Read> SnapshotReader<R> {
     /// A reader at the start of a file. `limit` bounds each string and buffer, in bytes.
     pub fn new(input: R, limit: usize) -> Self {
         SnapshotReader {
-            input: Sealed { input, adler: Adler32::new(), offset: 0, limit },
+            input: Sealed { input, adler: Checksum::of(&[]), offset: 0, limit },
             part: Part::Header,
         }
     }
@@ -348,7 +348,7 @@ impl<R: Read> SnapshotReader<R> {
 #[derive(Debug)]
 struct Sealed<R> {
     input: R,
-    adler: Adler32,
+    adler: Checksum,
     offset: u64,
     limit: usize,
 }
@@ -418,7 +418,7 @@ impl<R: Read> Sealed<R> {
     }
 
     fn seal(&mut self) -> Result<(), SnapshotError> {
-        let (computed, offset) = (self.adler.checksum(), self.offset);
+        let (computed, offset) = (self.adler.value(), self.offset);
         let bytes: [u8; SEAL] = self.array("seal")?;
         check_seal(bytes, computed, offset)
     }
@@ -437,7 +437,7 @@ impl<R: Read> Sealed<R> {
     }
 
     fn consumed(&mut self, bytes: &[u8]) {
-        self.adler.write_slice(bytes);
+        self.adler.add(bytes);
         self.offset += bytes.len() as u64;
     }
 
@@ -455,7 +455,7 @@ impl<R: Read> Sealed<R> {
 struct Tail<'a> {
     bytes: &'a [u8],
     read: usize,
-    adler: Adler32,
+    adler: Checksum,
     start: u64,
 }
 
@@ -493,10 +493,10 @@ impl Tail<'_> {
         let Some(seal) = rest.first_chunk::<SEAL>() else {
             return Err(SnapshotError::Tail(left));
         };
-        self.adler.write_slice(part);
+        self.adler.add(part);
         let offset = self.start + (self.read + length) as u64;
-        check_seal(*seal, self.adler.checksum(), offset)?;
-        self.adler.write_slice(seal);
+        check_seal(*seal, self.adler.value(), offset)?;
+        self.adler.add(seal);
         self.read += length + SEAL;
         Ok(())
     }

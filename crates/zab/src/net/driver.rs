@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use foldhash::fast::FixedState;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -53,7 +54,7 @@ const MAX_BATCH: usize = 256;
 impl Driver {
     /// Runs until stopped, or until the log thread has ended.
     pub async fn run(mut self) {
-        let mut connections = HashMap::new();
+        let mut connections = HashMap::default();
         let mut batch = Vec::with_capacity(MAX_BATCH);
         let mut events = Vec::new();
         let mut snapshot: Option<SnapshotThread> = None;
@@ -131,22 +132,18 @@ impl Driver {
     /// Returns false if the log thread has ended.
     fn send_outputs(
         &mut self,
-        connections: &mut HashMap<ConnectionId, Handle>,
+        connections: &mut HashMap<ConnectionId, Handle, FixedState>,
         snapshot: &mut Option<SnapshotThread>,
     ) -> bool {
-        let mut gathering = Vec::new();
+        let (mut gathering, mut for_disk) = (Vec::new(), Vec::new());
         for output in self.core.outputs() {
             let (id, outgoing) = match output {
                 Output::Persist(entry) => {
-                    if self.log.send(LogRequest::Disk(Disk::Persist(entry))).is_err() {
-                        return false;
-                    }
+                    for_disk.push(Disk::Persist(entry));
                     continue;
                 }
                 Output::Disk(request) => {
-                    if self.log.send(LogRequest::Disk(request)).is_err() {
-                        return false;
-                    }
+                    for_disk.push(request);
                     continue;
                 }
                 Output::Peer(request) => {
@@ -156,6 +153,9 @@ impl Driver {
                     continue;
                 }
                 Output::Snapshot(head) => {
+                    if !hand_over(&self.log, &mut for_disk) {
+                        return false;
+                    }
                     let (before, tally) = (snapshot.take(), Arc::clone(&self.tally));
                     self.snapshot_at =
                         tally.logged_bytes().saturating_add(self.snapshots.due_after(head.zxid));
@@ -178,6 +178,9 @@ impl Driver {
                 gathering.push(id);
             }
         }
+        if !hand_over(&self.log, &mut for_disk) {
+            return false;
+        }
         if let Some(peers) = &mut self.peers {
             peers.flush();
         }
@@ -188,6 +191,12 @@ impl Driver {
         }
         true
     }
+}
+
+/// Gives these requests to the log thread together; it would begin a sync for the first one alone. Returns false if the
+/// thread has ended.
+fn hand_over(log: &mpsc::UnboundedSender<LogRequest>, requests: &mut Vec<Disk>) -> bool {
+    requests.is_empty() || log.send(LogRequest::Disk(std::mem::take(requests))).is_ok()
 }
 
 fn input(completion: Completion) -> Input {
@@ -282,8 +291,12 @@ mod tests {
         }
         .run()
         .await;
-        let logged = std::iter::from_fn(|| requests.try_recv().ok()).map(|request| match request {
-            LogRequest::Disk(Disk::Persist(entry)) => entry.header.op,
+        let logged = std::iter::from_fn(|| requests.try_recv().ok()).flat_map(|request| match request {
+            LogRequest::Disk(requests) => requests,
+            LogRequest::BeginSnapshot(..) => panic!("not an append"),
+        });
+        let logged = logged.map(|request| match request {
+            Disk::Persist(entry) => entry.header.op,
             _ => panic!("not an append"),
         });
         let ended = logged.into_iter().position(|op| op == OpCode::CloseSession);

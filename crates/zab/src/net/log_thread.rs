@@ -15,13 +15,13 @@ use crate::storage::{Purger, SnapshotSink, Storage, StorageError};
 /// A request to the thread. Requests are carried out in order.
 pub enum LogRequest {
     /// Of the core.
-    Disk(Disk),
+    Disk(Vec<Disk>),
     /// Begin a new log, then hand out a writer for the snapshot at this transaction.
     BeginSnapshot(Zxid, oneshot::Sender<(Box<dyn SnapshotSink>, Purger)>),
 }
 
-/// The most transactions that share a sync (`SyncRequestProcessor`).
-const MAX_BATCH: usize = 1000;
+/// With so many transactions a sync waits for no more (`SyncRequestProcessor`).
+const MAX_BATCH: u64 = 1000;
 
 /// Serves requests until the sender is dropped. After an error the caller must end the server, since no write can be
 /// acknowledged any more.
@@ -42,17 +42,21 @@ pub fn run(
     while let Some(first) = requests.blocking_recv() {
         let mut appended = 0;
         let more = std::iter::from_fn(|| requests.try_recv().ok());
-        let batch = std::iter::once(first).chain(more).take(MAX_BATCH);
-        for request in batch {
+        for request in std::iter::once(first).chain(more) {
             match request {
-                LogRequest::Disk(request) => {
-                    let bytes = keeper.carry_out(request, &mut completions)?;
-                    if bytes > 0 {
-                        tally.logged(bytes);
-                        appended += 1;
+                LogRequest::Disk(requests) => {
+                    for request in requests {
+                        let bytes = keeper.carry_out(request, &mut completions)?;
+                        if bytes > 0 {
+                            tally.logged(bytes);
+                            appended += 1;
+                        }
                     }
                 }
                 LogRequest::BeginSnapshot(zxid, reply) => begin_snapshot(keeper.storage(), zxid, reply)?,
+            }
+            if appended >= MAX_BATCH {
+                break;
             }
         }
         if let Some(took) = keeper.sync(&mut completions)? {

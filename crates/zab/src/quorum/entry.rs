@@ -16,6 +16,9 @@ pub struct Entry {
     bytes: OnceLock<Bytes>,
 }
 
+/// Room for a small transaction, so that its buffer need not grow step by step.
+const USUAL_BYTES: usize = 256;
+
 impl Entry {
     /// A transaction of this member's own.
     #[must_use]
@@ -41,7 +44,21 @@ impl Entry {
     /// The transaction, encoded.
     #[must_use]
     pub fn bytes(&self) -> Bytes {
-        self.bytes.get_or_init(|| self.txn.to_bytes().into()).clone()
+        self.encoded().clone()
+    }
+
+    /// The length of the encoded transaction, in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.encoded().len()
+    }
+
+    fn encoded(&self) -> &Bytes {
+        self.bytes.get_or_init(|| {
+            let mut bytes = Vec::with_capacity(USUAL_BYTES);
+            self.txn.write(&mut bytes);
+            bytes.into()
+        })
     }
 
     /// Appends the encoded transaction.

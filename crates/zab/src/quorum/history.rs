@@ -132,7 +132,7 @@ impl History {
         self.delivered = entry.zxid();
         self.done += 1;
         if self.kept > 0 {
-            self.done_bytes += entry.bytes().len();
+            self.done_bytes += entry.size();
         }
         while self.done > self.kept || self.done_bytes > KEPT_BYTES {
             let is_durable = |oldest: &mut Arc<Entry>| oldest.zxid() <= self.durable;
@@ -140,7 +140,7 @@ impl History {
             self.base = oldest.zxid();
             self.done -= 1;
             if self.kept > 0 {
-                self.done_bytes -= oldest.bytes().len();
+                self.done_bytes -= oldest.size();
             }
         }
         Some(entry)
@@ -159,7 +159,7 @@ impl History {
         self.done = kept;
         self.done_bytes = match self.kept {
             0 => 0,
-            _ => self.entries.iter().map(|entry| entry.bytes().len()).sum(),
+            _ => self.entries.iter().map(|entry| entry.size()).sum(),
         };
         self.base = self.base.min(zxid);
         (self.delivered, self.last, self.durable) = (zxid, zxid, zxid);

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use foldhash::fast::FixedState;
 use zk_wire::codes::{ErrorCode, OpCode};
 use zk_wire::connect::ConnectRequest;
 use zk_wire::ids::{SessionId, Zxid};
@@ -112,13 +113,13 @@ pub struct Core {
     pub(super) sessions: Sessions,
     passwords: Passwords,
     pub(super) watches: Watches,
-    pub(super) connections: HashMap<ConnectionId, Connection>,
+    pub(super) connections: HashMap<ConnectionId, Connection, FixedState>,
     /// The connection that waits for each transaction, in the order of the zxids.
     origins: VecDeque<(Zxid, ConnectionId)>,
     /// Connections whose next answer is a sync.
     syncing: VecDeque<ConnectionId>,
     /// Messages that came before their session was committed, or before their client had read enough.
-    early: HashMap<ConnectionId, VecDeque<Bytes>>,
+    early: HashMap<ConnectionId, VecDeque<Bytes>, FixedState>,
     /// Connections whose early messages may be handled now.
     going_on: Vec<ConnectionId>,
     pub(super) stats: Stats,
@@ -193,10 +194,10 @@ impl Core {
             pending: Pending::default(),
             passwords: Passwords::default(),
             watches,
-            connections: HashMap::new(),
+            connections: HashMap::default(),
             origins: VecDeque::new(),
             syncing: VecDeque::new(),
-            early: HashMap::new(),
+            early: HashMap::default(),
             going_on: Vec::new(),
             stats: Stats::default(),
             digests: DigestLog::default(),

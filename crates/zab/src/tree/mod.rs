@@ -25,7 +25,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use zk_wire::acl::{Acl, perms};
 use zk_wire::codes::{ErrorCode, EventType, OpCode};
 use zk_wire::digest::Digest;
@@ -310,7 +309,7 @@ impl Tree {
             Txn::Create(t) | Txn::Create2(t) => {
                 let owner = if t.ephemeral { header.session.0 } else { 0 };
                 let created =
-                    self.create(header, &t.path, t.data.clone(), &t.acl, owner, t.parent_cversion, events);
+                    self.create(header, &t.path, t.data.as_deref(), &t.acl, owner, t.parent_cversion, events);
                 match txn {
                     Txn::Create(_) => MultiResult::Create(t.path.clone()),
                     _ => MultiResult::Create2(t.path.clone(), created),
@@ -319,13 +318,13 @@ impl Tree {
             Txn::CreateContainer(t) => {
                 let owner = Owner::Container.persisted();
                 let stat =
-                    self.create(header, &t.path, t.data.clone(), &t.acl, owner, t.parent_cversion, events);
+                    self.create(header, &t.path, t.data.as_deref(), &t.acl, owner, t.parent_cversion, events);
                 MultiResult::Create2(t.path.clone(), stat)
             }
             Txn::CreateTtl(t) => {
                 let owner = Owner::Ttl(t.ttl_ms).persisted();
                 let stat =
-                    self.create(header, &t.path, t.data.clone(), &t.acl, owner, t.parent_cversion, events);
+                    self.create(header, &t.path, t.data.as_deref(), &t.acl, owner, t.parent_cversion, events);
                 MultiResult::Create2(t.path.clone(), stat)
             }
             Txn::Delete(t) | Txn::DeleteContainer(t) => {
@@ -333,7 +332,7 @@ impl Tree {
                 MultiResult::Delete
             }
             Txn::SetData(t) | Txn::Reconfig(t) => {
-                MultiResult::SetData(self.set_data(header, &t.path, t.data.clone(), t.version, events))
+                MultiResult::SetData(self.set_data(header, &t.path, t.data.as_deref(), t.version, events))
             }
             Txn::SetAcl(t) => MultiResult::SetData(self.set_acl(&t.path, &t.acl, t.version)),
             Txn::Check(_) => MultiResult::Check,
@@ -356,7 +355,7 @@ impl Tree {
         &mut self,
         header: &TxnHeader,
         path: &str,
-        data: Option<Bytes>,
+        data: Option<&[u8]>,
         acl: &[Acl],
         owner: i64,
         parent_cversion: i32,
@@ -383,8 +382,8 @@ impl Tree {
             ephemeral_owner: owner,
             ..StatPersisted::default()
         };
-        let bytes = length(data.as_deref());
-        self.put(key, data.as_deref(), acl_key, &stat, Some(parent));
+        let bytes = length(data);
+        self.put(key, data, acl_key, &stat, Some(parent));
         match QuotaNode::of(path) {
             Some(QuotaNode::Limits(about)) => self.quotas.add(about),
             Some(QuotaNode::Stats(about)) => self.count_usage(about),
@@ -392,7 +391,7 @@ impl Tree {
         }
         self.use_quota(path, 1, bytes);
         events.push(self.event(EventType::NodeCreated, path, acl_key, Some(parent)));
-        client_stat(&stat, data.as_deref(), 0)
+        client_stat(&stat, data, 0)
     }
 
     /// Raises the counters of the parent. A replay never lowers them (ZOOKEEPER-1269).
@@ -466,8 +465,7 @@ impl Tree {
         if self.get(CONFIG).is_some_and(|node| node.data() != Some(members.as_bytes())) {
             let header =
                 TxnHeader { session: SessionId::NONE, cxid: 0, zxid: version, time_ms, op: OpCode::Reconfig };
-            let data = Bytes::copy_from_slice(members.as_bytes());
-            self.set_data(&header, CONFIG, Some(data), -1, &mut Vec::new());
+            self.set_data(&header, CONFIG, Some(members.as_bytes()), -1, &mut Vec::new());
         }
     }
 
@@ -475,7 +473,7 @@ impl Tree {
         &mut self,
         header: &TxnHeader,
         path: &str,
-        data: Option<Bytes>,
+        data: Option<&[u8]>,
         version: i32,
         events: &mut Vec<Event>,
     ) -> Stat {
@@ -484,10 +482,10 @@ impl Tree {
         };
         let node = self.nodes.node(id);
         let acl = node.map(Node::acl).unwrap_or_default();
-        let more = length(data.as_deref()) - node.map_or(0, |node| length(node.data()));
+        let more = length(data) - node.map_or(0, |node| length(node.data()));
         self.data_bytes = self.data_bytes.saturating_add_signed(more);
         self.update(id, |nodes| {
-            nodes.set_data(id, data.as_deref(), |stat| {
+            nodes.set_data(id, data, |stat| {
                 stat.version = version;
                 stat.mzxid = header.zxid;
                 stat.mtime = header.time_ms;

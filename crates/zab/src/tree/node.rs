@@ -111,7 +111,7 @@ impl<'a> Node<'a> {
     /// The key of its ACL in the [`AclTable`](super::acl_table::AclTable).
     #[must_use]
     pub fn acl(self) -> i64 {
-        self.packed.content().0.acl
+        self.packed.acl()
     }
 
     /// Its stat as logs and snapshots contain it.

@@ -280,10 +280,23 @@ impl<'a> Packed<'a> {
 
     /// The number of its set of children, if it has any.
     pub(super) fn children(self) -> Option<u32> {
-        if self.flags() & flag::CHILDREN == 0 {
-            return None;
+        (self.flags() & flag::CHILDREN != 0).then(|| self.behind_birth().number() as u32)
+    }
+
+    /// The key of its ACL.
+    pub(super) fn acl(self) -> i64 {
+        if self.flags() & flag::ACL == 0 {
+            return OPEN_ACL;
         }
-        self.numbers_at().0.children
+        self.numbers_at().0.acl
+    }
+
+    /// The numbers behind czxid and ctime.
+    fn behind_birth(self) -> Reading<'a> {
+        let mut reading = Reading(self.split().1);
+        reading.number();
+        let age_bytes = if self.flags() & flag::OTHER_AGE == 0 { AGE_BYTES } else { 8 };
+        Reading(&reading.0[age_bytes..])
     }
 }
 

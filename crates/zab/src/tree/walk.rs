@@ -26,19 +26,23 @@ struct Level {
     length: usize,
     /// The last child visited.
     after: Option<NodeId>,
+    /// Its number when it was last seen. Another znode may have that by now.
+    id: Option<NodeId>,
 }
 
 impl Walk {
     /// The next znode with its path; the root's is empty, as in snapshots. `None` at the end.
     pub fn step<'a>(&'a mut self, tree: &'a Tree) -> Option<(&'a str, Node<'a>)> {
         if !std::mem::replace(&mut self.begun, true) {
-            self.levels.push(Level { length: 0, after: None });
+            self.levels.push(Level { length: 0, after: None, id: None });
             return Some(("", tree.get(ROOT)?));
         }
         loop {
             let level = self.levels.last_mut()?;
             self.path.truncate(level.length);
-            let parent = tree.get(&self.path);
+            let known = level.id.and_then(|id| tree.nodes.node(id));
+            let known = known.filter(|node| node.packed.path() == self.path.as_bytes());
+            let parent = known.or_else(|| tree.get(&self.path));
             let Some(child) = parent.and_then(|parent| parent.children.behind(level.after)) else {
                 self.levels.pop();
                 continue;
@@ -48,7 +52,7 @@ impl Walk {
                 self.path.clear();
                 self.path.push_str(node.path());
                 if !node.children.is_empty() {
-                    self.levels.push(Level { length: self.path.len(), after: None });
+                    self.levels.push(Level { length: self.path.len(), after: None, id: Some(child) });
                 }
                 return Some((&self.path, node));
             }
