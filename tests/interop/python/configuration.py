@@ -12,6 +12,7 @@ import argparse
 import json
 import re
 import signal
+import subprocess
 import time
 
 from cluster import ROOT, Cluster, eventually, java, run
@@ -60,8 +61,10 @@ class Configuration(Cluster):
         if self.kind == "ours":
             return super().run_server()
         port = self.server.split(":")[1]
-        start = f"'{ROOT}/tests/interop/apache/run' start '{self.directory}/apache' {port} && sleep infinity"
-        self.processes.start("server", "bash", "-c", start)
+        self.apache("start", port)
+
+    def apache(self, command, *words):
+        subprocess.run([ROOT / "tests/interop/apache/run", command, self.directory / "apache", *words], check=True)
 
     def start(self):
         self.start_server()
@@ -232,6 +235,8 @@ class Configuration(Cluster):
     def stop(self):
         # Its threads would keep this process running.
         self.kazoo.stop()
+        if self.kind == "apache":
+            self.apache("stop")
         super().stop()
 
     def verdict(self):
