@@ -208,8 +208,9 @@ class Scenario(Cluster):
     def kill_leader(self, when):
         before = self.holder()
         followed = self.end_leader(signal.SIGKILL)
+        # ZooKeeper may notice the leader's end before its Lease is over.
+        eventually(f"another replica than {before} holds the Lease", lambda: self.holder() != before)
         after = self.holder()
-        assert before != after, f"{before} still holds the Lease"
         print(f"  the leader is killed {when}: {followed}; the Lease was {before}'s and is {after}'s", flush=True)
         self.start_bridge()
 
