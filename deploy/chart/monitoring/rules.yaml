@@ -31,10 +31,12 @@ groups:
           summary: "Consumers cannot see {{ $value | humanizePercentage }} of the ready endpoints."
           description: "To see which ones: kubectl -n zoobridge exec deploy/zoobridge -- zoobridge verify"
           runbook: docs/runbook.md#zoobridgeendpointsmissing
+      # The last condition keeps the first registration of a new installation from raising it an hour later.
       - alert: ZoobridgeEndpointsMissing
         expr: >-
           avg_over_time(ensemble:zoobridge_missing_znodes:ratio[3d]) > 0.001
           and avg_over_time(ensemble:zoobridge_missing_znodes:ratio[6h]) > 0.001
+          and max_over_time(ensemble:zoobridge_missing_znodes:ratio[30m]) > 0
         for: 1h
         labels: {severity: warning}
         annotations: *missing

@@ -45,7 +45,7 @@ tests:
     input_series:
 {series}
     promql_expr_test:
-      - expr: group by (alertname) (last_over_time(ALERTS{{alertstate="firing"}}[{minutes}m]))
+      - expr: group by ({labels}) (last_over_time(ALERTS{{alertstate="firing"}}[{minutes}m]))
         eval_time: {minutes}m
         exp_samples:
 {alerts}
@@ -60,6 +60,9 @@ class Incident:
     # From the beginning to the fault.
     calm_seconds = 120
     replicas = 2
+    pods = 10
+    # Of all alerts, if that matters.
+    severity = ""
     change_seconds = 30.0
     # The address of the status page.
     page = "none"
@@ -67,7 +70,6 @@ class Incident:
     def __init__(self, directory):
         self.directory = directory
         self.processes = Processes(directory)
-        self.pods = 10
         self.series: dict[str, list[float | None]] = {}
         self.scrapes = 0
 
@@ -158,8 +160,10 @@ class Incident:
     def test(self):
         """The test for promtool. An alert counts if it has fired at any time."""
         series = (f"      - {{series: '{name}', values: '{values(found)}'}}" for name, found in sorted(self.series.items()))
-        alerts = (f"          - {{labels: '{{alertname=\"{alert}\"}}', value: 1}}" for alert in sorted(self.alerts))
+        severity = f', severity="{self.severity}"' if self.severity else ""
+        alerts = (f"          - {{labels: '{{alertname=\"{alert}\"{severity}}}', value: 1}}" for alert in sorted(self.alerts))
         return TEST.format(
+            labels="alertname, severity" if self.severity else "alertname",
             what=self.__doc__,
             rules=os.path.relpath(RULES, ROOT / "tests/interop/alerts"),
             seconds=SCRAPE_SECONDS,
@@ -170,9 +174,9 @@ class Incident:
 
 
 class Quiet(Incident):
-    """Twenty minutes in which nothing goes wrong."""
+    """An hour in which nothing goes wrong."""
 
-    minutes = 20
+    minutes = 62
 
 
 class BridgesGone(Incident):
@@ -250,9 +254,10 @@ class ConfigMistaken(Incident):
 class ZookeeperSlow(Incident):
     """The server stands still again and again, as on a disk that is too slow."""
 
-    alerts = ("ZoobridgeChangesLate",)
+    alerts: tuple[str, ...] = ("ZoobridgeChangesLate",)
     minutes = 10
     change_seconds = 1.0
+    running_seconds = 1
 
     def fault(self):
         threading.Thread(target=self.halt, daemon=True).start()
@@ -262,10 +267,36 @@ class ZookeeperSlow(Incident):
             self.signal("server", signal.SIGSTOP)
             time.sleep(2)
             self.signal("server", signal.SIGCONT)
-            time.sleep(1)
+            time.sleep(self.running_seconds)
 
 
-INCIDENTS = {re.sub("(?<!^)([A-Z])", r"-\1", kind.__name__).lower(): kind for kind in Incident.__subclasses__()}
+class FewMissing(DirectoryClosed):
+    """Two of 500 endpoints cannot be published for an hour: too few for the critical alert."""
+
+    minutes = 62
+    calm_seconds = 0
+    pods = 498
+    severity = "warning"
+
+    def start(self, ports):
+        super().start(ports)
+        # The first registration, in which all endpoints are missing, is no part of this incident.
+        time.sleep(5)
+
+
+class FewLate(ZookeeperSlow):
+    """For an hour, one change in twenty is late: too few for the critical alert."""
+
+    # The endpoint of a late change is missing meanwhile, and is one of only ten.
+    alerts = ("ZoobridgeChangesLate", "ZoobridgeEndpointsMissing")
+    minutes = 63
+    calm_seconds = 45
+    running_seconds = 18
+    severity = "warning"
+
+
+KINDS = [kind for base in Incident.__subclasses__() for kind in (base, *base.__subclasses__())]
+INCIDENTS = {re.sub("(?<!^)([A-Z])", r"-\1", kind.__name__).lower(): kind for kind in KINDS}
 
 
 def used():
