@@ -15,7 +15,7 @@ config:
 # A Secret with the files that config names in /etc/zoobridge/zookeeper, such as digest or ca.crt.
 credentials: ""
 
-# Of each replica of the bridge. 10,000 Services with 150,000 endpoints need 214 MB.
+# Of each replica of the bridge. The limit is enough for 10,000 Services (docs/benchmarks.md).
 resources:
   requests: {cpu: 50m, memory: 64Mi}
   limits: {memory: 512Mi}

@@ -37,8 +37,9 @@ func (r runtime) image(pod *core.Pod) string {
 // volumes is the folder of what pods have mounted.
 func (r runtime) volumes() string { return filepath.Join(r.dir, "volumes") }
 
-// begin is run in the namespaces of a pod: it mounts each volume into the root, and becomes the program.
+// begin is run in the namespaces of a pod: it mounts /proc and each volume into the root, and becomes the program.
 const begin = `root=$1; shift
+mkdir -p "$root/proc"; mount -t proc -o ro proc "$root/proc"
 while [ "$1" != -- ]; do mount --bind "$1" "$root$2"; shift 2; done; shift
 exec env -i "$@"`
 
