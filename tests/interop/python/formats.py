@@ -58,6 +58,9 @@ CONVERGE_SECONDS = 60
 # A member that goes between Finagle's list and its read leaves all as it was, until Finagle reads again 20 to 140 s
 # later (`ServiceDiscoverer.retryJitter`).
 FINAGLE_SECONDS = CONVERGE_SECONDS + 140
+# When all providers are replaced at once, dubbo2.js fails calls until it has connected to a new one. Its error then names
+# that provider. After a gap in the registry it would name none.
+STILL_CONNECTING = re.compile(r"Could not find any agent worker with \S+ agentList: \S+:20880")
 
 
 def dubbo(module, step):
@@ -292,16 +295,15 @@ def steps(plane, bridge, consumers):
     plane.service({**ANNOTATIONS, **slower})
     time.sleep(8)
     come_to_know("parameters changed", [PODS[0], PODS[2]])
+    no_call_failed(consumers)
     plane.ready([PODS[3]])
     come_to_know("all were replaced", [PODS[3]])
-    no_call_failed(consumers)
     plane.service({**ANNOTATIONS, **slower}, type="ExternalName", externalName=EXTERNAL_NAME)
     come_to_know("it became an alias", [PODS[1]])
     plane.ready([PODS[4]])
     plane.service({**ANNOTATIONS, **slower}, type="ClusterIP")
     come_to_know("it is an alias no more", [PODS[4]])
-    # dubbo2.js reads a change 2 s late, so it never sees both, and lets go of the one before it has connected to the other.
-    no_call_failed([consumer for consumer in consumers if consumer.name != "dubbo2js"])
+    no_call_failed(consumers, excused=STILL_CONNECTING.search)
     for consumer in consumers:
         consumer.settled += len(consumer.failures())
     plane.ready([])
@@ -314,9 +316,9 @@ def steps(plane, bridge, consumers):
     come_to_know("there was none for a while", [PODS[0], PODS[5]])
 
 
-def no_call_failed(consumers):
+def no_call_failed(consumers, excused=lambda _: False):
     for consumer in consumers:
-        failures = consumer.failures()
+        failures = [failure for failure in consumer.failures() if not excused(failure)]
         assert not failures, f"{consumer.name}: {failures[:3]}"
 
 
