@@ -55,6 +55,8 @@ pub(super) struct Learning {
     /// The last transaction that is known to be committed.
     committed: Zxid,
     acknowledged: Zxid,
+    /// Has this member told the leader that it has no data, to get an image?
+    asks_for_image: bool,
     /// An image of the tree up to this transaction is on its way.
     image: Option<Zxid>,
     /// While the log is cut or replaced, what the leader sends waits.
@@ -88,6 +90,7 @@ impl Learning {
             longest: usize::MAX,
             committed: Zxid::ZERO,
             acknowledged: Zxid::ZERO,
+            asks_for_image: false,
             image: None,
             held: None,
             heard: now,
@@ -258,6 +261,9 @@ impl Learning {
                     return Err("the leader's epoch is too old");
                 }
             }
+            (Phase::Positioned, Packet::Diff(_)) if self.asks_for_image => {
+                return Err("this member needs an image, and the leader has sent only transactions");
+            }
             (Phase::Positioned, Packet::Diff(_)) => {
                 // The leader has confirmed all that this member has logged, and sends no `COMMIT` for it.
                 self.committed = member.history.last();
@@ -406,7 +412,8 @@ impl Learning {
         self.phase = Phase::Positioned;
         // A log that cannot be cut is no reason to keep a later epoch waiting: without this member there may be no quorum
         // to agree on it.
-        let position = match member.needs_image && (epoch == ACCEPTED_BEFORE || member.differed > 0) {
+        self.asks_for_image = member.needs_image && (epoch == ACCEPTED_BEFORE || member.differed > 0);
+        let position = match self.asks_for_image {
             true => Packet::AckEpoch { last: Zxid::ZERO, epoch: ACCEPTED_BEFORE },
             false => Packet::AckEpoch { last: member.logged(), epoch },
         };

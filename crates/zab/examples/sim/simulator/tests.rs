@@ -40,10 +40,18 @@ fn ensembles_keep_their_promises_whatever_fails() {
     assert!(is_enough(&counts), "{counts}");
 }
 
-/// No quorum could form while a voter had a log that could not be cut.
+/// Seeds that have failed, and why.
+const FAILED_ONCE: &[(u64, &str)] = &[
+    (3_641, "no quorum formed while a voter had a log that could not be cut"),
+    (4_000_112, "a member kept uncommitted data, because a leader without data sent no image"),
+    (2_766_600_344, "the simulator reordered requests when a pause ended early"),
+];
+
 #[test]
-fn a_majority_is_enough_also_if_one_of_it_needs_an_image() {
-    assert_eq!(run(3_641, STEPS, None).err(), None);
+fn seeds_that_have_failed_pass() {
+    for &(seed, fault) in FAILED_ONCE {
+        assert_eq!(run(seed, STEPS, None).err(), None, "earlier, {fault}\nrepeat it with: {}", repeat(seed));
+    }
 }
 
 #[test]

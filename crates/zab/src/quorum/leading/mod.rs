@@ -316,6 +316,8 @@ impl Leading {
         let Some(learner) = self.learners.get_mut(&link) else { return };
         let (last, history) = (learner.last, &member.history);
         match history.plan(last) {
+            // This is how a learner asks for an image. It must drop its data, also if this leader has none.
+            _ if last == Zxid::ZERO && !learner.has_promised => self.send_image(member, link, commands),
             Plan::Diff(from) => self.join(member, link, Packet::Diff(history.delivered()), from, commands),
             Plan::Trunc(to) => self.join(member, link, Packet::Trunc(to), to, commands),
             Plan::Older if last == Zxid::ZERO => self.send_image(member, link, commands),

@@ -164,3 +164,18 @@ fn what_happens_during_an_image_follows_it() {
     let [proposed, new_leader] = ["Proposal", "NewLeader"].map(|word| told.find(word).unwrap());
     assert!(proposed < new_leader && quorum.history().delivered() == end, "{told}");
 }
+
+/// Apache's leader sends such a DIFF while it has no transactions.
+#[test]
+fn a_member_that_asks_for_an_image_refuses_a_diff() {
+    let (mut quorum, link) = (member(Zxid::new(1, 1), 0), LinkId(1));
+    quorum.member.needs_image = true;
+    quorum.role = Role::Learning(Learning::new(NOW, &quorum.member, Sid(3), &mut Vec::new()));
+    handle(&mut quorum, Event::Opened(link, Port::Quorum, Some(Sid(3))));
+    handle(
+        &mut quorum,
+        Event::Packet(link, Packet::LeaderInfo { epoch: 1, protocol: 0x10000, longest: None }),
+    );
+    let told = handle(&mut quorum, Event::Packet(link, Packet::Diff(Zxid::ZERO)));
+    assert!(told.contains("HangUp") && told.contains("Retire"), "{told}");
+}

@@ -48,7 +48,10 @@ impl World {
             }
             Fault::SlowDisk => place.slow_until = now + self.chance.micros(100_000, 3_000_000),
             Fault::ClockStep => place.wall_error += self.chance.below(20_000_000) as i64 - 10_000_000,
-            Fault::Pause => place.paused_until = now + self.chance.micros(10_000, 3_000_000),
+            // A pause never ends earlier than planned: new messages would overtake those that wait for its end.
+            Fault::Pause => {
+                place.paused_until = place.paused_until.max(now + self.chance.micros(10_000, 3_000_000));
+            }
             Fault::Break => self.break_one(),
             Fault::Isolation => {
                 let ways = 1 + self.chance.below(3);
