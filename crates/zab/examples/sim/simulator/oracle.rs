@@ -137,15 +137,15 @@ impl Oracle {
         at == zxid
     }
 
-    /// A new leader's log has the whole sequence.
-    pub fn primary_integrity(&self, member: usize, end: Zxid) -> Result<(), Violation> {
-        if self.has(end, self.last()) {
-            return Ok(());
+    /// A new leader's log has all that earlier epochs have committed. A later epoch may have begun already, if the
+    /// acknowledgements were late. Then this leader can commit nothing: [`Oracle::prefix_consistency`] checks that.
+    pub fn primary_integrity(&self, member: usize, epoch: u32, end: Zxid) -> Result<(), Violation> {
+        match self.sequence.iter().rfind(|(zxid, _)| zxid.epoch() <= epoch) {
+            Some(&(last, _)) if !self.has(end, last) => {
+                Err(format!("PrimaryIntegrity: member {member} leads with a log up to {end}, without {last}"))
+            }
+            _ => Ok(()),
         }
-        Err(format!(
-            "PrimaryIntegrity: member {member} leads with a log up to {end}, without {}",
-            self.last()
-        ))
     }
 
     /// A serving member has applied everything up to `end`. What is new extends the sequence. Returns how much that is.

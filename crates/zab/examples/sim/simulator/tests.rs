@@ -44,6 +44,7 @@ fn ensembles_keep_their_promises_whatever_fails() {
 const FAILED_ONCE: &[(u64, &str)] = &[
     (3_641, "no quorum formed while a voter had a log that could not be cut"),
     (4_000_112, "a member kept uncommitted data, because a leader without data sent no image"),
+    (4_006_744, "the simulator expected transactions of a later epoch at a leader that was late"),
     (2_766_600_344, "the simulator reordered requests when a pause ended early"),
 ];
 

@@ -106,8 +106,9 @@ impl World {
         if was != serves && serves == Some(Serving::Leader) {
             self.counts.add("terms");
             self.peaceful_since = self.peaceful_since.map(|_| self.now);
-            self.oracle.leadership(life.core.quorum().epochs().current, member)?;
-            self.oracle.primary_integrity(member, life.core.quorum().last())?;
+            let epoch = life.core.quorum().epochs().current;
+            self.oracle.leadership(epoch, member)?;
+            self.oracle.primary_integrity(member, epoch, life.core.quorum().last())?;
         }
         let new = self.oracle.total_order(member, applied)?;
         if new > 0 {
