@@ -1,4 +1,4 @@
-//! The commands (`org.apache.zookeeper.server.admin.Commands`): their names, and the answers of a single server.
+//! The commands (`org.apache.zookeeper.server.admin.Commands`): their names and their answers.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -13,6 +13,7 @@ use zab::server::stats::millis;
 use zab::server::{version, words};
 use zk_wire::ids::SessionId;
 
+use super::ensemble;
 use super::json::{Member, Object};
 
 /// A command.
@@ -104,6 +105,7 @@ impl Command {
     ) -> Option<Object> {
         let object = Object::default();
         let facts = &reporter.facts;
+        let membership = || reporter.ask(|core| core.membership());
         Some(match self {
             Command::ConnectionStatReset => {
                 reporter.ask(|core| core.reset_connection_stats()).await?;
@@ -117,13 +119,15 @@ impl Command {
                 reporter.ask(|_| ()).await?;
                 object
             }
-            // A single server has no observers and no other members.
+            // Connections of observers have no counters here.
             Command::ObserverConnectionStatReset => object,
-            Command::Observers => object.with("synced_observers", 0).with("observers", json!([])),
-            Command::Leader => object.with("error", "server is not initialized"),
-            Command::VotingView => object.with("current_config", Object::default()),
-            Command::Zabstate => object.with("voting", false).with("zabstate", ""),
-            Command::IsReadOnly => object.with("read_only", false),
+            Command::Observers => ensemble::observers(membership().await?),
+            Command::Leader => ensemble::leader(membership().await?),
+            Command::VotingView => ensemble::voting_view(membership().await?),
+            Command::Zabstate => ensemble::zabstate(membership().await?),
+            Command::IsReadOnly => {
+                object.with("read_only", reporter.ask(|core| core.view().is_read_only()).await?)
+            }
             Command::Configuration => {
                 let of_disk = reporter.clone();
                 let settings =
@@ -282,7 +286,11 @@ fn state(view: &View) -> &'static str {
 
 async fn monitor(reporter: &Reporter) -> Option<Object> {
     let report = reporter.report().await?;
-    let object = Object::default().with("version", version::full()).with("server_state", state(&report.view));
+    let mut object =
+        Object::default().with("version", version::full()).with("server_state", state(&report.view));
+    if let Some(state) = report.view.peer_state() {
+        object.put("peer_state", state);
+    }
     let numbers = report.metrics.iter().flat_map(|metric| metric.numbers());
     Some(numbers.fold(object, |object, (name, number)| object.with(name, value(number))))
 }
@@ -324,7 +332,7 @@ async fn server_stats(reporter: &Reporter) -> Option<Object> {
     Some(
         Object::default()
             .with("version", version::full())
-            .with("read_only", false)
+            .with("read_only", report.view.is_read_only())
             .with("server_stats", server)
             .with("client_response", response)
             .with("node_count", znodes),

@@ -4,6 +4,7 @@
 //! snapshots need credentials. So it listens on loopback unless the configuration says otherwise.
 
 mod commands;
+mod ensemble;
 mod json;
 mod snapshot;
 

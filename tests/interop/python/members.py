@@ -59,16 +59,19 @@ class Member:
             self.process.wait()
             self.process = None
 
-    def word(self, word):
-        """The answer as a dictionary; empty if it does not serve."""
+    def text(self, word):
+        """The answer to a four-letter word; empty if the member does not listen."""
         try:
             with socket.create_connection(("127.0.0.1", self.port), 5) as stream:
                 stream.settimeout(10)
                 stream.sendall(word.encode())
-                text = b"".join(iter(lambda: stream.recv(65536), b"")).decode()
+                return b"".join(iter(lambda: stream.recv(65536), b"")).decode()
         except OSError:
-            return {}
-        pairs = (line.split("\t" if word == "mntr" else ": ", 1) for line in text.splitlines())
+            return ""
+
+    def word(self, word):
+        """The answer as a dictionary; empty if it does not serve."""
+        pairs = (line.split("\t" if word == "mntr" else ": ", 1) for line in self.text(word).splitlines())
         return {pair[0]: pair[1] for pair in pairs if len(pair) == 2}
 
 

@@ -233,7 +233,7 @@ impl Facts {
             ("maxSessionTimeout", "max_session_timeout", number(config.max_session_timeout_ms.into())),
             ("clientPortListenBacklog", "client_port_listen_backlog", number(-1)),
             // `ZooKeeperServer.getServerId`: a standalone server has none.
-            ("serverId", "server_id", number(0)),
+            ("serverId", "server_id", number(config.ensemble.as_ref().map_or(0, |ensemble| ensemble.me.0))),
         ]
     }
 }

@@ -73,7 +73,7 @@ impl Words {
             b"hash" => words::hash(&reporter.ask(|core| core.digests()).await?),
             b"mntr" => {
                 let report = reporter.report().await?;
-                words::mntr(report.view.mode?, &report.metrics)
+                words::mntr(report.view.mode?, report.view.peer_state(), &report.metrics)
             }
             b"crst" => {
                 reporter.ask(|core| core.reset_connection_stats()).await?;
@@ -84,7 +84,11 @@ impl Words {
                 "Server stats reset.\n".to_owned()
             }
             b"dirs" => self.of_disk(|words| words.dirs()).await?,
-            b"conf" => self.of_disk(|words| words.conf()).await?,
+            b"conf" => {
+                let membership = reporter.ask(|core| core.membership()).await?;
+                self.of_disk(|words| words.conf()).await?
+                    + &membership.map(|own| own.conf()).unwrap_or_default()
+            }
             b"envi" => {
                 let entries = self.of_disk(|_| process::environment()).await?;
                 format!("Environment:\n{}", words::pairs(entries))

@@ -293,6 +293,15 @@ impl Quorum {
         }
     }
 
+    /// The observers that are in sync with this member, if it leads.
+    #[must_use]
+    pub fn observers(&self) -> Vec<Sid> {
+        match &self.role {
+            Role::Leading(leading) => leading.observers(),
+            _ => Vec::new(),
+        }
+    }
+
     /// The epochs on disk.
     #[must_use]
     pub fn epochs(&self) -> Epochs {

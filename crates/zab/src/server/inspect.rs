@@ -35,6 +35,8 @@ pub struct View {
     pub local_sessions: usize,
     /// As what the server serves: `standalone`, `leader`, `follower`, `observer` or `read-only`. `None` without a leader.
     pub mode: Option<&'static str>,
+    /// The number of voters, if this server is a member that has a leader.
+    pub voters: Option<u64>,
     /// Who follows this server, if it leads others.
     pub learners: Option<Learners>,
     /// The last transaction applied.
@@ -51,6 +53,25 @@ pub struct View {
     pub watches: usize,
     /// Bytes of paths and data.
     pub data_bytes: u64,
+}
+
+impl View {
+    /// The role and the phase of ZAB, if this server is a member that has a leader (`QuorumPeer.getDetailedPeerState`).
+    #[must_use]
+    pub fn peer_state(&self) -> Option<&'static str> {
+        match self.mode? {
+            "leader" => Some("leading - broadcast"),
+            "follower" => Some("following - broadcast"),
+            "observer" => Some("observing - broadcast"),
+            _ => None,
+        }
+    }
+
+    /// Does this server serve reads without a leader?
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        self.mode == Some("read-only")
+    }
 }
 
 /// A connection.
@@ -105,6 +126,7 @@ impl Core {
     /// Sizes and counters.
     #[must_use]
     pub fn view(&self) -> View {
+        let has_leader = self.config.ensemble.is_some() && self.quorum.leader().is_some();
         View {
             stats: self.stats,
             read_quantiles: self.read_latency.quantiles(),
@@ -114,6 +136,7 @@ impl Core {
             sessions: self.tree.sessions().len(),
             local_sessions: self.sessions.len().saturating_sub(self.tree.sessions().len()),
             mode: self.mode(),
+            voters: has_leader.then(|| self.quorum.tally().active().voters().count() as u64),
             learners: self.quorum.learners(),
             zxid: self.tree.last_zxid(),
             // `DataTree` stores the root under two names.

@@ -54,6 +54,11 @@ pub fn of_core(view: &View) -> Vec<Metric> {
         counter("stale_sessions_expired", "Sessions that have expired.", stats.expired),
         counter("prep_processor_request_queued", "Requests that were prepared.", stats.latency.count()),
         counter("sync_processor_request_queued", "Transactions that were logged.", stats.proposed),
+        counter(
+            "looking_count",
+            "Times that this member has lost its leader or its leadership.",
+            stats.leaders_lost,
+        ),
         summary("node_created_watch_count", "Watches that a create fired.", stats.fired.created),
         summary("node_deleted_watch_count", "Watches that a delete fired.", stats.fired.deleted),
         summary("node_changed_watch_count", "Watches that new data fired.", stats.fired.changed),
@@ -88,14 +93,15 @@ pub fn of_ensemble(view: &View) -> Vec<Metric> {
             Metric::gauge("synced_observers", "Observers that serve clients.", learners.observers.into()),
         ]
     });
-    is_out.into_iter().chain(learners.into_iter().flatten()).collect()
+    let voters = view.voters.map(|voters| Metric::gauge("quorum_size", "Members that vote.", voters.into()));
+    is_out.into_iter().chain(voters).chain(learners.into_iter().flatten()).collect()
 }
 
-/// Metrics of parts of Apache's server that do not exist here, such as other members, caches and Netty. They are always
+/// Metrics of Apache's server that are not measured here, such as those of its queues, caches and Netty. They are always
 /// zero. Dashboards ask for them.
 #[must_use]
 pub fn of_absent_parts() -> Vec<Metric> {
-    const HELP: &str = "Always 0: this server does not have the part of Apache's that counts it.";
+    const HELP: &str = "Always 0: this server does not measure it.";
     let counters = ABSENT_COUNTERS.iter().map(|name| Metric::counter(name, HELP, 0));
     let summaries = ABSENT_SUMMARIES.iter().map(|name| Metric::summary(name, HELP, Spread::default()));
     let distributions = ABSENT_DISTRIBUTIONS.iter().map(|name| Metric {
@@ -120,7 +126,6 @@ const ABSENT_COUNTERS: &[&str] = &[
     "large_requests_rejected",
     "learner_commit_received_count",
     "learner_proposal_received_count",
-    "looking_count",
     "proposal_count",
     "quit_leading_due_to_disloyal_voter",
     "request_commit_queued",

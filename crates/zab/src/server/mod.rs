@@ -5,6 +5,7 @@ pub mod connection;
 pub mod core;
 pub mod digests;
 pub mod inspect;
+pub mod membership;
 pub mod metric;
 pub mod metrics;
 pub mod namespaces;

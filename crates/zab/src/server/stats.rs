@@ -40,6 +40,8 @@ pub struct Stats {
     pub expired: u64,
     /// Transactions that were logged.
     pub proposed: u64,
+    /// How often this member has lost its leader, or its leadership.
+    pub leaders_lost: u64,
     /// Notifications for each kind of change.
     pub fired: Fired,
 }

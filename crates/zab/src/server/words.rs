@@ -55,8 +55,11 @@ pub fn cons(connections: &[ConnectionView]) -> String {
 
 /// `mntr`.
 #[must_use]
-pub fn mntr(mode: &str, metrics: &[Metric]) -> String {
+pub fn mntr(mode: &str, peer_state: Option<&str>, metrics: &[Metric]) -> String {
     let mut text = format!("zk_version\t{}\nzk_server_state\t{mode}\n", version::full());
+    if let Some(state) = peer_state {
+        let _ = writeln!(text, "zk_peer_state\t{state}");
+    }
     for (key, number) in metrics.iter().flat_map(Metric::numbers) {
         let _ = writeln!(text, "zk_{key}\t{number}");
     }

@@ -104,6 +104,11 @@ impl Leading {
         (!self.is_alone).then(|| Learners { connected, followers: serving(false), observers: serving(true) })
     }
 
+    pub(super) fn observers(&self) -> Vec<Sid> {
+        let serving = self.learners.values().filter(|learner| learner.stage == Stage::Serving);
+        serving.filter(|learner| learner.observes).filter_map(|learner| learner.sid).collect()
+    }
+
     /// The epoch of this term; 0 before it is known.
     pub(super) fn epoch(&self) -> u32 {
         match self.phase {

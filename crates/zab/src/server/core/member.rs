@@ -159,7 +159,9 @@ impl Core {
 
     /// Closes all clients: what they wait for may or may not happen.
     fn retire(&mut self) {
-        self.serving = None;
+        if self.serving.take().is_some_and(|serving| serving != Serving::ReadOnly) {
+            self.stats.leaders_lost += 1;
+        }
         // It could hold what is never committed.
         self.abandon_snapshot();
         let is_client = |stage: Stage| !matches!(stage, Stage::New | Stage::Word);

@@ -1,0 +1,63 @@
+//! A member's place in its ensemble, for four-letter words and the AdminServer.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use zk_wire::ids::Zxid;
+
+use super::core::Core;
+use crate::quorum::Sid;
+use crate::quorum::members::{Kind, Members};
+
+/// What a member knows about its ensemble.
+#[derive(Debug, Clone)]
+pub struct Membership {
+    /// The id of this member.
+    pub me: Sid,
+    /// The configuration in force. A member that was removed is not in it.
+    pub members: Arc<Members>,
+    /// The leader, if this member is in sync with one.
+    pub leader: Option<Sid>,
+    /// The observers that are in sync with this member, if it leads.
+    pub observers: Vec<Sid>,
+    /// The last transaction applied, or the start of the epoch if that is later.
+    pub zxid: Zxid,
+    init_ticks: u128,
+    sync_ticks: u128,
+}
+
+impl Core {
+    /// This server's place in its ensemble; `None` if it is standalone.
+    #[must_use]
+    pub fn membership(&self) -> Option<Membership> {
+        let ensemble = self.config.ensemble.as_ref()?;
+        let ticks = |limit: Duration| limit.as_millis() / self.config.tick_time.as_millis().max(1);
+        Some(Membership {
+            me: ensemble.me,
+            members: Arc::clone(self.quorum.tally().active()),
+            leader: self.quorum.leader(),
+            observers: self.quorum.observers(),
+            zxid: self.tree.last_zxid().max(Zxid::new(self.quorum.epochs().current, 0)),
+            init_ticks: ticks(ensemble.init_limit),
+            sync_ticks: ticks(ensemble.sync_limit),
+        })
+    }
+}
+
+impl Membership {
+    /// The lines that a member adds to `conf` (`QuorumZooKeeperServer.dumpConf`).
+    #[must_use]
+    pub fn conf(&self) -> String {
+        let mut text =
+            format!("initLimit={}\nsyncLimit={}\nelectionAlg=3\n", self.init_ticks, self.sync_ticks);
+        if let Some(own) = self.members.get(self.me) {
+            let (election, quorum, kind) =
+                (own.election_port, own.quorum_port, u8::from(own.kind == Kind::Observer));
+            text += &format!("electionPort={election}\nquorumPort={quorum}\npeerType={kind}\n");
+        }
+        if self.leader.is_some() {
+            text += &format!("membership: \n{}", self.members);
+        }
+        text
+    }
+}
