@@ -100,8 +100,13 @@ def drop(ensemble):
 def run(place, kinds, how):
     ensemble = Ensemble(place, kinds, how)
     try:
-        leader = ensemble.leader()
         voters = ensemble.members[:-OBSERVERS]
+        if ensemble.leader() is voters[1]:
+            # The last voter started too late for the first election.
+            voters[1].stop()
+            wait_until_all_serve([voters[0], voters[2]])
+            ensemble.start([voters[1]])
+        leader = ensemble.leader()
         away = [voters[1], *ensemble.members[-OBSERVERS:]]
         stay = [member for member in voters if member is not voters[1]]
         assert leader in stay, "another member leads"
