@@ -9,6 +9,9 @@ import time
 
 from ports import free_port
 
+# The faults that end open connections.
+ENDING = ("closed", "refuses", "503")
+
 
 class Relay:
     """Forwards, until it is told how to fail:
@@ -47,7 +50,7 @@ class Relay:
                 waiting.setblocking(False)
                 waiting.connect_ex(("127.0.0.1", self.port))
                 self.waiting.append(waiting)
-        if fault in ("closed", "refuses", "503"):
+        if fault in ENDING:
             for connection in list(self.open):
                 hang_up(connection)
 
@@ -83,6 +86,10 @@ class Relay:
         except OSError:
             return hang_up(client)
         self.open.add(client)
+        if self.fault in ENDING:
+            # The fault began while this connection was being opened.
+            self.struck += 1
+            hang_up(client)
         back = threading.Thread(target=self.forward, args=[server, client], daemon=True)
         back.start()
         self.forward(client, server)

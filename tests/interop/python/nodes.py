@@ -16,6 +16,8 @@ import time
 from cluster import ROOT, Processes, eventually, kubectl, ready_set
 from upgrade import NAMESPACE, PATIENCE, Clients, check, make_image
 
+# Kubernetes may count a new pod of a StatefulSet as evicted for two minutes: docs/autoscaling.md.
+DRAIN_SECONDS = PATIENCE + 120
 KUSTOMIZATION = """
 namespace: zoobridge
 resources: [zoobridge/deploy/kustomize/default]
@@ -58,7 +60,7 @@ def replace(node):
     began = time.monotonic()
     old = json.loads(kubectl("get", "node", node, "-o", "json", namespace="default"))
     kubectl("taint", "node", node, "ToBeDeletedByClusterAutoscaler=1:NoSchedule", namespace="default")
-    options = ("--ignore-daemonsets", "--delete-emptydir-data", f"--timeout={PATIENCE}s")
+    options = ("--ignore-daemonsets", "--delete-emptydir-data", f"--timeout={DRAIN_SECONDS}s")
     kubectl("drain", node, *options, namespace="default")
     assert not pods_on(node)
     kubectl("delete", "node", node, namespace="default")
