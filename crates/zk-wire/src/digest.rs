@@ -41,11 +41,17 @@ impl Digest {
     /// The digest of one znode. Znodes below `/zookeeper` count as zero; the root's path is empty.
     #[must_use]
     pub fn of_node(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> Digest {
-        let path = if path == "/" { "" } else { path };
-        if path.starts_with("/zookeeper/") {
+        Digest::of_node_bytes(path.as_bytes(), data, stat)
+    }
+
+    /// As [`Digest::of_node`], for a path that is stored as UTF-8 bytes.
+    #[must_use]
+    pub fn of_node_bytes(path: &[u8], data: Option<&[u8]>, stat: &StatPersisted) -> Digest {
+        let path = if path == b"/" { b"" } else { path };
+        if path.starts_with(b"/zookeeper/") {
             return Digest::ZERO;
         }
-        let parts = [path.as_bytes(), data.unwrap_or_default(), &stat_bytes(stat)];
+        let parts = [path, data.unwrap_or_default(), &stat_bytes(stat)];
         let mut hasher = crc32fast::Hasher::new();
         // Each update has a fixed cost, which for a small znode is more than that of a copy.
         let (mut joined, mut end) = ([0; 256], 0);

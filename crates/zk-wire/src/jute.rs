@@ -248,7 +248,7 @@ impl Jute for Option<String> {
     /// Bytes that are not UTF-8 are read as U+FFFD, as in Java. Java itself writes characters beyond the basic plane
     /// in such a form, for example in ids of ACLs, and what it wrote must be readable.
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(reader.sized()?.map(|bytes| String::from_utf8_lossy(bytes).into_owned()))
+        Ok(reader.sized()?.map(|bytes| lossy_string(bytes.to_vec())))
     }
 
     fn write(&self, out: &mut Vec<u8>) {
@@ -300,6 +300,11 @@ impl<T: Jute> Jute for Vec<T> {
             element.write(out);
         }
     }
+}
+
+/// Reads bytes that are not UTF-8 as U+FFFD. Valid ones are not copied.
+pub(crate) fn lossy_string(bytes: Vec<u8>) -> String {
+    String::from_utf8(bytes).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
 }
 
 /// Appends a length or count. Lengths above `i32::MAX` cannot occur: every producer is bounded by

@@ -43,7 +43,18 @@ pub fn validate(path: &str) -> Result<(), PathError> {
     if rest.ends_with('/') {
         return Err(PathError::TrailingSlash);
     }
+    if is_plain(path.as_bytes()) {
+        return Ok(());
+    }
     rest.split('/').try_for_each(validate_component)
+}
+
+/// Is everything behind the first slash printable ASCII, without `//` and `/.`?
+/// The loop has no branches, so that it is compiled to vector instructions.
+fn is_plain(path: &[u8]) -> bool {
+    path.iter().zip(&path[1..]).fold(true, |is_plain, (before, byte)| {
+        is_plain & byte.is_ascii_graphic() & !((*before == b'/') & matches!(byte, b'/' | b'.'))
+    })
 }
 
 /// Checks one name between slashes.
@@ -87,6 +98,14 @@ fn is_allowed(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_path_is_valid_if_each_name_is(rest in "[/.ab \u{e9}\u{7f}]{1,6}") {
+            let by_names = rest.split('/').all(|name| validate_component(name).is_ok());
+            proptest::prop_assert_eq!(validate(&format!("/{rest}")).is_ok(), by_names);
+        }
+    }
 
     #[test]
     fn the_rules_of_validate_path() {

@@ -16,7 +16,7 @@ use crate::acl::{Acl, Id};
 use crate::checksum::Checksum;
 use crate::digest::{DIGEST_VERSION, Digest, TxnDigest};
 use crate::ids::{SessionId, Zxid};
-use crate::jute::{DecodeError, DecodeErrorKind, Jute, Reader, write_sized};
+use crate::jute::{DecodeError, DecodeErrorKind, Jute, Reader, lossy_string, write_sized};
 use crate::log_record::{FileHeader, fill};
 use crate::stat::StatPersisted;
 
@@ -161,7 +161,13 @@ pub fn write_end(out: &mut Vec<u8>) {
 
 /// Appends a znode as it is in a snapshot.
 pub fn write_node(path: &str, data: Option<&[u8]>, acl: i64, stat: &StatPersisted, out: &mut Vec<u8>) {
-    write_sized(Some(path.as_bytes()), out);
+    write_node_bytes(path.as_bytes(), data, acl, stat, out);
+}
+
+/// As [`write_node`], for a path that is stored as UTF-8 bytes.
+#[inline]
+pub fn write_node_bytes(path: &[u8], data: Option<&[u8]>, acl: i64, stat: &StatPersisted, out: &mut Vec<u8>) {
+    write_sized(Some(path), out);
     write_sized(data, out);
     acl.write(out);
     stat.write(out);
@@ -414,7 +420,7 @@ impl<R: Read> Sealed<R> {
 
     fn string(&mut self, field: &'static str) -> Result<String, SnapshotError> {
         let bytes = self.sized(field)?.ok_or_else(|| self.bad(field, DecodeErrorKind::Null))?;
-        Ok(String::from_utf8_lossy(&bytes).into_owned())
+        Ok(lossy_string(bytes))
     }
 
     fn seal(&mut self) -> Result<(), SnapshotError> {

@@ -148,7 +148,11 @@ impl Identities {
     /// # Errors
     /// `InvalidAcl`: the ACL is empty or longer than 16 KiB, a scheme is unknown, an id is invalid for its scheme, or
     /// `auth` is used without an identity.
-    pub fn fix_up(&self, acl: &[Acl]) -> Result<Vec<Acl>, ErrorCode> {
+    pub fn fix_up(&self, acl: Vec<Acl>) -> Result<Vec<Acl>, ErrorCode> {
+        // The usual ACL needs no copy.
+        if matches!(&acl[..], [only] if self.is_valid(&only.id)) && encoded_length(&acl) <= MAX_ACL_BYTES {
+            return Ok(acl);
+        }
         let (mut fixed, mut bytes) = (Vec::with_capacity(acl.len().min(MAX_IDENTITIES)), 0);
         for (index, entry) in acl.iter().enumerate() {
             if acl[..index].contains(entry) {

@@ -130,8 +130,8 @@ fn skipped_acls_grant_everything() {
 #[test]
 fn what_fix_up_makes_of_acls() {
     let twice = [acl(1, "world", "anyone"), acl(1, "world", "anyone")];
-    assert_eq!(who(None).fix_up(&twice), Ok(twice[..1].to_vec()));
-    assert_eq!(who(Some("user:pw")).fix_up(&[acl(31, "auth", "")]), Ok(vec![acl(31, "digest", USER_PW)]));
+    assert_eq!(who(None).fix_up(twice.to_vec()), Ok(twice[..1].to_vec()));
+    assert_eq!(who(Some("user:pw")).fix_up(vec![acl(31, "auth", "")]), Ok(vec![acl(31, "digest", USER_PW)]));
     let invalid = [
         vec![],
         vec![acl(31, "auth", "")],
@@ -146,7 +146,7 @@ fn what_fix_up_makes_of_acls() {
         (0..1_000).map(|perms| acl(perms, "ip", "10.0.0.0/8")).collect(),
     ];
     for acl in invalid {
-        assert_eq!(who(None).fix_up(&acl), Err(ErrorCode::InvalidAcl), "{acl:?}");
+        assert_eq!(who(None).fix_up(acl.clone()), Err(ErrorCode::InvalidAcl), "{acl:?}");
     }
 }
 
@@ -166,7 +166,7 @@ fn what_ids_the_schemes_have() {
         ("digest", ":", false),
         ("ensemble", "ours", false),
     ] {
-        assert_eq!(who.fix_up(&[acl(1, scheme, name)]).is_ok(), valid, "{scheme} {name}");
+        assert_eq!(who.fix_up(vec![acl(1, scheme, name)]).is_ok(), valid, "{scheme} {name}");
     }
 }
 
@@ -177,7 +177,7 @@ fn auth_stands_for_everything_proven() {
     who.prove_certificate("CN=bob");
     who.prove_sasl("bob");
     let expected = vec![acl(31, "digest", USER_PW), acl(31, "x509", "CN=bob"), acl(31, "sasl", "bob")];
-    assert_eq!(who.fix_up(&[acl(31, "auth", "")]), Ok(expected));
+    assert_eq!(who.fix_up(vec![acl(31, "auth", "")]), Ok(expected));
 }
 
 #[test]

@@ -12,6 +12,7 @@ use zk_wire::stat::StatPersisted;
 
 use crate::tree::Tree;
 use crate::tree::node::Owner;
+use crate::tree::numbered::Numbered;
 use crate::tree::znodes::Key;
 
 /// A znode as it will be.
@@ -32,54 +33,49 @@ pub struct FutureNode {
 /// Proposed and not yet applied changes over a tree. All keys must be of that tree.
 #[derive(Debug)]
 pub struct Changes {
-    /// By the hash of the path.
-    nodes: HashTable<Record>,
-    /// The znodes that each proposal changes, in order. They are dropped when the proposal is applied.
-    touched: VecDeque<(Zxid, Name)>,
+    records: Numbered<Record>,
+    /// The numbers of the records by the hash of their path. A table of whole records would not stay in the CPU's cache.
+    by_path: HashTable<u32>,
+    /// The records that each proposal changes, in order and once each.
+    touched: VecDeque<(Zxid, u32)>,
     digest: Digest,
-}
-
-/// A path and its hash.
-#[derive(Debug, Clone)]
-struct Name {
-    path: Arc<str>,
-    hash: u64,
+    undo: Undo,
 }
 
 /// A znode after the last proposal that changes it.
-#[derive(Debug, Clone)]
+#[derive(Debug, Default)]
 struct Record {
-    name: Name,
+    path: Box<str>,
+    hash: u64,
     state: State,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Default)]
 struct State {
     zxid: Zxid,
     /// `None` if the znode will be deleted.
     node: Option<FutureNode>,
 }
 
-/// What a proposal has replaced, to undo it.
+/// What the last proposal with changes has replaced.
 #[derive(Debug, Default)]
-pub struct Undo {
-    states: Vec<(Name, Option<State>)>,
-    digest: Option<Digest>,
-}
-
-impl Undo {
-    /// Forgets the proposal, and keeps the memory for the next one.
-    pub fn clear(&mut self) {
-        self.states.clear();
-        self.digest = None;
-    }
+struct Undo {
+    /// One for each record that it has touched; `None` if the record is new.
+    states: Vec<Option<State>>,
+    digest: Digest,
 }
 
 impl Changes {
     /// No proposals yet for `tree`.
     #[must_use]
     pub fn new(tree: &Tree) -> Self {
-        Changes { nodes: HashTable::new(), touched: VecDeque::new(), digest: tree.digest() }
+        Changes {
+            records: Numbered::default(),
+            by_path: HashTable::new(),
+            touched: VecDeque::new(),
+            digest: tree.digest(),
+            undo: Undo::default(),
+        }
     }
 
     /// The digest of the tree as it will be.
@@ -91,8 +87,8 @@ impl Changes {
     /// The znode as it will be.
     #[must_use]
     pub fn get(&self, tree: &Tree, key: Key<'_>) -> Option<FutureNode> {
-        if let Some(record) = self.record(key) {
-            return record.state.node.clone();
+        if let Some(number) = self.find(key) {
+            return self.records[number].state.node.clone();
         }
         tree.get_by_key(key).map(|node| {
             let (acl, stat) = node.acl_and_stat();
@@ -104,78 +100,73 @@ impl Changes {
     /// Will there be a znode?
     #[must_use]
     pub fn has(&self, tree: &Tree, key: Key<'_>) -> bool {
-        match self.record(key) {
-            Some(record) => record.state.node.is_some(),
+        match self.find(key) {
+            Some(number) => self.records[number].state.node.is_some(),
             None => tree.get_by_key(key).is_some(),
         }
     }
 
-    fn record(&self, key: Key<'_>) -> Option<&Record> {
-        self.nodes.find(key.hash(), |record| *record.name.path == *key.path())
+    fn find(&self, key: Key<'_>) -> Option<u32> {
+        self.by_path.find(key.hash(), |number| *self.records[*number].path == *key.path()).copied()
     }
 
     /// Records that proposal `zxid` sets a znode, which was read with [`Changes::get`] or is new.
-    pub fn put(&mut self, zxid: Zxid, key: Key<'_>, mut node: FutureNode, undo: &mut Undo) {
+    pub fn put(&mut self, zxid: Zxid, key: Key<'_>, mut node: FutureNode) {
         let before = node.digest;
         node.digest = Digest::of_node(key.path(), node.data.as_deref(), &node.stat);
-        self.change(zxid, key, before, Some(node), undo);
+        self.change(zxid, key, before, Some(node));
     }
 
     /// Records that proposal `zxid` deletes a znode, which was read with [`Changes::get`].
-    pub fn delete(&mut self, zxid: Zxid, key: Key<'_>, node: &FutureNode, undo: &mut Undo) {
-        self.change(zxid, key, node.digest, None, undo);
+    pub fn delete(&mut self, zxid: Zxid, key: Key<'_>, node: &FutureNode) {
+        self.change(zxid, key, node.digest, None);
     }
 
-    fn change(
-        &mut self,
-        zxid: Zxid,
-        key: Key<'_>,
-        before: Digest,
-        node: Option<FutureNode>,
-        undo: &mut Undo,
-    ) {
-        undo.digest.get_or_insert(self.digest);
+    fn change(&mut self, zxid: Zxid, key: Key<'_>, before: Digest, node: Option<FutureNode>) {
+        if self.touched.back().is_none_or(|(by, _)| *by != zxid) {
+            self.undo.states.clear();
+            self.undo.digest = self.digest;
+        }
         let after = node.as_ref().map_or(Digest::ZERO, |node| node.digest);
         self.digest = self.digest.minus(before).plus(after);
         let (hash, state) = (key.hash(), State { zxid, node });
-        let (name, replaced) = match self.nodes.find_mut(hash, |record| *record.name.path == *key.path()) {
-            Some(record) => (record.name.clone(), Some(std::mem::replace(&mut record.state, state))),
+        let (number, replaced) = match self.find(key) {
+            Some(number) => (number, Some(std::mem::replace(&mut self.records[number].state, state))),
             None => {
-                let name = Name { path: key.path().into(), hash };
-                let record = Record { name: name.clone(), state };
-                self.nodes.insert_unique(hash, record, |record| record.name.hash);
-                (name, None)
+                let number = self.records.add(Record { path: key.path().into(), hash, state });
+                self.by_path.insert_unique(hash, number, |number| self.records[*number].hash);
+                (number, None)
             }
         };
-        self.touched.push_back((zxid, name.clone()));
-        undo.states.push((name, replaced));
+        if replaced.as_ref().is_none_or(|state| state.zxid != zxid) {
+            self.touched.push_back((zxid, number));
+            self.undo.states.push(replaced);
+        }
     }
 
-    /// Undoes all changes of proposal `zxid`, which must be the last one.
-    pub fn roll_back(&mut self, zxid: Zxid, undo: &mut Undo) {
-        if let Some(digest) = undo.digest.take() {
-            self.digest = digest;
-        }
-        for (name, replaced) in undo.states.drain(..).rev() {
-            let Ok(mut entry) = self.nodes.find_entry(name.hash, |record| record.name.path == name.path)
-            else {
-                continue;
-            };
-            match replaced {
-                Some(state) => entry.get_mut().state = state,
-                None => drop(entry.remove()),
+    /// Undoes all changes of proposal `zxid`. Nothing else may have been proposed or applied since its first change.
+    pub fn roll_back(&mut self, zxid: Zxid) {
+        while let Some((_, number)) = self.touched.pop_back_if(|(by, _)| *by == zxid) {
+            self.digest = self.undo.digest;
+            match self.undo.states.pop().flatten() {
+                Some(state) => self.records[number].state = state,
+                None => self.remove(number),
             }
         }
-        while self.touched.pop_back_if(|(by, _)| *by == zxid).is_some() {}
     }
 
     /// Proposal `zxid` has been applied to the tree. Drops the records that no later proposal has changed.
     pub fn applied(&mut self, zxid: Zxid) {
-        while let Some((_, name)) = self.touched.pop_front_if(|(by, _)| *by <= zxid) {
-            let is_done = |record: &Record| record.state.zxid <= zxid && record.name.path == name.path;
-            if let Ok(entry) = self.nodes.find_entry(name.hash, is_done) {
-                entry.remove();
+        while let Some((by, number)) = self.touched.pop_front_if(|(by, _)| *by <= zxid) {
+            if self.records[number].state.zxid == by {
+                self.remove(number);
             }
+        }
+    }
+
+    fn remove(&mut self, number: u32) {
+        if let Ok(entry) = self.by_path.find_entry(self.records.take(number).hash, |found| *found == number) {
+            entry.remove();
         }
     }
 
@@ -183,14 +174,57 @@ impl Changes {
     #[must_use]
     pub fn ephemerals(&self, tree: &Tree, session: SessionId) -> BTreeSet<String> {
         let mut paths: BTreeSet<String> = tree.ephemerals(session).map(|path| path.to_string()).collect();
-        for Record { name, state } in &self.nodes {
+        for Record { path, state, .. } in self.by_path.iter().map(|number| &self.records[*number]) {
             let owned = state.node.as_ref().and_then(|node| Owner::of(node.stat.ephemeral_owner).session());
             if owned == Some(session) {
-                paths.insert(name.path.to_string());
+                paths.insert(path.to_string());
             } else {
-                paths.remove(&*name.path);
+                paths.remove(&**path);
             }
         }
         paths
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    const PATHS: [&str; 4] = ["/a", "/b", "/c", "/d"];
+
+    proptest! {
+        /// Beside a plain list of the changes that are not applied yet. The tree stays empty.
+        #[test]
+        fn the_last_change_counts_until_it_is_applied_or_rolled_back(
+            proposals in prop::collection::vec((prop::collection::vec((0..4usize, any::<Option<usize>>()), 0..6), any::<bool>(), 0..8i64), 0..40)
+        ) {
+            let tree = Tree::new();
+            let (mut changes, mut expected) = (Changes::new(&tree), Vec::new());
+            for (zxid, (writes, fails, lag)) in (1..).map(Zxid).zip(proposals) {
+                let digest = changes.digest();
+                for (index, value) in writes {
+                    let (key, children) = (tree.key(PATHS[index]), value.unwrap_or_default());
+                    let node = FutureNode { children, ..changes.get(&tree, tree.key("/")).unwrap() };
+                    match value {
+                        Some(_) => changes.put(zxid, key, node),
+                        None => changes.delete(zxid, key, &node),
+                    }
+                    expected.push((zxid, PATHS[index], value));
+                }
+                if fails {
+                    changes.roll_back(zxid);
+                    expected.retain(|(by, ..)| *by != zxid);
+                    prop_assert_eq!(changes.digest(), digest);
+                }
+                changes.applied(Zxid(zxid.0 - lag));
+                expected.retain(|(by, ..)| by.0 > zxid.0 - lag);
+                for path in PATHS {
+                    let last = expected.iter().rfind(|change| change.1 == path).map(|change| change.2);
+                    prop_assert_eq!(changes.find(tree.key(path)).is_some(), last.is_some());
+                    prop_assert_eq!(changes.get(&tree, tree.key(path)).map(|node| node.children), last.flatten());
+                }
+            }
+        }
     }
 }

@@ -31,7 +31,7 @@ use crate::tree::node::{MAX_TTL_MS, Owner};
 use crate::tree::quota::Excess;
 use crate::tree::znodes::Key;
 use crate::tree::{CONFIG, Tree, length};
-use changes::{Changes, FutureNode, Undo};
+use changes::{Changes, FutureNode};
 
 /// The source and the time of a request.
 #[derive(Debug, Clone, Copy)]
@@ -60,8 +60,6 @@ pub struct Prep {
     /// Buffer for encoding a transaction, to check its length.
     scratch: Vec<u8>,
     excesses: Vec<(String, Excess)>,
-    /// What the last write has replaced.
-    undo: Undo,
 }
 
 /// What the configuration allows.
@@ -80,10 +78,10 @@ pub struct Rules {
 }
 
 /// A create of any kind, before it has its final path.
-struct Create<'a> {
-    path: &'a str,
-    data: &'a Option<Bytes>,
-    acl: &'a [Acl],
+struct Create {
+    path: String,
+    data: Option<Bytes>,
+    acl: Vec<Acl>,
     mode: CreateMode,
     ttl_ms: Option<i64>,
     kind: CreateKind,
@@ -105,7 +103,7 @@ impl Prep {
     #[must_use]
     pub fn new(tree: &Tree, rules: Rules) -> Self {
         let (changes, longest) = (Changes::new(tree), rules.max_txn);
-        Prep { changes, rules, longest, scratch: Vec::new(), excesses: Vec::new(), undo: Undo::default() }
+        Prep { changes, rules, longest, scratch: Vec::new(), excesses: Vec::new() }
     }
 
     /// No transaction may be longer, in bytes, whatever the rules allow.
@@ -119,21 +117,17 @@ impl Prep {
     }
 
     /// The transaction of a write request; an error transaction if it cannot be carried out.
-    pub fn write(&mut self, tree: &Tree, asked: RequestContext<'_>, request: &Request) -> LoggedTxn {
-        let mut undo = std::mem::take(&mut self.undo);
-        undo.clear();
+    pub fn write(&mut self, tree: &Tree, asked: RequestContext<'_>, request: Request) -> LoggedTxn {
         let txn = match request {
             Request::CloseSession => return self.close_session(tree, asked),
-            Request::Multi(ops) => self.multi(tree, asked, ops, &mut undo),
-            _ => self.single(tree, asked, request, &mut undo),
+            Request::Multi(ops) => self.multi(tree, asked, ops),
+            _ => self.single(tree, asked, request),
         };
         let logged = txn.map(|txn| self.logged(asked, txn)).and_then(|logged| self.that_fits(logged));
-        let logged = logged.unwrap_or_else(|code| {
-            self.changes.roll_back(asked.zxid, &mut undo);
+        logged.unwrap_or_else(|code| {
+            self.changes.roll_back(asked.zxid);
             failed(asked, code)
-        });
-        self.undo = undo;
-        logged
+        })
     }
 
     /// The transaction of a reconfiguration. `members` is the text of the new configuration, or why there can be none.
@@ -164,7 +158,7 @@ impl Prep {
         allow(asked.who, perms::WRITE, &node.acl)?;
         node.data = data.clone();
         (node.stat.version, node.stat.mzxid, node.stat.mtime) = (-1, asked.zxid, asked.time_ms);
-        self.changes.put(asked.zxid, key, node, &mut Undo::default());
+        self.changes.put(asked.zxid, key, node);
         Ok(Txn::Reconfig(SetDataTxn { path: CONFIG.to_owned(), data, version: -1 }))
     }
 
@@ -176,6 +170,9 @@ impl Prep {
     /// Refuses a transaction that is too long. It may be much longer than its request, since `auth` in an ACL is
     /// replaced by all identities of the client.
     fn that_fits(&mut self, logged: LoggedTxn) -> Result<LoggedTxn, ErrorCode> {
+        if length_at_most(&logged.txn).is_some_and(|bytes| bytes <= self.longest) {
+            return Ok(logged);
+        }
         self.scratch.clear();
         logged.write(&mut self.scratch);
         if self.scratch.len() <= self.longest { Ok(logged) } else { Err(ErrorCode::BadArguments) }
@@ -209,24 +206,16 @@ impl Prep {
         LoggedTxn { header: header(asked, &txn), txn, digest }
     }
 
-    fn single(
-        &mut self,
-        tree: &Tree,
-        asked: RequestContext<'_>,
-        request: &Request,
-        undo: &mut Undo,
-    ) -> Result<Txn, ErrorCode> {
+    fn single(&mut self, tree: &Tree, asked: RequestContext<'_>, request: Request) -> Result<Txn, ErrorCode> {
         match request {
-            Request::Create(r) => self.create(tree, asked, &Create::plain(r, CreateKind::Create), undo),
-            Request::Create2(r) => self.create(tree, asked, &Create::plain(r, CreateKind::Create2), undo),
-            Request::CreateContainer(r) => {
-                self.create(tree, asked, &Create::plain(r, CreateKind::Container), undo)
-            }
-            Request::CreateTtl(r) => self.create(tree, asked, &Create::ttl(r), undo),
-            Request::Delete(r) => self.delete(tree, asked, r, undo),
-            Request::DeleteContainer(r) => self.delete_container(tree, asked, r, undo),
-            Request::SetData(r) => self.set_data(tree, asked, r, undo),
-            Request::SetAcl(r) => self.set_acl(tree, asked, r, undo),
+            Request::Create(r) => self.create(tree, asked, Create::plain(r, CreateKind::Create)),
+            Request::Create2(r) => self.create(tree, asked, Create::plain(r, CreateKind::Create2)),
+            Request::CreateContainer(r) => self.create(tree, asked, Create::plain(r, CreateKind::Container)),
+            Request::CreateTtl(r) => self.create(tree, asked, Create::ttl(r)),
+            Request::Delete(r) => self.delete(tree, asked, r),
+            Request::DeleteContainer(r) => self.delete_container(tree, asked, r),
+            Request::SetData(r) => self.set_data(tree, asked, r),
+            Request::SetAcl(r) => self.set_acl(tree, asked, r),
             _ => Err(ErrorCode::Unimplemented),
         }
     }
@@ -235,19 +224,13 @@ impl Prep {
     ///
     /// # Errors
     /// The elements together are longer than a transaction may be. This is found before all of them are built.
-    fn multi(
-        &mut self,
-        tree: &Tree,
-        asked: RequestContext<'_>,
-        ops: &[WriteOp],
-        undo: &mut Undo,
-    ) -> Result<Txn, ErrorCode> {
+    fn multi(&mut self, tree: &Tree, asked: RequestContext<'_>, ops: Vec<WriteOp>) -> Result<Txn, ErrorCode> {
         let mut txns = Vec::with_capacity(ops.len());
         let (mut failed, mut acl_bytes) = (false, 0);
         for op in ops {
             let txn = match failed {
                 true => Txn::Error(ErrorCode::RuntimeInconsistency),
-                false => self.element(tree, asked, op, undo).unwrap_or_else(Txn::Error),
+                false => self.element(tree, asked, op).unwrap_or_else(Txn::Error),
             };
             failed |= matches!(txn, Txn::Error(_));
             acl_bytes += access::encoded_length(acl_of(&txn));
@@ -257,31 +240,23 @@ impl Prep {
             txns.push(txn);
         }
         if failed {
-            self.changes.roll_back(asked.zxid, undo);
+            self.changes.roll_back(asked.zxid);
         }
         Ok(Txn::Multi(txns))
     }
 
-    fn element(
-        &mut self,
-        tree: &Tree,
-        asked: RequestContext<'_>,
-        op: &WriteOp,
-        undo: &mut Undo,
-    ) -> Result<Txn, ErrorCode> {
+    fn element(&mut self, tree: &Tree, asked: RequestContext<'_>, op: WriteOp) -> Result<Txn, ErrorCode> {
         // In a multi the mode decides, and not the operation (`Op.Create`).
         match op {
             WriteOp::Create(r) | WriteOp::Create2(r) if r.mode == CreateMode::Container => {
-                self.create(tree, asked, &Create::plain(r, CreateKind::Container), undo)
+                self.create(tree, asked, Create::plain(r, CreateKind::Container))
             }
-            WriteOp::Create(r) => self.create(tree, asked, &Create::plain(r, CreateKind::Create), undo),
-            WriteOp::Create2(r) => self.create(tree, asked, &Create::plain(r, CreateKind::Create2), undo),
-            WriteOp::CreateContainer(r) => {
-                self.create(tree, asked, &Create::plain(r, CreateKind::Container), undo)
-            }
-            WriteOp::CreateTtl(r) => self.create(tree, asked, &Create::ttl_in_multi(r), undo),
-            WriteOp::Delete(r) => self.delete(tree, asked, r, undo),
-            WriteOp::SetData(r) => self.set_data(tree, asked, r, undo),
+            WriteOp::Create(r) => self.create(tree, asked, Create::plain(r, CreateKind::Create)),
+            WriteOp::Create2(r) => self.create(tree, asked, Create::plain(r, CreateKind::Create2)),
+            WriteOp::CreateContainer(r) => self.create(tree, asked, Create::plain(r, CreateKind::Container)),
+            WriteOp::CreateTtl(r) => self.create(tree, asked, Create::ttl_in_multi(r)),
+            WriteOp::Delete(r) => self.delete(tree, asked, r),
+            WriteOp::SetData(r) => self.set_data(tree, asked, r),
             WriteOp::Check(r) => self.check(tree, asked, r),
         }
     }
@@ -290,40 +265,39 @@ impl Prep {
         &mut self,
         tree: &Tree,
         asked: RequestContext<'_>,
-        create: &Create<'_>,
-        undo: &mut Undo,
+        mut create: Create,
     ) -> Result<Txn, ErrorCode> {
-        self.check_mode(create)?;
+        self.check_mode(&create)?;
         if create.mode.is_ephemeral() && !asked.may_own {
             return Err(ErrorCode::EphemeralOnLocalSession);
         }
-        let parent_key = tree.key(parent_in(create.path)?);
-        let acl = asked.who.fix_up(create.acl)?;
+        let parent_key = tree.key(parent_in(&create.path)?);
+        create.acl = asked.who.fix_up(create.acl)?;
         let parent = self.changes.get(tree, parent_key).ok_or(ErrorCode::NoNode)?;
         allow(asked.who, perms::CREATE, &parent.acl)?;
-        let path = match create.mode.is_sequential() {
-            true => format!("{}{:010}", create.path, parent.stat.cversion),
-            false => create.path.to_owned(),
-        };
-        path::validate(&path).map_err(|_| ErrorCode::BadArguments)?;
-        let key = tree.key(&path);
+        let numbered =
+            create.mode.is_sequential().then(|| format!("{}{:010}", create.path, parent.stat.cversion));
+        let path = numbered.as_ref().unwrap_or(&create.path);
+        path::validate(path).map_err(|_| ErrorCode::BadArguments)?;
+        let key = tree.key(path);
         if self.changes.has(tree, key) {
             return Err(ErrorCode::NodeExists);
         }
         if Owner::of(parent.stat.ephemeral_owner).session().is_some() {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
-        self.within_quota(tree, &path, 1, length(create.data.as_deref()))?;
-        let parent_cversion = self.add_child(asked.zxid, parent_key, parent, undo);
+        self.within_quota(tree, path, 1, length(create.data.as_deref()))?;
+        let parent_cversion = self.add_child(asked.zxid, parent_key, parent);
         let node = FutureNode {
             data: create.data.clone(),
-            acl: tree.share(&acl),
+            acl: tree.share(&create.acl),
             stat: new_stat(asked, create.owner(asked.session)),
             children: 0,
             digest: Digest::ZERO,
         };
-        self.changes.put(asked.zxid, key, node, undo);
-        Ok(create.txn(path, acl, parent_cversion))
+        self.changes.put(asked.zxid, key, node);
+        create.path = numbered.unwrap_or(create.path);
+        Ok(create.into_txn(parent_cversion))
     }
 
     fn within_quota(&mut self, tree: &Tree, path: &str, znodes: i64, bytes: i64) -> Result<(), ErrorCode> {
@@ -340,7 +314,7 @@ impl Prep {
         Ok(())
     }
 
-    fn check_mode(&self, create: &Create<'_>) -> Result<(), ErrorCode> {
+    fn check_mode(&self, create: &Create) -> Result<(), ErrorCode> {
         let is_ttl = create.mode.has_ttl();
         if create.mode.name().is_none() {
             return Err(ErrorCode::BadArguments);
@@ -356,22 +330,16 @@ impl Prep {
     }
 
     /// Adds a child to the parent. Returns the parent's counter, which is logged too.
-    fn add_child(&mut self, zxid: Zxid, key: Key<'_>, mut parent: FutureNode, undo: &mut Undo) -> i32 {
+    fn add_child(&mut self, zxid: Zxid, key: Key<'_>, mut parent: FutureNode) -> i32 {
         parent.children += 1;
         parent.stat.cversion = parent.stat.cversion.wrapping_add(1);
         parent.stat.pzxid = zxid;
         let cversion = parent.stat.cversion;
-        self.changes.put(zxid, key, parent, undo);
+        self.changes.put(zxid, key, parent);
         cversion
     }
 
-    fn delete(
-        &mut self,
-        tree: &Tree,
-        asked: RequestContext<'_>,
-        r: &DeleteRequest,
-        undo: &mut Undo,
-    ) -> Result<Txn, ErrorCode> {
+    fn delete(&mut self, tree: &Tree, asked: RequestContext<'_>, r: DeleteRequest) -> Result<Txn, ErrorCode> {
         let parent_key = tree.key(deletable_parent(&r.path)?);
         let parent = self.changes.get(tree, parent_key).ok_or(ErrorCode::NoNode)?;
         allow(asked.who, perms::DELETE, &parent.acl)?;
@@ -381,8 +349,8 @@ impl Prep {
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
-        self.remove_child(asked.zxid, (parent_key, parent), (key, &node), undo);
-        Ok(Txn::Delete(DeleteTxn { path: r.path.clone() }))
+        self.remove_child(asked.zxid, (parent_key, parent), (key, &node));
+        Ok(Txn::Delete(DeleteTxn { path: r.path }))
     }
 
     /// The reaper's delete. A container with new children, or a TTL znode with new data, stays. Clients may send it
@@ -392,8 +360,7 @@ impl Prep {
         &mut self,
         tree: &Tree,
         asked: RequestContext<'_>,
-        r: &PathRequest,
-        undo: &mut Undo,
+        r: PathRequest,
     ) -> Result<Txn, ErrorCode> {
         let parent_key = tree.key(deletable_parent(&r.path)?);
         let key = tree.key(&r.path);
@@ -406,8 +373,8 @@ impl Prep {
         }
         let parent = self.changes.get(tree, parent_key).ok_or(ErrorCode::NoNode)?;
         allow(asked.who, perms::DELETE, &parent.acl)?;
-        self.remove_child(asked.zxid, (parent_key, parent), (key, &node), undo);
-        Ok(Txn::DeleteContainer(DeleteTxn { path: r.path.clone() }))
+        self.remove_child(asked.zxid, (parent_key, parent), (key, &node));
+        Ok(Txn::DeleteContainer(DeleteTxn { path: r.path }))
     }
 
     fn remove_child(
@@ -415,20 +382,18 @@ impl Prep {
         zxid: Zxid,
         (parent_key, mut parent): (Key<'_>, FutureNode),
         (key, node): (Key<'_>, &FutureNode),
-        undo: &mut Undo,
     ) {
         parent.children = parent.children.saturating_sub(1);
         parent.stat.pzxid = zxid;
-        self.changes.put(zxid, parent_key, parent, undo);
-        self.changes.delete(zxid, key, node, undo);
+        self.changes.put(zxid, parent_key, parent);
+        self.changes.delete(zxid, key, node);
     }
 
     fn set_data(
         &mut self,
         tree: &Tree,
         asked: RequestContext<'_>,
-        r: &SetDataRequest,
-        undo: &mut Undo,
+        r: SetDataRequest,
     ) -> Result<Txn, ErrorCode> {
         path::validate(&r.path).map_err(|_| ErrorCode::BadArguments)?;
         let key = tree.key(&r.path);
@@ -441,19 +406,18 @@ impl Prep {
         node.stat.mzxid = asked.zxid;
         node.stat.mtime = asked.time_ms;
         let version = node.stat.version;
-        self.changes.put(asked.zxid, key, node, undo);
-        Ok(Txn::SetData(SetDataTxn { path: r.path.clone(), data: r.data.clone(), version }))
+        self.changes.put(asked.zxid, key, node);
+        Ok(Txn::SetData(SetDataTxn { path: r.path, data: r.data, version }))
     }
 
     fn set_acl(
         &mut self,
         tree: &Tree,
         asked: RequestContext<'_>,
-        r: &SetAclRequest,
-        undo: &mut Undo,
+        r: SetAclRequest,
     ) -> Result<Txn, ErrorCode> {
         path::validate(&r.path).map_err(|_| ErrorCode::BadArguments)?;
-        let acl = asked.who.fix_up(&r.acl)?;
+        let acl = asked.who.fix_up(r.acl)?;
         let key = tree.key(&r.path);
         let mut node = self.changes.get(tree, key).ok_or(ErrorCode::NoNode)?;
         allow(asked.who, perms::ADMIN, &node.acl)?;
@@ -461,49 +425,48 @@ impl Prep {
         node.acl = tree.share(&acl);
         node.stat.aversion = node.stat.aversion.wrapping_add(1);
         let version = node.stat.aversion;
-        self.changes.put(asked.zxid, key, node, undo);
-        Ok(Txn::SetAcl(SetAclTxn { path: r.path.clone(), acl, version }))
+        self.changes.put(asked.zxid, key, node);
+        Ok(Txn::SetAcl(SetAclTxn { path: r.path, acl, version }))
     }
 
     fn check(
         &self,
         tree: &Tree,
         asked: RequestContext<'_>,
-        r: &CheckVersionRequest,
+        r: CheckVersionRequest,
     ) -> Result<Txn, ErrorCode> {
         path::validate(&r.path).map_err(|_| ErrorCode::BadArguments)?;
         let node = self.changes.get(tree, tree.key(&r.path)).ok_or(ErrorCode::NoNode)?;
         allow(asked.who, perms::READ, &node.acl)?;
         same_version(r.version, node.stat.version)?;
-        Ok(Txn::Check(CheckVersionTxn { path: r.path.clone(), version: node.stat.version.wrapping_add(1) }))
+        Ok(Txn::Check(CheckVersionTxn { path: r.path, version: node.stat.version.wrapping_add(1) }))
     }
 
     /// Ends a session, and deletes all ephemeral znodes that it will own by then.
     pub fn close_session(&mut self, tree: &Tree, asked: RequestContext<'_>) -> LoggedTxn {
         let paths: BTreeSet<String> = self.changes.ephemerals(tree, asked.session);
-        let mut undo = Undo::default();
         for path in &paths {
             let (key, parent_key) = (tree.key(path), tree.key(path::parent(path).unwrap_or_default()));
             if let (Some(parent), Some(node)) =
                 (self.changes.get(tree, parent_key), self.changes.get(tree, key))
             {
-                self.remove_child(asked.zxid, (parent_key, parent), (key, &node), &mut undo);
+                self.remove_child(asked.zxid, (parent_key, parent), (key, &node));
             }
         }
         self.logged(asked, Txn::CloseSession(Some(paths.into_iter().collect())))
     }
 }
 
-impl<'a> Create<'a> {
-    fn plain(r: &'a CreateRequest, kind: CreateKind) -> Self {
-        Create { path: &r.path, data: &r.data, acl: &r.acl, mode: r.mode, ttl_ms: None, kind }
+impl Create {
+    fn plain(r: CreateRequest, kind: CreateKind) -> Self {
+        Create { path: r.path, data: r.data, acl: r.acl, mode: r.mode, ttl_ms: None, kind }
     }
 
-    fn ttl(r: &'a CreateTtlRequest) -> Self {
+    fn ttl(r: CreateTtlRequest) -> Self {
         Create {
-            path: &r.path,
-            data: &r.data,
-            acl: &r.acl,
+            path: r.path,
+            data: r.data,
+            acl: r.acl,
             mode: r.mode,
             ttl_ms: Some(r.ttl_ms),
             kind: CreateKind::Ttl,
@@ -511,7 +474,7 @@ impl<'a> Create<'a> {
     }
 
     /// A create whose mode has no TTL is a plain one.
-    fn ttl_in_multi(r: &'a CreateTtlRequest) -> Self {
+    fn ttl_in_multi(r: CreateTtlRequest) -> Self {
         let kind = match r.mode {
             mode if mode.has_ttl() => return Self::ttl(r),
             CreateMode::Container => CreateKind::Container,
@@ -530,8 +493,8 @@ impl<'a> Create<'a> {
         }
     }
 
-    fn txn(&self, path: String, acl: Vec<Acl>, parent_cversion: i32) -> Txn {
-        let data = self.data.clone();
+    fn into_txn(self, parent_cversion: i32) -> Txn {
+        let Create { path, data, acl, .. } = self;
         if let Some(ttl_ms) = self.ttl_ms {
             return Txn::CreateTtl(CreateTtlTxn { path, data, acl, parent_cversion, ttl_ms });
         }
@@ -588,11 +551,23 @@ fn deletable_parent(path: &str) -> Result<&str, ErrorCode> {
 /// The part before the last slash. The rest of the path is not checked here: an invalid path names no znode
 /// (`PrepRequestProcessor.getParentPathAndValidate`).
 fn parent_in(path: &str) -> Result<&str, ErrorCode> {
-    match path.rfind('/').filter(|_| !path.contains('\0')) {
+    match path.bytes().rposition(|byte| byte == b'/').filter(|_| !path.contains('\0')) {
         None => Err(ErrorCode::BadArguments),
         Some(0) => Ok("/"),
         Some(slash) => Ok(&path[..slash]),
     }
+}
+
+/// An upper bound for the bytes of the usual transactions, which saves encoding them.
+fn length_at_most(txn: &Txn) -> Option<usize> {
+    /// More than header, digest, lengths and numbers have together.
+    const FIXED_BYTES: usize = 128;
+    let (path, data) = match txn {
+        Txn::Create(t) | Txn::Create2(t) => (&t.path, &t.data),
+        Txn::SetData(t) => (&t.path, &t.data),
+        _ => return None,
+    };
+    Some(FIXED_BYTES + path.len() + data.as_ref().map_or(0, Bytes::len) + access::encoded_length(acl_of(txn)))
 }
 
 /// The ACL that a transaction carries.
@@ -603,5 +578,40 @@ fn acl_of(txn: &Txn) -> &[Acl] {
         Txn::CreateTtl(t) => &t.acl,
         Txn::SetAcl(t) => &t.acl,
         _ => &[],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_for_a_transaction_holds_to_the_byte() {
+        let (tree, who) = (Tree::new(), Identities::internal());
+        let asked = RequestContext {
+            session: SessionId(1),
+            cxid: 1,
+            zxid: Zxid(1),
+            time_ms: 1,
+            who: &who,
+            may_own: true,
+        };
+        let write = |request: &Request, max_txn| {
+            let rules =
+                Rules { extended_types: false, enforce_quota: false, reconfig_enabled: false, max_txn };
+            Prep::new(&tree, rules).write(&tree, asked, request.clone())
+        };
+        let (path, data) = (format!("/{}", "a".repeat(200)), Some(Bytes::from(vec![0; 200])));
+        let acl = (1..=31).map(Acl::world).collect();
+        for request in [
+            Request::Create(CreateRequest { path, data: data.clone(), acl, mode: CreateMode::Persistent }),
+            Request::SetData(SetDataRequest { path: "/".to_owned(), data, version: -1 }),
+        ] {
+            let logged = write(&request, usize::MAX);
+            let bytes = logged.to_bytes().len();
+            assert_eq!(logged.header.op, request.op());
+            assert_eq!(write(&request, bytes), logged);
+            assert_eq!(write(&request, bytes - 1).txn, Txn::Error(ErrorCode::BadArguments));
+        }
     }
 }

@@ -32,6 +32,7 @@ use zk_wire::request::{PING_XID, PathRequest, Request, RequestError, RequestHead
 use super::audit::Audit;
 use super::connection::{Connection, Peer, Stage, Waiting};
 use super::digests::DigestLog;
+use super::framer::Framer;
 use super::namespaces::Namespaces;
 use super::now::Now;
 use super::reads::{Read, SYNTHESISED};
@@ -48,9 +49,9 @@ use crate::quorum::entry::Entry;
 use crate::quorum::event::{Done, Event};
 use crate::session::Sessions;
 use crate::session_password::Passwords;
-use crate::tree::Tree;
 use crate::tree::walk::Walk;
 use crate::tree::watches::{ConnectionId, Watches};
+use crate::tree::{Applied, Tree};
 use member::Pending;
 use writes::{Source, Write, is_write, rules};
 
@@ -133,6 +134,9 @@ pub struct Core {
     pub(super) now: Now,
     outputs: Vec<Output>,
     commands: Vec<Command>,
+    framer: Framer,
+    /// Keeps the memory for the results of a transaction.
+    applied: Applied,
     snapshot_at: Zxid,
     /// The position in the tree while a snapshot is under way.
     snapshot: Option<Walk>,
@@ -208,6 +212,8 @@ impl Core {
             now,
             outputs: Vec::new(),
             commands: Vec::new(),
+            framer: Framer::default(),
+            applied: Applied::default(),
             reaper,
             nonces: 0,
             throttle,
@@ -409,7 +415,7 @@ impl Core {
             Request::Check(_) => self.refuse_and_close(id, xid),
             Request::Sync(PathRequest { path }) => self.sync(now, id, session, xid, path),
             request if is_write(&request) => {
-                self.submit(now, Source::Client(id), session, xid, Write::Request(&request));
+                self.submit(now, Source::Client(id), session, xid, Write::Request(request));
             }
             request => {
                 // A ping is always answered with this xid (`FinalRequestProcessor`).
@@ -502,7 +508,7 @@ impl Core {
         };
         let answer = read.answer(request, &mut events);
         for event in events {
-            let frame = framed(|out| event.encode(SYNTHESISED, out));
+            let frame = self.framer.frame(|out| event.encode(SYNTHESISED, out));
             self.count_sent(id, frame.len());
             self.outputs.push(Output::Notify(id, frame));
         }
@@ -531,7 +537,7 @@ impl Core {
     }
 
     fn reply(&mut self, id: ConnectionId, header: ReplyHeader, response: &Response) {
-        let frame = framed(|out| {
+        let frame = self.framer.frame(|out| {
             header.write(out);
             response.write(out);
         });
@@ -664,19 +670,6 @@ impl Core {
         self.early.remove(&id);
         self.watches.disconnect(id);
     }
-}
-
-/// The initial size of the buffer for an answer. Most fit into it.
-const FRAME_BYTES: usize = 128;
-
-/// A message with its length in front.
-fn framed(write: impl FnOnce(&mut Vec<u8>)) -> Bytes {
-    let mut out = Vec::with_capacity(FRAME_BYTES);
-    out.extend_from_slice(&[0; 4]);
-    write(&mut out);
-    let length = u32::try_from(out.len() - 4).unwrap_or(u32::MAX);
-    out[..4].copy_from_slice(&length.to_be_bytes());
-    out.into()
 }
 
 fn millis(ms: i32) -> Duration {

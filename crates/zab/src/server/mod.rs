@@ -4,6 +4,7 @@ pub mod audit;
 pub mod connection;
 pub mod core;
 pub mod digests;
+mod framer;
 pub mod inspect;
 pub mod membership;
 pub mod metric;

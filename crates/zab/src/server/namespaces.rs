@@ -1,7 +1,7 @@
 //! Counts reads, writes and refused writes below each child of the root, which Apache calls a namespace
 //! (`READ_PER_NAMESPACE`, `WRITE_PER_NAMESPACE`, `QUOTA_EXCEEDED_ERROR_PER_NAMESPACE`, `QuotaMetricsUtils`).
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -28,9 +28,9 @@ const SILENCE: Duration = Duration::from_secs(1);
 /// Counters since the start.
 #[derive(Debug, Default)]
 pub struct Namespaces {
-    read: HashMap<Box<str>, Spread>,
-    written: HashMap<Box<str>, Spread>,
-    refused: HashMap<Box<str>, u64>,
+    read: BTreeMap<Box<str>, Spread>,
+    written: BTreeMap<Box<str>, Spread>,
+    refused: BTreeMap<Box<str>, u64>,
     /// When an excess was logged last.
     logged: Option<Duration>,
     not_logged: u64,
@@ -86,10 +86,8 @@ impl Namespaces {
     /// Counts a write that exceeds the quota of `about`. At most one line a second is logged, with the number of those
     /// that were not logged.
     pub fn exceeded(&mut self, about: &str, excess: Excess, now: Duration) {
-        if excess.is_hard
-            && let Some(count) = entry(&mut self.refused, about)
-        {
-            *count += 1;
+        if excess.is_hard {
+            count(&mut self.refused, about, |refused| *refused += 1);
         }
         if self.logged.is_some_and(|at| now.saturating_sub(at) < SILENCE) {
             self.not_logged += 1;
@@ -134,15 +132,11 @@ impl Namespaces {
     }
 
     fn count_read(&mut self, path: &str, bytes: usize) {
-        if let Some(spread) = entry(&mut self.read, path) {
-            spread.add((path.len() + bytes + STAT_BYTES) as u64);
-        }
+        count(&mut self.read, path, |spread| spread.add((path.len() + bytes + STAT_BYTES) as u64));
     }
 
     fn count_written(&mut self, path: &str, bytes: usize) {
-        if let Some(spread) = entry(&mut self.written, path) {
-            spread.add((path.len() + bytes) as u64);
-        }
+        count(&mut self.written, path, |spread| spread.add((path.len() + bytes) as u64));
     }
 }
 
@@ -177,28 +171,25 @@ fn of_quotas(tree: &Tree) -> [Metric; 4] {
     ]
 }
 
-/// The counter for the namespace of `path`, unless there are too many.
-fn entry<'a, T: Default>(counters: &'a mut HashMap<Box<str>, T>, path: &str) -> Option<&'a mut T> {
-    let namespace = namespace(path)?;
-    if !counters.contains_key(namespace) {
-        if counters.len() == MOST {
-            return None;
-        }
-        counters.insert(namespace.into(), T::default());
+/// Changes the counter for the namespace of `path`, unless there are too many.
+fn count<T: Default>(counters: &mut BTreeMap<Box<str>, T>, path: &str, change: impl FnOnce(&mut T)) {
+    let Some(namespace) = namespace(path) else { return };
+    if let Some(counter) = counters.get_mut(namespace) {
+        change(counter);
+    } else if counters.len() < MOST {
+        change(counters.entry(namespace.into()).or_default());
     }
-    counters.get_mut(namespace)
 }
 
 /// The first component of a path (`PathUtils.getTopNamespace`); `None` for the root.
 fn namespace(path: &str) -> Option<&str> {
-    path.strip_prefix('/')?.split('/').next().filter(|name| !name.is_empty())
+    let rest = path.strip_prefix('/')?;
+    let end = rest.bytes().position(|byte| byte == b'/').unwrap_or(rest.len());
+    (end > 0).then(|| &rest[..end])
 }
 
-fn sorted<T: Copy>(counters: &HashMap<Box<str>, T>) -> Vec<(String, T)> {
-    let mut sorted: Vec<(String, T)> =
-        counters.iter().map(|(name, number)| (name.to_string(), *number)).collect();
-    sorted.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-    sorted
+fn sorted<T: Copy>(counters: &BTreeMap<Box<str>, T>) -> Vec<(String, T)> {
+    counters.iter().map(|(name, number)| (name.to_string(), *number)).collect()
 }
 
 fn of_names(names: &[String]) -> usize {

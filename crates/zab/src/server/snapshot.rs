@@ -1,11 +1,13 @@
 //! A snapshot in parts. The server handles requests between them (`FileSnap.serialize`).
 
+use std::ops::ControlFlow;
+
 use zk_wire::acl::Acl;
 use zk_wire::digest::TxnDigest;
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::jute::write_sized;
 use zk_wire::quorum::IMAGE_END;
-use zk_wire::snapshot::{write_end, write_head, write_node};
+use zk_wire::snapshot::{write_end, write_head};
 
 use crate::tree::Tree;
 use crate::tree::walk::Walk;
@@ -52,15 +54,12 @@ impl SnapshotPart {
     #[must_use]
     pub fn next(walk: &mut Walk, tree: &Tree, bytes: usize) -> Self {
         let mut nodes = Vec::with_capacity(bytes + bytes / 4);
-        while nodes.len() < bytes {
-            let Some((path, node)) = walk.step(tree) else {
-                let end = (tree.last_zxid(), TxnDigest::new(tree.digest()));
-                return SnapshotPart { nodes, end: Some(end) };
-            };
-            let (acl, stat) = node.acl_and_stat();
-            write_node(path, node.data(), acl, &stat, &mut nodes);
-        }
-        SnapshotPart { nodes, end: None }
+        let walked = walk.resume(tree, |node| {
+            node.write(&mut nodes);
+            if nodes.len() < bytes { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        let end = walked.is_continue().then(|| (tree.last_zxid(), TxnDigest::new(tree.digest())));
+        SnapshotPart { nodes, end }
     }
 }
 

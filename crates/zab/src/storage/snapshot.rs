@@ -249,7 +249,8 @@ pub(super) fn reader(
 }
 
 const READ_AHEAD: usize = 256 << 10;
-const WRITE_BEHIND: usize = 256 << 10;
+/// No more than a part of a snapshot has, so that parts are written without a copy.
+const WRITE_BEHIND: usize = 64 << 10;
 const FIELDS: usize = 32 << 10;
-/// So much takes a slow disk a few milliseconds.
-const SYNC_EVERY: u64 = 4 << 20;
+/// A sync of the log may have to wait until the disk has written so much.
+const SYNC_EVERY: u64 = 1 << 20;

@@ -1,5 +1,7 @@
 //! The children of a znode: a set of numbers.
 
+use std::ops::Bound;
+
 use roaring::RoaringBitmap;
 
 use super::node_id::NodeId;
@@ -87,24 +89,20 @@ impl Children {
 
     /// All children.
     pub fn iter(&self) -> impl Iterator<Item = NodeId> {
-        let (few, many) = match &self.0 {
-            Set::Few(ids) => (Some(ids), None),
-            Set::Many(ids) => (None, Some(ids)),
-        };
-        few.into_iter().flatten().copied().chain(many.into_iter().flatten().map(NodeId))
+        self.behind(None)
     }
 
-    /// The first child after `after`, or the first of all.
-    #[must_use]
-    pub fn behind(&self, after: Option<NodeId>) -> Option<NodeId> {
-        let from = match after {
-            None => 0,
-            Some(NodeId(id)) => id.checked_add(1)?,
+    /// The children after `after`, or all, by ascending number.
+    pub fn behind(&self, after: Option<NodeId>) -> impl Iterator<Item = NodeId> {
+        let from = after.map_or(Bound::Unbounded, |id| Bound::Excluded(id.0));
+        let (mut few, mut many) = match &self.0 {
+            Set::Few(ids) => (ids[ids.partition_point(|id| Some(*id) <= after)..].iter(), None),
+            Set::Many(ids) => ([].iter(), Some(ids.range((from, Bound::Unbounded)))),
         };
-        match &self.0 {
-            Set::Few(ids) => ids.get(ids.partition_point(|id| id.0 < from)).copied(),
-            Set::Many(ids) => ids.range(from..).next().map(NodeId),
-        }
+        std::iter::from_fn(move || match &mut many {
+            Some(ids) => ids.next().map(NodeId),
+            None => few.next().copied(),
+        })
     }
 }
 
@@ -128,9 +126,9 @@ mod tests {
                     expected.remove(&NodeId(id));
                 }
                 prop_assert_eq!((children.len(), children.is_empty()), (expected.len(), expected.is_empty()));
-                prop_assert_eq!(children.behind(None), expected.first().copied());
+                prop_assert_eq!(children.behind(None).next(), expected.first().copied());
                 let behind = expected.range(NodeId(id + 1)..).next();
-                prop_assert_eq!(children.behind(Some(NodeId(id))), behind.copied());
+                prop_assert_eq!(children.behind(Some(NodeId(id))).next(), behind.copied());
             }
             prop_assert!(children.iter().eq(expected));
         }
@@ -140,10 +138,11 @@ mod tests {
     fn children_are_visited_once_each_however_the_visit_pauses() {
         for many in [10, 1_000] {
             let mut children = Children::default();
-            assert!(children.is_empty() && children.behind(None).is_none());
+            assert!(children.is_empty() && children.behind(None).next().is_none());
             (0..many).for_each(|id| children.insert(NodeId(id)));
             let (mut seen, mut after) = (vec![], None);
-            while let Some(id) = children.behind(after) {
+            let next = |children: &Children, after| children.behind(after).next();
+            while let Some(id) = next(&children, after) {
                 seen.push(id.0);
                 after = Some(id);
                 children.remove(id);
@@ -157,7 +156,10 @@ mod tests {
     fn no_child_follows_the_last_number() {
         let mut children = Children::default();
         children.insert(NodeId(u32::MAX));
-        assert_eq!(children.behind(Some(NodeId(u32::MAX - 1))), Some(NodeId(u32::MAX)));
-        assert_eq!(children.behind(Some(NodeId(u32::MAX))), None);
+        for id in 0..100 {
+            children.insert(NodeId(id));
+            assert_eq!(children.behind(Some(NodeId(u32::MAX - 1))).next(), Some(NodeId(u32::MAX)));
+            assert_eq!(children.behind(Some(NodeId(u32::MAX))).next(), None);
+        }
     }
 }

@@ -12,8 +12,9 @@ pub mod diff;
 pub mod history;
 pub mod node;
 pub mod node_id;
-mod numbered;
+pub(crate) mod numbered;
 mod packed;
+pub mod prefetch;
 pub mod quota;
 pub mod restore;
 mod slab;
@@ -22,7 +23,7 @@ pub mod watches;
 pub mod znodes;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 use zk_wire::acl::{Acl, perms};
@@ -51,6 +52,8 @@ pub struct Tree {
     reapable: BTreeSet<Arc<str>>,
     quotas: Quotas,
     digest: Digest,
+    /// The znode that was changed last, with its digest. Often it is the parent of the next znode, too.
+    recent: Option<(NodeId, Digest)>,
     last_zxid: Zxid,
     data_bytes: u64,
 }
@@ -116,6 +119,7 @@ impl Tree {
             reapable: BTreeSet::new(),
             quotas: Quotas::default(),
             digest: Digest::ZERO,
+            recent: None,
             last_zxid: Zxid::ZERO,
             data_bytes: 0,
         }
@@ -270,25 +274,32 @@ impl Tree {
     /// # Errors
     /// The first error of `visit`.
     pub fn walk<E>(&self, mut visit: impl FnMut(&str, Node<'_>) -> Result<(), E>) -> Result<(), E> {
-        let mut walk = walk::Walk::default();
-        while let Some((path, node)) = walk.step(self) {
-            visit(path, node)?;
-        }
-        Ok(())
+        let stopped = walk::Walk::default().resume(self, |node| {
+            let path = Some(node.path()).filter(|path| *path != ROOT).unwrap_or_default();
+            visit(path, node).map_or_else(ControlFlow::Break, ControlFlow::Continue)
+        });
+        stopped.break_value().map_or(Ok(()), Err)
     }
 
     /// Applies a committed transaction.
     pub fn apply(&mut self, logged: &LoggedTxn) -> Applied {
         let mut applied = Applied::default();
+        self.apply_into(logged, &mut applied);
+        applied
+    }
+
+    /// As [`Tree::apply`], but replaces an earlier result and reuses its memory.
+    pub fn apply_into(&mut self, logged: &LoggedTxn, applied: &mut Applied) {
+        applied.results.clear();
+        applied.events.clear();
         match &logged.txn {
-            Txn::Multi(txns) => self.apply_multi(&logged.header, txns, &mut applied),
+            Txn::Multi(txns) => self.apply_multi(&logged.header, txns, applied),
             txn => {
                 let result = self.apply_one(&logged.header, txn, &mut applied.events);
                 applied.results.push(result);
             }
         }
         self.last_zxid = self.last_zxid.max(logged.header.zxid);
-        applied
     }
 
     /// Applies all elements. If one is an error, only the error codes are returned.
@@ -575,7 +586,9 @@ impl Tree {
     }
 
     fn parent(&self, path: &str) -> Option<NodeId> {
-        path::parent(path).and_then(|parent| self.find(parent))
+        let parent = path::parent(path)?;
+        let recent = self.recent.map(|(id, _)| id).filter(|id| self.nodes.path(*id) == parent.as_bytes());
+        recent.or_else(|| self.find(parent))
     }
 
     fn find(&self, path: &str) -> Option<NodeId> {
@@ -591,12 +604,14 @@ impl Tree {
 
     /// Changes a znode, and updates the digest.
     fn update(&mut self, id: NodeId, change: impl FnOnce(&mut Znodes)) {
-        let Some(before) = self.nodes.node(id).map(Node::digest) else {
+        let known = self.recent.filter(|(recent, _)| *recent == id).map(|(_, digest)| digest);
+        let Some(before) = known.or_else(|| self.nodes.node(id).map(Node::digest)) else {
             return;
         };
         change(&mut self.nodes);
         let after = self.nodes.node(id).map_or(Digest::ZERO, Node::digest);
         self.digest = self.digest.minus(before).plus(after);
+        self.recent = Some((id, after));
     }
 
     /// Adds a znode to its parent, the indices and the digest.
@@ -632,6 +647,8 @@ impl Tree {
         let Some((id, (digest, bytes, (acl, stat)))) = self.nodes.remove(self.nodes.key(path), seen) else {
             return 0;
         };
+        // Another znode will get its number.
+        self.recent.take_if(|(recent, _)| *recent == id);
         self.digest = self.digest.minus(digest);
         self.data_bytes -= (path.len() + bytes) as u64;
         self.acls.release(acl);
@@ -672,6 +689,18 @@ pub fn child_path(parent: &str, name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_znode_that_gets_the_number_of_a_removed_one_does_not_get_its_digest() {
+        let mut tree = Tree::new();
+        let (root, digest) = (tree.find(ROOT), tree.digest());
+        for path in ["/a", "/b"] {
+            tree.put(tree.key(path), None, OPEN_ACL, &StatPersisted::default(), root);
+            tree.set_acl(path, &Acl::open(), 1);
+            tree.take(path, root);
+            assert_eq!(tree.digest(), digest);
+        }
+    }
 
     /// Clients decide how deep a tree is; the stack of a thread is not theirs to exhaust.
     #[test]

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use zk_wire::digest::Digest;
 use zk_wire::ids::SessionId;
+use zk_wire::snapshot::write_node_bytes;
 use zk_wire::stat::{Stat, StatPersisted};
 
 use super::children::Children;
@@ -138,7 +139,13 @@ impl<'a> Node<'a> {
     #[must_use]
     pub fn digest(self) -> Digest {
         let (numbers, data) = self.packed.content();
-        Digest::of_node(self.path(), data, &numbers.stat)
+        Digest::of_node_bytes(self.packed.path(), data, &numbers.stat)
+    }
+
+    /// Appends it as it is in a snapshot, where the root's path is empty.
+    pub fn write(self, out: &mut Vec<u8>) {
+        let (path, (numbers, data)) = (self.packed.path(), self.packed.content());
+        write_node_bytes(if path == b"/" { b"" } else { path }, data, numbers.acl, &numbers.stat, out);
     }
 }
 

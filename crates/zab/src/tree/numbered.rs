@@ -5,7 +5,7 @@ use std::ops::{Index, IndexMut};
 /// Values by number. Each value gets a number when it is added; the numbers of removed values are reused. Values are
 /// stored in large chunks that never move, so growing is always fast.
 #[derive(Debug, Clone)]
-pub(super) struct Numbered<T> {
+pub(crate) struct Numbered<T> {
     /// All are full except the last one.
     chunks: Vec<Vec<T>>,
     free: Vec<u32>,
@@ -24,7 +24,7 @@ impl<T: Default> Numbered<T> {
     ///
     /// # Panics
     /// There are 2^32 values already, which do not fit into any memory.
-    pub(super) fn add(&mut self, value: T) -> u32 {
+    pub(crate) fn add(&mut self, value: T) -> u32 {
         if let Some(number) = self.free.pop() {
             self[number] = value;
             return number;
@@ -39,13 +39,13 @@ impl<T: Default> Numbered<T> {
     }
 
     /// Removes a value. Its number is reused, so it must not be removed twice.
-    pub(super) fn take(&mut self, number: u32) -> T {
+    pub(crate) fn take(&mut self, number: u32) -> T {
         self.free.push(number);
         std::mem::take(&mut self[number])
     }
 
     /// The value of a number; the default value if it was removed.
-    pub(super) fn get(&self, number: u32) -> Option<&T> {
+    pub(crate) fn get(&self, number: u32) -> Option<&T> {
         self.chunks.get(number as usize / CHUNK)?.get(number as usize % CHUNK)
     }
 }

@@ -165,6 +165,7 @@ impl Numbers {
         (flags, out)
     }
 
+    #[inline]
     fn read(flags: u8, from: &mut Reading<'_>) -> Numbers {
         let has = |flag| flags & flag != 0;
         let czxid = from.number() as i64;
@@ -239,6 +240,7 @@ pub(super) fn update(
 
 impl<'a> Packed<'a> {
     /// The znode of a number.
+    #[inline(always)]
     pub(super) fn of(slab: &'a Slab, znode: u32) -> Option<Packed<'a>> {
         slab.get(znode).map(Packed)
     }
@@ -260,6 +262,7 @@ impl<'a> Packed<'a> {
     }
 
     /// Its numbers, and their position.
+    #[inline]
     fn numbers_at(self) -> (Numbers, Range<usize>) {
         let (_, behind) = self.split();
         let mut reading = Reading(behind);
@@ -273,12 +276,14 @@ impl<'a> Packed<'a> {
     }
 
     /// Its numbers and its data.
+    #[inline]
     pub(super) fn content(self) -> (Numbers, Option<&'a [u8]>) {
         let (numbers, range) = self.numbers_at();
         (numbers, (self.flags() & flag::HAS_DATA != 0).then(|| &self.0[range.end..]))
     }
 
     /// The number of its set of children, if it has any.
+    #[inline]
     pub(super) fn children(self) -> Option<u32> {
         (self.flags() & flag::CHILDREN != 0).then(|| self.behind_birth().number() as u32)
     }

@@ -96,6 +96,7 @@ impl Place {
 
 impl Slab {
     /// The string with this number.
+    #[inline(always)]
     pub(super) fn get(&self, number: u32) -> Option<&[u8]> {
         let place = (*self.places.get(number)?)?;
         let page = &self.pages[place.page];

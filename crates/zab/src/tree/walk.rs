@@ -1,5 +1,7 @@
 //! Visits all znodes in steps. The tree may change between them.
 
+use std::ops::ControlFlow;
+
 use super::node::Node;
 use super::node_id::NodeId;
 use super::{ROOT, Tree};
@@ -30,32 +32,90 @@ struct Level {
     id: Option<NodeId>,
 }
 
+/// So many siblings are looked up together, so that their memory accesses overlap.
+const BATCH: usize = 32;
+
 impl Walk {
-    /// The next znode with its path; the root's is empty, as in snapshots. `None` at the end.
-    pub fn step<'a>(&'a mut self, tree: &'a Tree) -> Option<(&'a str, Node<'a>)> {
-        if !std::mem::replace(&mut self.begun, true) {
+    /// One step: visits the next znodes until `visit` breaks. Returns `Continue` at the end of the tree.
+    pub fn resume<B>(
+        &mut self,
+        tree: &Tree,
+        mut visit: impl FnMut(Node<'_>) -> ControlFlow<B>,
+    ) -> ControlFlow<B> {
+        if !std::mem::replace(&mut self.begun, true)
+            && let Some(root) = tree.get(ROOT)
+        {
             self.levels.push(Level { length: 0, after: None, id: None });
-            return Some(("", tree.get(ROOT)?));
+            visit(root)?;
         }
-        loop {
-            let level = self.levels.last_mut()?;
-            self.path.truncate(level.length);
-            let known = level.id.and_then(|id| tree.nodes.node(id));
-            let known = known.filter(|node| node.packed.path() == self.path.as_bytes());
-            let parent = known.or_else(|| tree.get(&self.path));
-            let Some(child) = parent.and_then(|parent| parent.children.behind(level.after)) else {
+        let mut batch = Vec::with_capacity(BATCH);
+        while let Some(depth) = self.levels.len().checked_sub(1) {
+            self.path.truncate(self.levels[depth].length);
+            self.levels[depth].next_children(tree, &self.path, &mut batch);
+            if batch.is_empty() {
                 self.levels.pop();
-                continue;
-            };
-            level.after = Some(child);
-            if let Some(node) = tree.nodes.node(child) {
-                self.path.clear();
-                self.path.push_str(node.path());
-                if !node.children.is_empty() {
-                    self.levels.push(Level { length: self.path.len(), after: None, id: Some(child) });
-                }
-                return Some((&self.path, node));
             }
+            for (id, node) in batch.drain(..) {
+                self.levels[depth].after = Some(id);
+                if !node.children.is_empty() {
+                    node.path().clone_into(&mut self.path);
+                    self.levels.push(Level { length: self.path.len(), after: None, id: Some(id) });
+                }
+                visit(node)?;
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+impl Level {
+    /// Adds the next children of the znode at `path` to `batch`. Only the last one may have children itself.
+    fn next_children<'a>(&self, tree: &'a Tree, path: &str, batch: &mut Vec<(NodeId, Node<'a>)>) {
+        let known = self.id.and_then(|id| tree.nodes.node(id));
+        let known = known.filter(|node| node.packed.path() == path.as_bytes());
+        let Some(parent) = known.or_else(|| tree.get(path)) else { return };
+        for id in parent.children.behind(self.after) {
+            let Some(node) = tree.nodes.node(id) else { continue };
+            batch.push((id, node));
+            if batch.len() == BATCH || !node.children.is_empty() {
+                return;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tree::acl_table::OPEN_ACL;
+    use zk_wire::stat::StatPersisted;
+
+    #[test]
+    fn each_znode_is_visited_once_wherever_a_step_ends() {
+        let mut tree = Tree::new();
+        let mut expected =
+            ["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"].map(str::to_owned).to_vec();
+        for n in 0..4 * BATCH {
+            let children = if n % (BATCH + 5) < 2 { n } else { 0 };
+            for path in
+                [format!("/{n}")].into_iter().chain((0..children).map(|child| format!("/{n}/{child}")))
+            {
+                tree.put(tree.key(&path), None, OPEN_ACL, &StatPersisted::default(), tree.parent(&path));
+                expected.push(path);
+            }
+        }
+        for step in 1..=2 * BATCH {
+            let (mut walk, mut seen) = (Walk::default(), Vec::new());
+            let mut visit = |node: Node<'_>| {
+                seen.push(node.path().to_owned());
+                if seen.len().is_multiple_of(step) {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                }
+            };
+            while walk.resume(&tree, &mut visit).is_break() {}
+            assert_eq!(seen, expected, "steps of {step}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! All znodes, by path and by number. Their bytes are stored in a slab. Children are stored as sets of numbers.
 
 use std::collections::HashMap;
-use std::hash::BuildHasher;
+use std::hash::{BuildHasher, Hasher};
 
 use hashbrown::HashTable;
 use zk_wire::stat::StatPersisted;
@@ -22,12 +22,24 @@ pub struct Znodes {
     children: Numbered<Children>,
     /// The numbers by the hash of the path. There are many small tables, so that each grows fast.
     by_path: Vec<HashTable<NodeId>>,
-    /// Only used for its hash function, which clients cannot predict.
-    hashing: HashMap<(), ()>,
+    hasher: PathHasher,
     len: usize,
 }
 
 const TABLES: usize = 1 << 8;
+
+/// A hash function that clients cannot predict: that of a map.
+#[derive(Debug, Clone, Default)]
+struct PathHasher(HashMap<(), ()>);
+
+impl PathHasher {
+    /// Unlike `hash_one`, it does not hash the length first.
+    fn hash(&self, path: &[u8]) -> u64 {
+        let mut hasher = self.0.hasher().build_hasher();
+        hasher.write(path);
+        hasher.finish()
+    }
+}
 
 /// A path with its hash in one tree. It can be looked up several times and is hashed once.
 #[derive(Debug, Clone, Copy)]
@@ -59,7 +71,7 @@ impl Default for Znodes {
             slab: Slab::default(),
             children: Numbered::default(),
             by_path: (0..TABLES).map(|_| HashTable::new()).collect(),
-            hashing: HashMap::new(),
+            hasher: PathHasher::default(),
             len: 0,
         }
     }
@@ -81,7 +93,7 @@ impl Znodes {
     /// The key of a path.
     #[must_use]
     pub fn key<'a>(&self, path: &'a str) -> Key<'a> {
-        Key { path, hash: self.hashing.hasher().hash_one(path.as_bytes()) }
+        Key { path, hash: self.hasher.hash(path.as_bytes()) }
     }
 
     /// The number of the znode at a path.
@@ -99,10 +111,17 @@ impl Znodes {
 
     /// The znode with this number.
     #[must_use]
+    #[inline]
     pub fn node(&self, id: NodeId) -> Option<Node<'_>> {
         let packed = Packed::of(&self.slab, id.0)?;
         let children = packed.children().map_or(&NO_CHILDREN, |number| &self.children[number]);
         Some(Node { packed, children })
+    }
+
+    /// The path of the znode with this number; empty if there is none.
+    #[must_use]
+    pub fn path(&self, id: NodeId) -> &[u8] {
+        path(&self.slab, id)
     }
 
     /// Adds a znode without children. Its path must be free.
@@ -116,8 +135,8 @@ impl Znodes {
             self.by_path[table] = self.larger(&self.by_path[table]);
         }
         let id = NodeId(packed::insert(&mut self.slab, key.path.as_bytes(), data, &numbers));
-        let (slab, hasher) = (&self.slab, self.hashing.hasher());
-        self.by_path[table].insert_unique(key.hash, id, |id| hasher.hash_one(path(slab, *id)));
+        let (slab, hasher) = (&self.slab, &self.hasher);
+        self.by_path[table].insert_unique(key.hash, id, |id| hasher.hash(path(slab, *id)));
         self.len += 1;
         id
     }
@@ -131,10 +150,10 @@ impl Znodes {
         let znodes: Vec<(NodeId, Packed<'_>)> = znodes.collect();
         let paths: Vec<(NodeId, &[u8])> =
             znodes.into_iter().map(|(id, packed)| (id, packed.path())).collect();
-        let (slab, hasher) = (&self.slab, self.hashing.hasher());
+        let (slab, hasher) = (&self.slab, &self.hasher);
         let mut larger = HashTable::with_capacity(2 * full.len().max(2));
         for (id, found) in paths {
-            larger.insert_unique(hasher.hash_one(found), id, |id| hasher.hash_one(path(slab, *id)));
+            larger.insert_unique(hasher.hash(found), id, |id| hasher.hash(path(slab, *id)));
         }
         larger
     }
@@ -204,8 +223,8 @@ impl Znodes {
     }
 
     fn tidy(&mut self) {
-        let (by_path, hasher) = (&self.by_path, self.hashing.hasher());
-        let hash = |bytes: &[u8]| hasher.hash_one(Packed::path_in(bytes));
+        let (by_path, hasher) = (&self.by_path, &self.hasher);
+        let hash = |bytes: &[u8]| hasher.hash(Packed::path_in(bytes));
         self.slab.tidy(hash, |hash, is_it| {
             by_path[table(hash)].find(hash, |id| is_it(id.0)).map(|NodeId(id)| *id)
         });

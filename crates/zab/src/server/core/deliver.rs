@@ -6,7 +6,7 @@ use zk_wire::multi::{MultiResult, MultiResults};
 use zk_wire::reply::{Create2Response, GetDataResponse, PathResponse, Response, StatResponse, WatcherEvent};
 use zk_wire::txn::{LoggedTxn, SetDataTxn, Txn};
 
-use super::{Core, Now, Output, framed};
+use super::{Core, Now, Output};
 use crate::quorum::command::Serving;
 use crate::server::audit;
 use crate::tree::Event;
@@ -16,7 +16,8 @@ impl Core {
     /// Applies a committed transaction: first the tree, then events, then replies.
     pub(super) fn deliver(&mut self, now: Now, txn: &LoggedTxn) {
         let zxid = txn.header.zxid;
-        let applied = self.tree.apply(txn);
+        let mut applied = std::mem::take(&mut self.applied);
+        self.tree.apply_into(txn, &mut applied);
         self.prep.applied(zxid);
         // Before it serves, a tree that began as an image may have parts of later transactions.
         let is_settled = self.serving.is_some();
@@ -42,10 +43,11 @@ impl Core {
             Txn::CloseSession(_) => self.session_ended(txn.header.session, zxid, origin),
             _ => {
                 if let Some(id) = origin {
-                    self.answer_write(id, zxid, applied.results, &txn.txn);
+                    self.answer_write(id, zxid, &mut applied.results, &txn.txn);
                 }
             }
         }
+        self.applied = applied;
         self.answer_syncs();
         self.snapshot_if_due(zxid);
     }
@@ -69,7 +71,7 @@ impl Core {
         for notification in self.watches.trigger(event, may_read) {
             let state = KeeperState::SyncConnected;
             let event = WatcherEvent { kind: notification.kind, state, path: notification.path.to_string() };
-            let frame = framed(|out| event.encode(zxid, out));
+            let frame = self.framer.frame(|out| event.encode(zxid, out));
             let (count, bytes) = (notification.to.len() as u64, frame.len() as u64);
             self.stats.fired.by(notification.kind).add(count);
             self.stats.watch_bytes += count * bytes;
@@ -84,7 +86,7 @@ impl Core {
         &mut self,
         id: ConnectionId,
         zxid: Zxid,
-        results: Vec<MultiResult>,
+        results: &mut Vec<MultiResult>,
         txn: &Txn,
     ) {
         let Some(connection) = self.connections.get_mut(&id) else {
@@ -101,9 +103,9 @@ impl Core {
 
 /// The reply to a write, from the results of its transaction. The operation decides the form: a plain create of a
 /// container is answered as a create, although the transaction creates a container.
-fn write_response(op: OpCode, mut results: Vec<MultiResult>, txn: &Txn) -> Result<Response, ErrorCode> {
+fn write_response(op: OpCode, results: &mut Vec<MultiResult>, txn: &Txn) -> Result<Response, ErrorCode> {
     if matches!(txn, Txn::Multi(_)) {
-        return Ok(Response::Multi(MultiResults(results)));
+        return Ok(Response::Multi(MultiResults(std::mem::take(results))));
     }
     match results.pop() {
         Some(MultiResult::Create(path)) => Ok(Response::Path(PathResponse { path })),

@@ -184,7 +184,7 @@ impl Core {
     }
 
     /// Sends a request to the leader.
-    pub(super) fn forward(&mut self, from: Source<'_>, session: SessionId, cxid: i32, write: Write<'_>) {
+    pub(super) fn forward(&mut self, from: Source<'_>, session: SessionId, cxid: i32, write: &Write) {
         let (op, body) = match write {
             Write::Request(request) => (request.op(), body(request)),
             Write::Begin { timeout_ms } => (OpCode::CreateSession, timeout_ms.to_bytes().into()),
@@ -273,9 +273,9 @@ impl Core {
                     true => Ok(request),
                     false => Err(ErrorCode::Unimplemented),
                 });
-                let write = match (refused, &decoded) {
+                let write = match (refused, decoded) {
                     (Some(code), _) => Write::Refused(op, code),
-                    (None, Err(code)) => Write::Refused(op, *code),
+                    (None, Err(code)) => Write::Refused(op, code),
                     (None, Ok(request)) => Write::Request(request),
                 };
                 self.submit(now, from, session, cxid, write);

@@ -16,7 +16,7 @@ use zk_wire::reply::{ReplyHeader, Response};
 use zk_wire::request::{CreateRequest, Request, RequestHeader, SetDataRequest};
 
 use super::writes::{Source, Write};
-use super::{Core, Now, Output, framed, millis};
+use super::{Core, Now, Output, millis};
 use crate::config::Reattach;
 use crate::server::connection::{Stage, Waiting};
 use crate::session::Sessions;
@@ -191,7 +191,7 @@ impl Core {
             false => create(&path, data, CreateMode::Ephemeral),
         });
         for request in requests {
-            self.submit(now, Source::Itself, session, 0, Write::Request(&request));
+            self.submit(now, Source::Itself, session, 0, Write::Request(request));
         }
     }
 
@@ -297,7 +297,7 @@ impl Core {
     }
 
     fn send_connect_response(&mut self, id: ConnectionId, response: &ConnectResponse) {
-        let frame = framed(|out| response.write(out));
+        let frame = self.framer.frame(|out| response.write(out));
         self.count_sent(id, frame.len());
         self.outputs.push(Output::Reply(id, frame));
     }

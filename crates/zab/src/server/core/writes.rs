@@ -5,15 +5,17 @@ use zk_wire::ids::SessionId;
 use zk_wire::jute::extended_limit;
 use zk_wire::multi::WriteOp;
 use zk_wire::request::{DeleteRequest, PathRequest, Request, RequestHeader};
+use zk_wire::txn::Txn;
 
 use super::{Core, Now, Output};
 use crate::access::Identities;
 use crate::config::ServerConfig;
 use crate::prep::{RequestContext, Rules};
-use crate::quorum::command::{Command, Disk, Serving};
+use crate::quorum::command::{Command, Disk, Own, Serving};
 use crate::quorum::entry::Entry;
 use crate::server::audit::Audit;
 use crate::server::connection::Waiting;
+use crate::tree::prefetch;
 use crate::tree::watches::ConnectionId;
 
 /// Who asks for a transaction.
@@ -28,10 +30,10 @@ pub(super) enum Source<'a> {
 }
 
 /// What becomes a transaction.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Write<'a> {
+#[derive(Debug)]
+pub(super) enum Write {
     /// A request.
-    Request(&'a Request),
+    Request(Request),
     /// A request of this operation that fails with this error.
     Refused(OpCode, ErrorCode),
     /// The beginning of a session.
@@ -43,12 +45,12 @@ pub(super) enum Write<'a> {
     End,
 }
 
-impl Write<'_> {
+impl Write {
     /// The operation that the client waits for. The answer to the beginning of a session is not one of a request.
-    pub(super) fn answered_as(self) -> Option<OpCode> {
+    pub(super) fn answered_as(&self) -> Option<OpCode> {
         match self {
             Write::Request(request) => Some(request.op()),
-            Write::Refused(op, _) => Some(op),
+            Write::Refused(op, _) => Some(*op),
             Write::Begin { .. } => None,
             Write::End => Some(OpCode::CloseSession),
         }
@@ -62,41 +64,40 @@ const CLOSE_STEP_BYTES: usize = 256 * 1024;
 
 impl Core {
     /// Makes a transaction of it, and proposes that. Each call takes one zxid. A learner forwards it to its leader.
-    pub(super) fn submit(
-        &mut self,
-        now: Now,
-        from: Source<'_>,
-        session: SessionId,
-        cxid: i32,
-        write: Write<'_>,
-    ) {
-        let (mut who, mut may_own) = (None, true);
-        if let (Source::Client(id), Write::Request(request)) = (from, write) {
+    pub(super) fn submit(&mut self, now: Now, from: Source<'_>, session: SessionId, cxid: i32, write: Write) {
+        let (mut client, mut may_own) = (None, true);
+        if let (Source::Client(id), Write::Request(request)) = (from, &write) {
             may_own = !self.config.sessions.local || self.may_own(now, session, request);
             let Some(connection) = self.connections.get(&id) else {
                 return;
             };
-            who = Some(connection.who.clone());
+            client = Some(&connection.who);
         }
         match self.serving {
             Some(Serving::Leader) => {}
             Some(Serving::Follower | Serving::Observer) => {
-                self.forward(from, session, cxid, write);
+                self.forward(from, session, cxid, &write);
                 return self.carry_out(now);
             }
             None | Some(Serving::ReadOnly) => return,
         }
-        if let Source::Learner(identities) = from {
-            who = Some(identities.clone());
+        let who = match (from, client) {
+            (Source::Learner(who), _) | (_, Some(who)) => who,
+            _ => &Identities::internal(),
+        };
+        let (zxid, answered_as) = (self.quorum.next_zxid(), write.answered_as());
+        if let (Source::Client(_), Write::Request(request)) = (from, &write)
+            && self.config.security.audit
+            && let Some(audit) = Audit::of(request, session, who)
+        {
+            self.audits.insert(zxid, audit);
         }
-        let who = who.unwrap_or_else(Identities::internal);
-        let zxid = self.quorum.next_zxid();
-        let asked = RequestContext { session, cxid, zxid, time_ms: now.wall_ms, who: &who, may_own };
+        let asked = RequestContext { session, cxid, zxid, time_ms: now.wall_ms, who, may_own };
         self.prep.limit(self.quorum.longest());
         let txn = match write {
             Write::Request(Request::Reconfig(request)) => {
                 let min_voters = self.config.ensemble.as_ref().map_or(1, |ensemble| ensemble.min_voters);
-                let members = self.quorum.reconfigured(request, min_voters);
+                let members = self.quorum.reconfigured(&request, min_voters);
                 self.prep.reconfigure(&self.tree, asked, members.map(|members| members.to_string()))
             }
             Write::Request(request) => self.prep.write(&self.tree, asked, request),
@@ -108,13 +109,7 @@ impl Core {
             self.namespaces.exceeded(&about, excess, now.uptime);
         }
         if let Source::Client(id) = from {
-            if let Write::Request(request) = write
-                && self.config.security.audit
-                && let Some(audit) = Audit::of(request, session, &who)
-            {
-                self.audits.insert(zxid, audit);
-            }
-            if let Some(op) = write.answered_as() {
+            if let Some(op) = answered_as {
                 self.wait(id, Waiting::Write { xid: cxid, op, zxid: Some(zxid), answer: None });
             }
             self.origins.push_back((zxid, id));
@@ -141,7 +136,13 @@ impl Core {
 
     pub(super) fn carry_out(&mut self, now: Now) {
         let mut commands = std::mem::take(&mut self.commands);
-        for command in commands.drain(..) {
+        let mut left = commands.drain(..);
+        while let Some(command) = left.next() {
+            if left.len().is_multiple_of(prefetch::BATCH)
+                && let Some(next) = left.as_slice().get(..prefetch::BATCH)
+            {
+                self.tree.prefetch(next.iter().filter_map(delivered));
+            }
             match command {
                 Command::Disk(Disk::Persist(entry)) => {
                     self.stats.proposed += 1;
@@ -155,6 +156,7 @@ impl Core {
                 Command::Own(command) => self.own(now, command),
             }
         }
+        drop(left);
         // Keeps the allocation. Proposals made while delivering have been carried out already.
         if self.commands.is_empty() {
             self.commands = commands;
@@ -166,7 +168,7 @@ impl Core {
         self.sessions.begin_close(session);
         let steps = if self.is_learner() { Vec::new() } else { self.close_steps(session) };
         for step in steps {
-            self.submit(now, Source::Itself, session, 0, Write::Request(&Request::Multi(step)));
+            self.submit(now, Source::Itself, session, 0, Write::Request(Request::Multi(step)));
         }
         self.submit(now, from, session, cxid, Write::End);
     }
@@ -198,8 +200,15 @@ impl Core {
     pub(super) fn reap(&mut self, now: Now) {
         for path in self.reaper.due(now, &self.tree) {
             let delete = Request::DeleteContainer(PathRequest { path: path.to_string() });
-            self.submit(now, Source::Itself, SessionId::NONE, 0, Write::Request(&delete));
+            self.submit(now, Source::Itself, SessionId::NONE, 0, Write::Request(delete));
         }
+    }
+}
+
+fn delivered(command: &Command) -> Option<&Txn> {
+    match command {
+        Command::Own(Own::Deliver(entry)) => Some(&entry.txn),
+        _ => None,
     }
 }
 
