@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use super::operator::agreed::{self, BindingArgs};
 use crate::config::{Config, ConfigError};
 
-/// The command line of `config`.
+// The command line of `config`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(subcommand)]

@@ -9,14 +9,14 @@ use clap_complete::Shell;
 
 use super::Cli;
 
-/// The command line of `completions`.
+// The command line of `completions`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Completions {
     /// The shell.
     shell: Shell,
 }
 
-/// The command line of `man`.
+// The command line of `man`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Man {
     /// Write a page for each command into this folder, which must exist.
@@ -45,6 +45,17 @@ pub(super) fn man(args: &Man) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_options_of_a_command_do_not_replace_its_description() {
+        let mut built = Cli::command();
+        built.build();
+        for listed in Cli::command().get_subcommands() {
+            let chosen = built.find_subcommand(listed.get_name()).unwrap();
+            assert_eq!(chosen.get_about(), listed.get_about());
+            assert_eq!(chosen.get_long_about(), listed.get_long_about());
+        }
+    }
 
     #[test]
     fn completions_and_pages_know_every_command() {

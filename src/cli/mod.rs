@@ -22,7 +22,7 @@ use crate::api_error::with_causes;
 use crate::release::{RELEASE, REVISION, VERSION};
 use crate::telemetry::{self, LogFormat};
 
-/// The option for the configuration file.
+// The option for the configuration file.
 #[derive(Debug, clap::Args)]
 struct ConfigFile {
     /// The bridge's configuration file.
@@ -50,7 +50,10 @@ pub struct Cli {
     command: Command,
 }
 
+// Only the options of the chosen command are built. A doc comment on their struct would replace the command's
+// description, so those structs have plain comments.
 #[derive(Debug, Subcommand)]
+#[command(defer = true)]
 enum Command {
     /// Measures the performance of the bridge and of ZooKeeper servers.
     Bench(bench::Args),

@@ -17,7 +17,7 @@ use crate::http::{HttpError, HttpServer};
 use crate::lease::{Election, Elector, Leadership, Timing};
 use crate::model::EnsembleName;
 
-/// The command line of `run`.
+// The command line of `run`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

@@ -11,7 +11,7 @@ mod reverse;
 mod stage;
 mod visibility;
 
-/// The command line of `bench`.
+// The command line of `bench`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(subcommand)]

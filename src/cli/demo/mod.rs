@@ -17,7 +17,7 @@ use crate::config::Config;
 use crate::http::HttpServer;
 use crate::local::Local;
 
-/// The command line of `demo`.
+// The command line of `demo`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// Change the workloads for this time, for example `20s`, and report whether consumers saw every ready endpoint in

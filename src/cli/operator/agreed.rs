@@ -27,7 +27,7 @@ use crate::config::Config;
 use crate::format::printable;
 use crate::plan::Policy;
 
-/// The options of each of these commands.
+// The options of each of these commands.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct BindingArgs {
     #[command(flatten)]

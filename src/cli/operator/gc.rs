@@ -13,7 +13,7 @@ use crate::model::ZnodePath;
 use crate::removal::{Kept, Leftovers, Remover};
 use crate::session::Own;
 
-/// The command line of `gc`.
+// The command line of `gc`.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(flatten)]

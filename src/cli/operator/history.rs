@@ -20,7 +20,7 @@ use crate::plan::Cause;
 use crate::report::{HistoryEntry, HistoryWrite, Verb};
 use crate::session::ServiceHash;
 
-/// The command line of `history`.
+// The command line of `history`.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(flatten)]

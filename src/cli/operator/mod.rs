@@ -44,7 +44,7 @@ use crate::model::{EnsembleName, MemberSource, ServiceKey};
 use each::Told;
 use output::Output;
 
-/// The options of every tool.
+// The options of every tool.
 #[derive(Debug, clap::Args)]
 pub(super) struct Common {
     #[command(flatten)]
@@ -57,7 +57,7 @@ pub(super) struct Common {
     ensemble: Option<EnsembleName>,
 }
 
-/// The command line of tools for some Services, or for all.
+// The command line of tools for some Services, or for all.
 #[derive(Debug, clap::Args)]
 pub(super) struct SomeArgs {
     #[command(flatten)]
@@ -68,7 +68,7 @@ pub(super) struct SomeArgs {
     services: Vec<ServiceKey>,
 }
 
-/// The command line of tools for one Service.
+// The command line of tools for one Service.
 #[derive(Debug, clap::Args)]
 pub(super) struct OneArgs {
     #[command(flatten)]

@@ -20,7 +20,7 @@ use crate::config::Config;
 use crate::removal::{Leftovers, Remover};
 use crate::reverse::Imported;
 
-/// The command line of `uninstall`.
+// The command line of `uninstall`.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(flatten)]

@@ -22,7 +22,7 @@ use crate::model::{Companion, Holds, ServiceKey, ZnodePath};
 use crate::plan::Roots;
 use crate::reverse::RehearsedImport;
 
-/// The command line of `verify`.
+// The command line of `verify`.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(flatten)]

@@ -12,7 +12,7 @@ use zab::{AdminConfig, Server, ServerConfig};
 use crate::http::HttpServer;
 use crate::metrics::MonitoredServer;
 
-/// The command line of `server`.
+// The command line of `server`.
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(super) struct Args {

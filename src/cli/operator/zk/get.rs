@@ -7,7 +7,7 @@ use super::super::readable::whole;
 use super::{Common, Znode};
 use crate::format::printable;
 
-/// The command line of `get`.
+// The command line of `get`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

@@ -19,7 +19,7 @@ use super::{Common, Znode};
 use crate::format::printable;
 use crate::model::ZnodePath;
 
-/// The command line of `ls` and `tree`.
+// The command line of `ls` and `tree`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

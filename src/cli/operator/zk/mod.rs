@@ -24,7 +24,7 @@ use crate::format::printable;
 use crate::model::{EnsembleName, ZnodePath};
 use crate::session::{Acls, Ensemble, IdentityFiles};
 
-/// The command line of `zk`.
+// The command line of `zk`.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(subcommand)]
@@ -45,7 +45,7 @@ enum What {
     Stat(Common),
 }
 
-/// The options of each of them.
+// The options of each of them.
 #[derive(Debug, clap::Args)]
 struct Common {
     /// Read these servers instead of those in the configuration file.
