@@ -4,7 +4,7 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use anyhow::Context;
-use clap::CommandFactory;
+use clap::{Command, CommandFactory};
 use clap_complete::Shell;
 
 use super::Cli;
@@ -26,8 +26,35 @@ pub(super) struct Man {
 
 pub(super) fn completions(args: &Completions) -> anyhow::Result<()> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Cli::command(), "zoobridge", &mut script);
+    clap_complete::generate(args.shell, &mut all_commands(), "zoobridge", &mut script);
     Ok(io::stdout().write_all(&script)?)
+}
+
+/// All commands, also as topics of `help`. There clap leaves out the subcommands of deferred commands.
+fn all_commands() -> Command {
+    let mut all = Cli::command().bin_name("zoobridge");
+    all.build();
+    all.clone().mut_subcommand("help", |help| {
+        help.mut_subcommands(|topic| match all.find_subcommand(topic.get_name()) {
+            Some(command) if command.get_name() != "help" => with_topics(topic, command),
+            _ => topic,
+        })
+    })
+}
+
+fn with_topics(topic: Command, of: &Command) -> Command {
+    let words = topic.get_bin_name().unwrap_or_default().to_owned();
+    // Below the topics of a command's own `help`, all levels are there.
+    let topics = of.find_subcommand("help").into_iter().flat_map(Command::get_subcommands);
+    topic.subcommands(
+        topics.filter(|below| below.get_name() != "help").map(|below| named(below.clone(), &words)),
+    )
+}
+
+/// Gives a command and all below it the words that lead to them.
+fn named(command: Command, before: &str) -> Command {
+    let words = format!("{before} {}", command.get_name());
+    command.mut_subcommands(|below| named(below, &words)).bin_name(words)
 }
 
 pub(super) fn man(args: &Man) -> anyhow::Result<()> {
@@ -47,6 +74,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn help_is_completed_on_every_level() {
+        let all = all_commands();
+        let found = ["help", "bench", "zk", "load"].iter().try_fold(&all, Command::find_subcommand);
+        assert_eq!(found.and_then(Command::get_bin_name), Some("zoobridge help bench zk load"));
+    }
+
+    #[test]
     fn the_options_of_a_command_do_not_replace_its_description() {
         let mut built = Cli::command();
         built.build();
@@ -61,7 +95,7 @@ mod tests {
     fn completions_and_pages_know_every_command() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish, Shell::Elvish, Shell::PowerShell] {
             let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Cli::command(), "zoobridge", &mut script);
+            clap_complete::generate(shell, &mut all_commands(), "zoobridge", &mut script);
             let script = String::from_utf8(script).unwrap();
             for word in ["explain", "doctor", "fan-out", "digest-file"] {
                 assert!(script.contains(word), "{shell} does not know {word}");
