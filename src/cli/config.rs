@@ -23,7 +23,7 @@ pub(super) enum Command {
     OfBinding(OfBinding),
 }
 
-/// What needs a configuration of the bridge, its cluster and its ensemble.
+// What needs a configuration of the bridge, its cluster and its ensemble.
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum OfBinding {
     /// Lists the states that both sides of a binding have agreed on, the last one first.
@@ -49,7 +49,7 @@ pub(super) enum OfBinding {
     },
 }
 
-/// What needs only a file.
+// What needs only a file.
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum OfFile {
     /// Reports all mistakes in a configuration, with line and column.

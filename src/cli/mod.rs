@@ -50,8 +50,8 @@ pub struct Cli {
     command: Command,
 }
 
-// Only the options of the chosen command are built. A doc comment on their struct would replace the command's
-// description, so those structs have plain comments.
+// Only the options of the chosen command are built. A doc comment on their type would replace the command's
+// description, so those types have plain comments.
 #[derive(Debug, Subcommand)]
 #[command(defer = true)]
 enum Command {
