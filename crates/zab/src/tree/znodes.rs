@@ -118,7 +118,7 @@ impl Znodes {
         Some(Node { packed, children })
     }
 
-    /// The path of the znode with this number; empty if there is none.
+    /// The path of a znode. It is empty if no znode has this number.
     #[must_use]
     pub fn path(&self, id: NodeId) -> &[u8] {
         path(&self.slab, id)
