@@ -21,7 +21,7 @@ fn main() {
     }
 }
 
-/// Is the program for this machine, and has that glibc 2.36 or later?
+/// Is the program for this machine, and does this machine have glibc 2.36 or later?
 fn loads_packed_relocations() -> bool {
     let minor = || output("getconf", &["GNU_LIBC_VERSION"])?.strip_prefix("glibc 2.")?.parse::<u32>().ok();
     let is_native = |target: String| target.ends_with("-linux-gnu") && std::env::var("HOST") == Ok(target);
