@@ -44,6 +44,13 @@ impl<T: Default> Numbered<T> {
         std::mem::take(&mut self[number])
     }
 
+    /// No value has had a higher number so far.
+    pub(crate) fn highest_number(&self) -> u32 {
+        let Some((last, full)) = self.chunks.split_last() else { return 0 };
+        // `add` leaves no chunk empty, and has checked that the number fits.
+        (full.len() * CHUNK + last.len() - 1) as u32
+    }
+
     /// The value of a number; the default value if it was removed.
     pub(crate) fn get(&self, number: u32) -> Option<&T> {
         self.chunks.get(number as usize / CHUNK)?.get(number as usize % CHUNK)
@@ -73,7 +80,7 @@ mod tests {
         let mut numbered = Numbered::default();
         let many = 3 * CHUNK as u32;
         for number in 0..many {
-            assert_eq!(numbered.add(number), number);
+            assert_eq!((numbered.add(number), numbered.highest_number()), (number, number));
         }
         for number in (0..many).step_by(2) {
             assert_eq!(numbered.take(number), number);

@@ -111,6 +111,11 @@ impl Slab {
         Some(&mut page.bytes[range])
     }
 
+    /// No string has had a higher number so far.
+    pub(super) fn highest_number(&self) -> u32 {
+        self.places.highest_number()
+    }
+
     /// Adds a string made of these parts.
     pub(super) fn insert(&mut self, parts: &[&[u8]]) -> u32 {
         let place = self.put(parts);

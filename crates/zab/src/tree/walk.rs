@@ -13,12 +13,15 @@ use super::{ROOT, Tree};
 /// visited once; one that is created or deleted in the meantime is visited once or not at all. Upstream:
 /// `DataTree.serializeNode`.
 ///
+/// New znodes cannot keep a walk from ending: it leaves out all numbers that no znode had before the first step.
+///
 /// Memory grows with the depth of the tree. The cost of a step does not depend on the number of children.
 #[derive(Debug, Default)]
 pub struct Walk {
     path: String,
     levels: Vec<Level>,
-    begun: bool,
+    /// The last number that is visited; `None` before the first step.
+    last: Option<NodeId>,
 }
 
 /// A znode whose children are being visited.
@@ -42,16 +45,16 @@ impl Walk {
         tree: &Tree,
         mut visit: impl FnMut(Node<'_>) -> ControlFlow<B>,
     ) -> ControlFlow<B> {
-        if !std::mem::replace(&mut self.begun, true)
-            && let Some(root) = tree.get(ROOT)
-        {
+        let is_first_step = self.last.is_none();
+        let last = *self.last.get_or_insert_with(|| tree.nodes.highest_number());
+        if is_first_step && let Some(root) = tree.get(ROOT) {
             self.levels.push(Level { length: 0, after: None, id: None });
             visit(root)?;
         }
         let mut batch = Vec::with_capacity(BATCH);
         while let Some(depth) = self.levels.len().checked_sub(1) {
             self.path.truncate(self.levels[depth].length);
-            self.levels[depth].next_children(tree, &self.path, &mut batch);
+            self.levels[depth].next_children(tree, &self.path, last, &mut batch);
             if batch.is_empty() {
                 self.levels.pop();
             }
@@ -69,12 +72,19 @@ impl Walk {
 }
 
 impl Level {
-    /// Adds the next children of the znode at `path` to `batch`. Only the last one may have children itself.
-    fn next_children<'a>(&self, tree: &'a Tree, path: &str, batch: &mut Vec<(NodeId, Node<'a>)>) {
+    /// Adds the next children of the znode at `path` to `batch`, up to the number `last`. A child that has children
+    /// itself ends the batch.
+    fn next_children<'a>(
+        &self,
+        tree: &'a Tree,
+        path: &str,
+        last: NodeId,
+        batch: &mut Vec<(NodeId, Node<'a>)>,
+    ) {
         let known = self.id.and_then(|id| tree.nodes.node(id));
         let known = known.filter(|node| node.packed.path() == path.as_bytes());
         let Some(parent) = known.or_else(|| tree.get(path)) else { return };
-        for id in parent.children.behind(self.after) {
+        for id in parent.children.behind(self.after).take_while(|id| *id <= last) {
             let Some(node) = tree.nodes.node(id) else { continue };
             batch.push((id, node));
             if batch.len() == BATCH || !node.children.is_empty() {
@@ -90,6 +100,35 @@ mod tests {
     use crate::tree::acl_table::OPEN_ACL;
     use zk_wire::stat::StatPersisted;
 
+    fn add(tree: &mut Tree, path: &str) {
+        tree.put(tree.key(path), None, OPEN_ACL, &StatPersisted::default(), tree.parent(path));
+    }
+
+    /// Otherwise a snapshot would never end, and no log would be deleted.
+    #[test]
+    fn a_walk_ends_although_znodes_are_created_faster_than_it_goes() {
+        type Growth = fn(usize) -> String;
+        let growths: [(&str, Growth); 3] = [
+            ("siblings", |n| format!("/0/{n}")),
+            ("below znodes that come later", |n| format!("/{}/{n}", n % 4)),
+            ("in depth", |n| format!("/0{}", "/a".repeat(n + 1))),
+        ];
+        for (name, growth) in growths {
+            let mut tree = Tree::new();
+            ["/0", "/1", "/2", "/3", "/0/old", "/3/old"].into_iter().for_each(|path| add(&mut tree, path));
+            let (at_first, mut created) = (tree.len(), 0..);
+            let (mut walk, mut seen) = (Walk::default(), Vec::new());
+            while let ControlFlow::Break(path) =
+                walk.resume(&tree, |node| ControlFlow::Break(node.path().to_owned()))
+            {
+                seen.push(path);
+                assert!(seen.len() <= at_first, "{name}: {seen:?}");
+                created.by_ref().take(3).for_each(|n| add(&mut tree, &growth(n)));
+            }
+            assert_eq!((seen.len(), seen.last().map(String::as_str)), (at_first, Some("/3/old")), "{name}");
+        }
+    }
+
     #[test]
     fn each_znode_is_visited_once_wherever_a_step_ends() {
         let mut tree = Tree::new();
@@ -100,7 +139,7 @@ mod tests {
             for path in
                 [format!("/{n}")].into_iter().chain((0..children).map(|child| format!("/{n}/{child}")))
             {
-                tree.put(tree.key(&path), None, OPEN_ACL, &StatPersisted::default(), tree.parent(&path));
+                add(&mut tree, &path);
                 expected.push(path);
             }
         }

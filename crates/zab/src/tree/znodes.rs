@@ -90,6 +90,12 @@ impl Znodes {
         self.len == 0
     }
 
+    /// No znode has had a higher number so far.
+    #[must_use]
+    pub fn highest_number(&self) -> NodeId {
+        NodeId(self.slab.highest_number())
+    }
+
     /// The key of a path.
     #[must_use]
     pub fn key<'a>(&self, path: &'a str) -> Key<'a> {
