@@ -2,6 +2,9 @@
 //! (`DigestCalculator`, `AdHash`), digest version 2.
 
 use std::fmt;
+use std::sync::LazyLock;
+
+use crc32fast::Hasher;
 
 use crate::jute::number;
 use crate::jute::record;
@@ -34,6 +37,14 @@ impl TxnDigest {
     }
 }
 
+/// Znodes below this path count as zero.
+const NOT_COUNTED: &[u8] = b"/zookeeper/";
+
+/// A copy costs less than a new hasher, which looks up the features of the CPU.
+static CRC: LazyLock<Hasher> = LazyLock::new(Hasher::new);
+/// A CRC whose register begins with zeros.
+static LINEAR_CRC: LazyLock<Hasher> = LazyLock::new(|| Hasher::new_with_initial(!0));
+
 impl Digest {
     /// The digest of no znodes.
     pub const ZERO: Digest = Digest(0);
@@ -48,11 +59,11 @@ impl Digest {
     #[must_use]
     pub fn of_node_bytes(path: &[u8], data: Option<&[u8]>, stat: &StatPersisted) -> Digest {
         let path = if path == b"/" { b"" } else { path };
-        if path.starts_with(b"/zookeeper/") {
+        if path.starts_with(NOT_COUNTED) {
             return Digest::ZERO;
         }
         let parts = [path, data.unwrap_or_default(), &stat_bytes(stat)];
-        let mut hasher = crc32fast::Hasher::new();
+        let mut hasher = CRC.clone();
         // Each update has a fixed cost, which for a small znode is more than that of a copy.
         let (mut joined, mut end) = ([0; 256], 0);
         if parts.iter().map(|part| part.len()).sum::<usize>() <= joined.len() {
@@ -65,6 +76,26 @@ impl Digest {
             parts.iter().for_each(|part| hasher.update(part));
         }
         Digest(i64::from(hasher.finalize()))
+    }
+
+    /// The digest of this znode when only its stat changes. The cost does not depend on the length of its data.
+    ///
+    /// A CRC is linear: bits that flip at the end of its input change it in the same way, whatever comes before them.
+    #[must_use]
+    pub fn with_stat(self, path: &[u8], before: &StatPersisted, after: &StatPersisted) -> Digest {
+        if path.starts_with(NOT_COUNTED) {
+            return Digest::ZERO;
+        }
+        // Zeros in front change nothing, and whole blocks of 16 bytes are faster.
+        let mut flipped = [0; 64];
+        for ((flipped, before), after) in
+            flipped[4..].iter_mut().zip(stat_bytes(before)).zip(stat_bytes(after))
+        {
+            *flipped = before ^ after;
+        }
+        let mut hasher = LINEAR_CRC.clone();
+        hasher.update(&flipped);
+        Digest(self.0 ^ i64::from(!hasher.finalize()))
     }
 
     /// The digest with another set of znodes added.
@@ -81,6 +112,7 @@ impl Digest {
 }
 
 /// The stat in the order of the calculation, which is not that of [`StatPersisted`]: pzxid comes third.
+#[inline]
 fn stat_bytes(stat: &StatPersisted) -> [u8; 60] {
     let StatPersisted { czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeral_owner, pzxid } =
         stat;
@@ -105,6 +137,25 @@ impl fmt::Debug for Digest {
 mod tests {
     use super::*;
     use crate::ids::Zxid;
+    use crate::jute::Reader;
+    use proptest::prelude::*;
+
+    fn stats() -> impl Strategy<Value = StatPersisted> {
+        prop::collection::vec(any::<u8>(), 60).prop_map(|bytes| Reader::new(&bytes).read().unwrap())
+    }
+
+    proptest! {
+        #[test]
+        fn a_changed_stat_gives_the_same_digest_as_the_whole_znode(
+            path in "/(zookeeper/?)?[a-z]{0,20}",
+            data in prop::option::of(prop::collection::vec(any::<u8>(), 0..400)),
+            before in stats(),
+            after in stats(),
+        ) {
+            let digest = |stat| Digest::of_node(&path, data.as_deref(), stat);
+            prop_assert_eq!(digest(&before).with_stat(path.as_bytes(), &before, &after), digest(&after));
+        }
+    }
 
     /// A 3.9.3 server's tree after `create /a "hello"` as its third transaction.
     #[test]

@@ -12,7 +12,7 @@ use std::io::{self, Read};
 pub use adler2::Adler32;
 
 use crate::checksum::Checksum;
-use crate::jute::{Jute, record, write_sized};
+use crate::jute::{Jute, record, write_length};
 
 record! {
     /// `FileHeader`: the first 16 bytes of a log or a snapshot.
@@ -62,19 +62,19 @@ pub fn adler32(entry: &[u8]) -> u32 {
 
 /// Appends the record of one entry to `out`.
 pub fn write_record(entry: &[u8], out: &mut Vec<u8>) {
-    i64::from(adler32(entry)).write(out);
-    write_sized(Some(entry), out);
-    out.push(END_OF_RECORD);
+    write_record_and(entry, &[], out);
 }
 
 /// As [`write_record`], with a few bytes after the entry that ZooKeeper's readers ignore.
 pub fn write_record_and(entry: &[u8], more: &[u8], out: &mut Vec<u8>) {
-    let mut adler = Checksum::of(entry);
-    adler.add(more);
-    i64::from(adler.value()).write(out);
-    crate::jute::write_length(entry.len() + more.len(), out);
+    let start = out.len();
+    0i64.write(out);
+    write_length(entry.len() + more.len(), out);
     out.extend_from_slice(entry);
     out.extend_from_slice(more);
+    // One call for both parts: each has a fixed cost.
+    let checksum = i64::from(adler32(&out[start + RECORD_PREFIX..]));
+    out[start..][..size_of::<i64>()].copy_from_slice(&checksum.to_be_bytes());
     out.push(END_OF_RECORD);
 }
 

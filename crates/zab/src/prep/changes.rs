@@ -3,23 +3,22 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use hashbrown::HashTable;
 use zk_wire::acl::Acl;
 use zk_wire::digest::Digest;
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::StatPersisted;
 
-use crate::tree::Tree;
 use crate::tree::node::Owner;
 use crate::tree::numbered::Numbered;
 use crate::tree::znodes::Key;
+use crate::tree::{Tree, length};
 
 /// A znode as it will be.
 #[derive(Debug, Clone)]
 pub struct FutureNode {
-    /// Its data.
-    pub data: Option<Bytes>,
+    /// The length of its data. The data themselves are not needed to check a write.
+    pub data_bytes: i64,
     /// Its ACL.
     pub acl: Arc<[Acl]>,
     /// Its stat.
@@ -92,8 +91,8 @@ impl Changes {
         }
         tree.get_by_key(key).map(|node| {
             let (acl, stat) = node.acl_and_stat();
-            let (data, children, digest) = (node.copied_data(), node.children.len(), node.digest());
-            FutureNode { data, acl: tree.acl(acl), stat, children, digest }
+            let (data_bytes, children, digest) = (length(node.data()), node.children.len(), node.digest());
+            FutureNode { data_bytes, acl: tree.acl(acl), stat, children, digest }
         })
     }
 
@@ -110,10 +109,18 @@ impl Changes {
         self.by_path.find(key.hash(), |number| *self.records[*number].path == *key.path()).copied()
     }
 
-    /// Records that proposal `zxid` sets a znode, which was read with [`Changes::get`] or is new.
-    pub fn put(&mut self, zxid: Zxid, key: Key<'_>, mut node: FutureNode) {
+    /// Records that proposal `zxid` sets a znode with its data. The znode was read with [`Changes::get`], or is new.
+    pub fn put(&mut self, zxid: Zxid, key: Key<'_>, mut node: FutureNode, data: Option<&[u8]>) {
         let before = node.digest;
-        node.digest = Digest::of_node(key.path(), node.data.as_deref(), &node.stat);
+        (node.data_bytes, node.digest) = (length(data), Digest::of_node(key.path(), data, &node.stat));
+        self.change(zxid, key, before, Some(node));
+    }
+
+    /// Records that proposal `zxid` gives a znode another stat, and keeps its data. The znode was read with
+    /// [`Changes::get`], and still has the stat from there.
+    pub fn put_stat(&mut self, zxid: Zxid, key: Key<'_>, mut node: FutureNode, stat: StatPersisted) {
+        let before = node.digest;
+        (node.stat, node.digest) = (stat, before.with_stat(key.path().as_bytes(), &node.stat, &stat));
         self.change(zxid, key, before, Some(node));
     }
 
@@ -207,7 +214,7 @@ mod tests {
                     let (key, children) = (tree.key(PATHS[index]), value.unwrap_or_default());
                     let node = FutureNode { children, ..changes.get(&tree, tree.key("/")).unwrap() };
                     match value {
-                        Some(_) => changes.put(zxid, key, node),
+                        Some(_) => changes.put(zxid, key, node, None),
                         None => changes.delete(zxid, key, &node),
                     }
                     expected.push((zxid, PATHS[index], value));

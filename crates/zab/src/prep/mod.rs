@@ -156,9 +156,8 @@ impl Prep {
         let key = tree.key(CONFIG);
         let mut node = self.changes.get(tree, key).ok_or(ErrorCode::NoNode)?;
         allow(asked.who, perms::WRITE, &node.acl)?;
-        node.data = data.clone();
         (node.stat.version, node.stat.mzxid, node.stat.mtime) = (-1, asked.zxid, asked.time_ms);
-        self.changes.put(asked.zxid, key, node);
+        self.changes.put(asked.zxid, key, node, data.as_deref());
         Ok(Txn::Reconfig(SetDataTxn { path: CONFIG.to_owned(), data, version: -1 }))
     }
 
@@ -289,13 +288,13 @@ impl Prep {
         self.within_quota(tree, path, 1, length(create.data.as_deref()))?;
         let parent_cversion = self.add_child(asked.zxid, parent_key, parent);
         let node = FutureNode {
-            data: create.data.clone(),
+            data_bytes: 0,
             acl: tree.share(&create.acl),
             stat: new_stat(asked, create.owner(asked.session)),
             children: 0,
             digest: Digest::ZERO,
         };
-        self.changes.put(asked.zxid, key, node);
+        self.changes.put(asked.zxid, key, node, create.data.as_deref());
         create.path = numbered.unwrap_or(create.path);
         Ok(create.into_txn(parent_cversion))
     }
@@ -332,11 +331,10 @@ impl Prep {
     /// Adds a child to the parent. Returns the parent's counter, which is logged too.
     fn add_child(&mut self, zxid: Zxid, key: Key<'_>, mut parent: FutureNode) -> i32 {
         parent.children += 1;
-        parent.stat.cversion = parent.stat.cversion.wrapping_add(1);
-        parent.stat.pzxid = zxid;
-        let cversion = parent.stat.cversion;
-        self.changes.put(zxid, key, parent);
-        cversion
+        let stat =
+            StatPersisted { cversion: parent.stat.cversion.wrapping_add(1), pzxid: zxid, ..parent.stat };
+        self.changes.put_stat(zxid, key, parent, stat);
+        stat.cversion
     }
 
     fn delete(&mut self, tree: &Tree, asked: RequestContext<'_>, r: DeleteRequest) -> Result<Txn, ErrorCode> {
@@ -384,8 +382,8 @@ impl Prep {
         (key, node): (Key<'_>, &FutureNode),
     ) {
         parent.children = parent.children.saturating_sub(1);
-        parent.stat.pzxid = zxid;
-        self.changes.put(zxid, parent_key, parent);
+        let stat = StatPersisted { pzxid: zxid, ..parent.stat };
+        self.changes.put_stat(zxid, parent_key, parent, stat);
         self.changes.delete(zxid, key, node);
     }
 
@@ -399,14 +397,13 @@ impl Prep {
         let key = tree.key(&r.path);
         let mut node = self.changes.get(tree, key).ok_or(ErrorCode::NoNode)?;
         allow(asked.who, perms::WRITE, &node.acl)?;
-        self.within_quota(tree, &r.path, 0, length(r.data.as_deref()) - length(node.data.as_deref()))?;
+        self.within_quota(tree, &r.path, 0, length(r.data.as_deref()) - node.data_bytes)?;
         same_version(r.version, node.stat.version)?;
-        node.data = r.data.clone();
         node.stat.version = node.stat.version.wrapping_add(1);
         node.stat.mzxid = asked.zxid;
         node.stat.mtime = asked.time_ms;
         let version = node.stat.version;
-        self.changes.put(asked.zxid, key, node);
+        self.changes.put(asked.zxid, key, node, r.data.as_deref());
         Ok(Txn::SetData(SetDataTxn { path: r.path, data: r.data, version }))
     }
 
@@ -423,10 +420,9 @@ impl Prep {
         allow(asked.who, perms::ADMIN, &node.acl)?;
         same_version(r.version, node.stat.aversion)?;
         node.acl = tree.share(&acl);
-        node.stat.aversion = node.stat.aversion.wrapping_add(1);
-        let version = node.stat.aversion;
-        self.changes.put(asked.zxid, key, node);
-        Ok(Txn::SetAcl(SetAclTxn { path: r.path, acl, version }))
+        let stat = StatPersisted { aversion: node.stat.aversion.wrapping_add(1), ..node.stat };
+        self.changes.put_stat(asked.zxid, key, node, stat);
+        Ok(Txn::SetAcl(SetAclTxn { path: r.path, acl, version: stat.aversion }))
     }
 
     fn check(

@@ -407,20 +407,18 @@ impl Tree {
 
     /// Raises the counters of the parent. A replay never lowers them (ZOOKEEPER-1269).
     fn raise_parent(&mut self, parent: NodeId, cversion: i32, zxid: Zxid) {
-        self.update(parent, |nodes| {
-            nodes.set_stat(parent, |stat| {
-                if cversion > stat.cversion {
-                    stat.cversion = cversion;
-                    stat.pzxid = zxid;
-                }
-            });
+        self.update_stat(parent, |stat| {
+            if cversion > stat.cversion {
+                stat.cversion = cversion;
+                stat.pzxid = zxid;
+            }
         });
     }
 
     fn delete(&mut self, zxid: Zxid, path: &str, events: &mut Vec<Event>) {
         let parent = self.parent(path);
         if let Some(parent) = parent {
-            self.update(parent, |nodes| nodes.set_stat(parent, |stat| stat.pzxid = stat.pzxid.max(zxid)));
+            self.update_stat(parent, |stat| stat.pzxid = stat.pzxid.max(zxid));
         }
         let Some(node) = self.get(path) else {
             return;
@@ -604,12 +602,30 @@ impl Tree {
 
     /// Changes a znode, and updates the digest.
     fn update(&mut self, id: NodeId, change: impl FnOnce(&mut Znodes)) {
-        let known = self.recent.filter(|(recent, _)| *recent == id).map(|(_, digest)| digest);
-        let Some(before) = known.or_else(|| self.nodes.node(id).map(Node::digest)) else {
-            return;
-        };
+        let Some(before) = self.digest_of(id) else { return };
         change(&mut self.nodes);
         let after = self.nodes.node(id).map_or(Digest::ZERO, Node::digest);
+        self.replace_digest(id, before, after);
+    }
+
+    /// As [`Tree::update`] for the stat alone. The new digest does not need the data.
+    fn update_stat(&mut self, id: NodeId, change: impl FnOnce(&mut StatPersisted)) {
+        let Some(before) = self.digest_of(id) else { return };
+        let (mut old, mut new) = Default::default();
+        self.nodes.set_stat(id, |stat| {
+            old = *stat;
+            change(stat);
+            new = *stat;
+        });
+        self.replace_digest(id, before, before.with_stat(self.nodes.path(id), &old, &new));
+    }
+
+    fn digest_of(&self, id: NodeId) -> Option<Digest> {
+        let known = self.recent.filter(|(recent, _)| *recent == id).map(|(_, digest)| digest);
+        known.or_else(|| self.nodes.node(id).map(Node::digest))
+    }
+
+    fn replace_digest(&mut self, id: NodeId, before: Digest, after: Digest) {
         self.digest = self.digest.minus(before).plus(after);
         self.recent = Some((id, after));
     }
