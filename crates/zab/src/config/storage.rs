@@ -41,8 +41,8 @@ pub struct StorageConfig {
     /// Is there no such key? Then the directory decides: all stays, as on Apache's server, unless release 0.1 has
     /// purged there.
     pub purging_as_before: bool,
-    /// `snapshot.maxKbPerSecond`, in bytes per second: how fast a snapshot is written beside those who are
-    /// served; 0 is no limit.
+    /// `snapshot.maxKbPerSecond`, in bytes per second: the highest rate at which a snapshot is written while clients
+    /// are served; 0 is no limit.
     pub snapshot_bytes_per_second: u64,
     /// `autopurge.minFreeSpaceInMb`, in bytes: with less free only the newest valid snapshot is kept, and what
     /// it needs; 0 switches that off, and so does `None` unless release 0.1 has purged the directory.

@@ -12,6 +12,7 @@ use super::connection::{Handle, Outgoing};
 use super::log_thread::LogRequest;
 use super::peers::Peers;
 use super::report::{Question, Tally};
+use super::snapshot_pace::Load;
 use super::snapshot_thread::{SnapshotOptions, SnapshotThread};
 use crate::quorum::command::Disk;
 use crate::quorum::event::{Done, Event};
@@ -90,7 +91,7 @@ impl Driver {
                 Some(question) = self.questions.recv() => question(&mut self.core),
                 () = tokio::time::sleep(tick.max(Duration::from_millis(1))) => {}
             }
-            let now = self.now();
+            let (now, has_queue) = (self.now(), batch.len() + events.len() >= MAX_BATCH);
             // The sleep is never reached while inputs keep coming, so the time is checked here too.
             if now.uptime >= self.core.next_tick() {
                 self.core.handle(now, Input::Tick);
@@ -115,7 +116,9 @@ impl Driver {
                 break;
             }
             match &mut snapshot {
-                Some(snapshot) => snapshot.feed(&mut self.core),
+                Some(snapshot) => {
+                    snapshot.feed(&mut self.core, Load { logged: self.tally.logged_bytes(), has_queue })
+                }
                 None => self.core.abandon_snapshot(),
             }
         }

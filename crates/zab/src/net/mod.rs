@@ -14,6 +14,7 @@ pub mod peers;
 pub mod ports;
 pub mod process;
 pub mod report;
+pub mod snapshot_pace;
 pub mod snapshot_thread;
 pub mod tls;
 pub mod words;

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
@@ -15,6 +15,7 @@ use zk_wire::ids::Zxid;
 
 use super::log_thread::LogRequest;
 use super::report::Tally;
+use super::snapshot_pace::{Load, PART_BYTES, PARTS_AHEAD, Pace};
 use crate::server::core::Core;
 use crate::server::snapshot::{SnapshotHead, SnapshotPart};
 use crate::storage::{Retention, SnapshotSink, StorageError};
@@ -49,10 +50,7 @@ impl SnapshotOptions {
 pub struct SnapshotThread {
     /// `None` after the last part.
     parts: Option<mpsc::Sender<SnapshotPart>>,
-    /// When the next part is due.
-    next: Instant,
-    /// Time per part.
-    pace: Duration,
+    pace: Pace,
     thread: JoinHandle<()>,
 }
 
@@ -72,6 +70,7 @@ impl SnapshotThread {
         // If the log thread has ended, the new thread notices that.
         let _ = log.send(LogRequest::BeginSnapshot(head.zxid, opened));
         let (parts, written) = mpsc::channel(PARTS_AHEAD);
+        let pace = Pace::new(Instant::now(), options.bytes_per_second, tally.logged_bytes());
         let thread = thread::Builder::new().name("zab-snapshot".to_owned()).spawn(move || {
             lower_priority();
             if let Some(before) = before {
@@ -83,55 +82,17 @@ impl SnapshotThread {
                 tracing::warn!(error = &error as &dyn Error, "cannot delete old snapshots and logs");
             }
         })?;
-        let per_part = PART_BYTES as f64 / options.bytes_per_second.max(1) as f64;
-        let pace = if options.bytes_per_second == 0 { 0.0 } else { per_part };
-        Ok(SnapshotThread {
-            parts: Some(parts),
-            next: Instant::now(),
-            pace: Duration::from_secs_f64(pace),
-            thread,
-        })
+        Ok(SnapshotThread { parts: Some(parts), pace, thread })
     }
 
     /// When to call [`feed`](Self::feed) next; `None` after the last part.
     pub fn due(&self) -> Option<Instant> {
-        self.parts.as_ref().map(|_| self.next)
+        self.parts.as_ref().map(|_| self.pace.next())
     }
 
     /// Hands out the parts that are due, as far as the thread has room.
-    pub fn feed(&mut self, core: &mut Core) {
-        let now = Instant::now();
-        // After a delay only a few parts are made up for.
-        self.next = self.next.max(now.checked_sub(self.pace * PARTS_AHEAD as u32).unwrap_or(now));
-        for _ in 0..PARTS_AHEAD {
-            if self.next > now || !self.hand_over(core) {
-                return;
-            }
-            self.next += self.pace;
-        }
-    }
-
-    /// Hands out one part. Returns false if the thread has no room, or needs no more.
-    fn hand_over(&mut self, core: &mut Core) -> bool {
-        let Some(parts) = self.parts.take() else { return false };
-        match parts.try_reserve_owned() {
-            Ok(permit) => {
-                let Some(part) = core.snapshot_part(PART_BYTES) else { return false };
-                let is_last = part.end.is_some();
-                let parts = permit.send(part);
-                self.parts = (!is_last).then_some(parts);
-                !is_last
-            }
-            Err(TrySendError::Full(parts)) => {
-                self.next = Instant::now() + RETRY;
-                self.parts = Some(parts);
-                false
-            }
-            Err(TrySendError::Closed(_)) => {
-                core.abandon_snapshot();
-                false
-            }
-        }
+    pub fn feed(&mut self, core: &mut Core, load: Load) {
+        self.pace.advance(Instant::now(), load, || hand_over(&mut self.parts, core));
     }
 
     /// Abandons the snapshot if parts are missing, and waits for the thread.
@@ -139,6 +100,28 @@ impl SnapshotThread {
         self.parts = None;
         // If the thread has panicked, there is no snapshot.
         let _ = self.thread.join();
+    }
+}
+
+/// Hands out one part. Returns false if the thread has no room, or needs no more.
+fn hand_over(sender: &mut Option<mpsc::Sender<SnapshotPart>>, core: &mut Core) -> bool {
+    let Some(parts) = sender.take() else { return false };
+    match parts.try_reserve_owned() {
+        Ok(permit) => {
+            let Some(part) = core.snapshot_part(PART_BYTES) else { return false };
+            let is_last = part.end.is_some();
+            let parts = permit.send(part);
+            *sender = (!is_last).then_some(parts);
+            !is_last
+        }
+        Err(TrySendError::Full(parts)) => {
+            *sender = Some(parts);
+            false
+        }
+        Err(TrySendError::Closed(_)) => {
+            core.abandon_snapshot();
+            false
+        }
     }
 }
 
@@ -197,11 +180,6 @@ fn lower_priority() {
     let _ = rustix::process::setpriority_process(None, NICENESS);
 }
 
-/// The size of a part. It takes the driver about 100 µs.
-const PART_BYTES: usize = 64 << 10;
-/// The most parts that may wait for the thread. They limit the memory if the disk is slow.
-const PARTS_AHEAD: usize = 4;
-const RETRY: Duration = Duration::from_millis(1);
 /// On Linux each thread has its own value.
 const NICENESS: i32 = 10;
 /// 2^64 divided by the golden ratio: it spreads successive zxids evenly.
