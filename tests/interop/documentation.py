@@ -35,6 +35,7 @@ class Page:
         programs = folder / "bin"
         programs.mkdir()
         (programs / "zoobridge").symlink_to(pathlib.Path(zoobridge).resolve())
+        (programs / "zkServer.sh").symlink_to(ROOT / "tests/interop/apache/zkServer.sh")
         for name in ("kubectl", "helm"):
             program = programs / name
             program.write_text(f'#!/bin/sh\nexec "{ROOT}/tests/controlplane/run" {name} "$@"\n')

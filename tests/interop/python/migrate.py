@@ -15,19 +15,11 @@ import threading
 import time
 
 from cluster import ROOT, eventually, kubectl
-from members import CLASSES, Load
+from members import Load
 from upgrade import NAMESPACE, PATIENCE, Page, addresses, check, check_at, make_image
 
 # By their numbers.
 FIRST, LAST = (1, 2, 3), (4, 5, 6)
-SERVER = f"""#!/bin/sh
-# As Apache's script: start or stop, and the path of zoo.cfg.
-folder=$(dirname "$2")
-if [ "$1" = stop ]; then exec kill "$(cat "$folder/pid")"; fi
-java -Xmx256m -Dzookeeper.admin.enableServer=false -cp '{CLASSES}' \\
-  org.apache.zookeeper.server.quorum.QuorumPeerMain "$2" >> "$folder/log" 2>&1 &
-echo $! > "$folder/pid"
-"""
 START = """
 cat > zoo.cfg <<CFG
 dataDir=$PWD/data
@@ -111,9 +103,6 @@ def main():
     make_image(arguments.zoobridge, "0.2.0")
     with tempfile.TemporaryDirectory() as folder:
         page = Page(ROOT / "docs/statefulset.md", arguments.zoobridge, pathlib.Path(folder))
-        script = pathlib.Path(folder) / "bin/zkServer.sh"
-        script.write_text(SERVER)
-        script.chmod(0o755)
         machines = Machines(plane)
         try:
             page.box("sh", "on " + " ".join(map(host, FIRST)), START)
