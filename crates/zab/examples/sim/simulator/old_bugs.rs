@@ -3,6 +3,13 @@
 //!
 //! Most are lies of the disk's side about what is durable, so the product needs no change for them. Two are in [`zab::quorum`],
 //! in tests only.
+//!
+//! Two other well-known bugs are left out, since the parts that had them are built differently here:
+//!
+//! - 3104, `NEWLEADER` too early behind an image: an image has only committed transactions, and the zxid of its
+//!   beginning. A member that has nothing else loses every election, and gets the rest by a DIFF.
+//! - 4925, a hole in the transactions kept for other members: log and history are fed by one function, and a learner
+//!   refuses a gap.
 
 /// A bug, by its number: ZOOKEEPER-…
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -32,6 +32,8 @@ pub struct Oracle {
     changes: HashMap<Arc<str>, Vec<(Zxid, Option<Bytes>)>>,
     /// The member that has led in each epoch.
     leaders: BTreeMap<u32, usize>,
+    /// The last transaction that each epoch has taken over from earlier ones, if its leader has served.
+    beginnings: BTreeMap<u32, Zxid>,
     /// The last request of each session that became a transaction.
     requests: HashMap<SessionId, i32>,
     /// The transaction of each request.
@@ -50,6 +52,7 @@ impl Oracle {
             tree: Tree::new(),
             changes: HashMap::new(),
             leaders: BTreeMap::new(),
+            beginnings: BTreeMap::new(),
             requests: HashMap::new(),
             written: HashMap::new(),
             answered: Zxid::ZERO,
@@ -144,6 +147,22 @@ impl Oracle {
             Some(&(last, _)) if !self.has(end, last) => {
                 Err(format!("PrimaryIntegrity: member {member} leads with a log up to {end}, without {last}"))
             }
+            _ => Ok(()),
+        }
+    }
+
+    /// The leader of an epoch begins to serve, with all transactions up to `end`.
+    pub fn establish(&mut self, epoch: u32, end: Zxid) {
+        self.beginnings.insert(epoch, end);
+    }
+
+    /// A member that starts in an epoch has the transactions that this epoch began with. Elections compare epochs first,
+    /// so otherwise it could win against members that have more.
+    pub fn recovery(&self, member: usize, epoch: u32, end: Zxid) -> Result<(), Violation> {
+        match self.beginnings.get(&epoch) {
+            Some(&beginning) if !self.has(end, beginning) => Err(format!(
+                "Recovery: member {member} starts in epoch {epoch} with a log up to {end}, without {beginning}"
+            )),
             _ => Ok(()),
         }
     }

@@ -58,7 +58,8 @@ fn seeds_that_have_failed_pass() {
 #[test]
 fn old_bugs_of_apaches_server_are_found() {
     for bug in OldBug::ALL {
-        let found = (0..200).find_map(|seed| Some((seed, run(seed, STEPS, Some(bug)).err()?)));
+        // The rarest one, 2332, shows in about one of 250 runs. Any change to the server may move it to another seed.
+        let found = (0..2_000).find_map(|seed| Some((seed, run(seed, STEPS, Some(bug)).err()?)));
         let Some((seed, violation)) = found else { panic!("ZOOKEEPER-{} is not found", bug.0) };
         println!("ZOOKEEPER-{} is found by seed {seed}: {violation}", bug.0);
     }

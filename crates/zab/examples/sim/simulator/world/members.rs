@@ -44,6 +44,9 @@ impl World {
         if !self.oracle.has(last, durable) {
             return Err(format!("Recovery: member {member} had {durable} on disk, and starts with {last}"));
         }
+        if let Some(life) = &place.life {
+            self.oracle.recovery(member, life.core.quorum().epochs().current, last)?;
+        }
         self.outputs(member)
     }
 
@@ -109,6 +112,7 @@ impl World {
             let epoch = life.core.quorum().epochs().current;
             self.oracle.leadership(epoch, member)?;
             self.oracle.primary_integrity(member, epoch, life.core.quorum().last())?;
+            self.oracle.establish(epoch, applied);
         }
         let new = self.oracle.total_order(member, applied)?;
         if new > 0 {
