@@ -136,6 +136,14 @@ def check(members, load):
         assert differing == "0", f"{member.place}: {differing} digests differ"
 
 
+def print_logs(place):
+    """The last lines of each member, without those that waiting for it has caused."""
+    for log in sorted(pathlib.Path(place).glob("*/*.log")):
+        lines = log.read_text(errors="replace").splitlines()
+        lines = [line for line in lines if "Processing srvr" not in line and "wrote a snapshot" not in line]
+        print(f"--- {log}", *lines[-40:], sep="\n", file=sys.stderr)
+
+
 def commands():
     """The command that starts a member of each kind."""
     parser = argparse.ArgumentParser()
@@ -182,9 +190,7 @@ def main(protect=None):
             load.client.stop()
             print(f"{len(load.written)} writes, none lost, no session expired, no digest differs")
         except BaseException:
-            for log in sorted(pathlib.Path(place).glob("*/*.log")):
-                text = log.read_text(errors="replace").splitlines()
-                print(f"--- {log}", *text[-40:], sep="\n", file=sys.stderr)
+            print_logs(place)
             raise
         finally:
             for member in members:

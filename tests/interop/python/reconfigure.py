@@ -7,13 +7,12 @@ members must have the same configuration.
 
 import pathlib
 import signal
-import sys
 import tempfile
 import time
 
 from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
-from members import PATIENCE, Load, Member, check, commands, free_ports, wait_until_all_serve
+from members import PATIENCE, Load, Member, check, commands, free_ports, print_logs, wait_until_all_serve
 
 SETTINGS = "reconfigEnabled=true\nskipACL=yes\n"
 
@@ -89,8 +88,13 @@ def main():
                     led_by, before = ensemble.members[leader].kind, len(load.written)
                     ensemble.start(number, kind)
                     ensemble.change(joining=ensemble.line(number).strip())
+                    # The new member knows only the first ones, and the leader may be the last of those.
+                    wait_until_all_serve(ensemble.running())
                     # One comes, one goes: the leader.
                     ensemble.change(leaving=str(leader))
+                    if led_by == "apache":
+                        # It may not find a leader of ours, which calls only addresses that its configuration has.
+                        ensemble.members[leader].stop()
                     next_leader = ensemble.leader()
                     ensemble.members[leader].stop()
                     found = ensemble.configurations()
@@ -115,8 +119,7 @@ def main():
             load.client.stop()
             print(f"{len(load.written)} writes, none lost, no session expired, no digest differs")
         except BaseException:
-            for log in sorted(pathlib.Path(place).glob("*/*.log")):
-                print(f"--- {log}", *log.read_text(errors="replace").splitlines()[-40:], sep="\n", file=sys.stderr)
+            print_logs(place)
             raise
         finally:
             for member in ensemble.members.values():
