@@ -16,12 +16,14 @@ mod learner;
 mod reconfig;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use zk_wire::ids::Zxid;
 use zk_wire::quorum::{ACCEPTED_BEFORE, LearnerInfo, PROTOCOL, Packet};
 
 use super::command::{Command, Disk, Own, Peer, Serving};
+use super::entry::Entry;
 use super::history::Plan;
 use super::links::LinkId;
 use super::{Learners, Left, Member, Sid};
@@ -405,17 +407,23 @@ impl Leading {
             from = until;
         }
         let mut send = |packet| commands.push(Command::Peer(Peer::Send(link, packet)));
-        for entry in history.behind(from) {
-            let (zxid, is_committed) = (entry.zxid(), entry.zxid() <= delivered);
-            if is_committed || !learner.observes {
-                send(Packet::Proposal { zxid, entry: entry.bytes() });
-            }
-            if is_committed {
-                send(Packet::Commit(zxid));
-            }
+        let proposal = |entry: &Arc<Entry>| Packet::Proposal { zxid: entry.zxid(), entry: entry.bytes() };
+        for entry in history.behind(from).take_while(|entry| entry.zxid() <= delivered) {
+            send(proposal(entry));
+            send(Packet::Commit(entry.zxid()));
+        }
+        // Apache's 3.8 leaves its leader if `NEWLEADER` comes between a proposal and its commit (ZOOKEEPER-4394). So open
+        // proposals come behind it, unless it names members that one of them proposes.
+        let mut open = history.behind(from.max(delivered)).filter(|_| !learner.observes).map(proposal);
+        let goes_first = member.tally.pending().is_none();
+        #[cfg(test)]
+        let goes_first = goes_first && member.old_bug != 4394;
+        if !goes_first {
+            open.by_ref().for_each(&mut send);
         }
         let config = member.tally.pending().unwrap_or(member.tally.active()).to_string();
         send(Packet::NewLeader { zxid: Zxid::new(epoch, 0), config });
+        open.for_each(send);
     }
 
     /// `currentEpoch` is durable.

@@ -161,8 +161,19 @@ fn what_happens_during_an_image_follows_it() {
     commands.clear();
     quorum.image_sent(link, &mut commands);
     let told = format!("{commands:?}");
-    let [proposed, new_leader] = ["Proposal", "NewLeader"].map(|word| told.find(word).unwrap());
-    assert!(proposed < new_leader && quorum.history().delivered() == end, "{told}");
+    assert!(told.contains("Proposal") && told.contains("NewLeader"), "{told}");
+    assert_eq!(quorum.history().delivered(), end);
+}
+
+/// Apache's 3.8 forgets a proposal that is open at `NEWLEADER`, and leaves the leader when its commit comes.
+#[test]
+fn new_leader_comes_behind_what_is_committed_and_before_open_proposals() {
+    let mut quorum = lead(9);
+    quorum.propose(Entry::new((**entry(10)).clone()), &mut Vec::new());
+    let told = join(&mut quorum, LinkId(3), 3, Zxid::new(2, 8));
+    let packets: Vec<&str> =
+        told.split("Send(LinkId(3), ").skip(1).filter_map(|sent| sent.split([' ', '(']).next()).collect();
+    assert_eq!(packets, ["Diff", "Proposal", "Commit", "NewLeader", "Proposal"], "{told}");
 }
 
 /// Apache's leader sends such a DIFF while it has no transactions.
