@@ -27,7 +27,7 @@ let answered = new Set();
 const took = [];
 
 // The provider is known once the call has been given to one.
-dubbo.use(async (context, next) => {
+async function count(context, next) {
   const sent = Date.now();
   await next();
   const {res, err} = context.body;
@@ -40,7 +40,18 @@ dubbo.use(async (context, next) => {
     ok++;
     answered.add(res);
   }
-});
+}
+
+// The first call waits until the library has read the registry and has connected. That may take longer than a call has.
+async function warmUp() {
+  await dubbo.ready();
+  for (let err; (err = (await dubbo.service.orders.create('order')).err); ) {
+    if (!/remote invoke timeout/.test(err.message)) {
+      throw err;
+    }
+    console.log(`warming up: ${err.message}`);
+  }
+}
 
 function percentile(percent) {
   return took.sort((a, b) => a - b)[Math.floor((took.length - 1) * percent / 100)] || 0;
@@ -57,13 +68,8 @@ function report(start, due) {
 }
 
 async function main() {
-  await dubbo.ready();
-  // It connects to the providers after it says that it is ready.
-  const first = await dubbo.service.orders.create('order');
-  if (first.err) {
-    throw first.err;
-  }
-  [ok, took.length] = [0, 0];
+  await warmUp();
+  dubbo.use(count);
   const start = Date.now();
   let due = 0;
   // All calls that are due by now, whatever became of those before.

@@ -287,6 +287,7 @@ class Scenario(Cluster):
 
 # As in config/demo/orders.yaml. What is being removed answers for 12 s more, as with a preStop hook: Dubbo 3 takes
 # each change of the addresses 5 s after the one before, and what comes in between is one more change.
+# The probe is patient: a pod that a busy machine makes unready for a moment would count as a miss of the bridge.
 ORDERS = """
 apiVersion: apps/v1
 kind: Deployment
@@ -307,7 +308,7 @@ spec:
           ports:
             - {name: http, containerPort: 8080}
             - {name: dubbo, containerPort: 20880}
-          readinessProbe: {tcpSocket: {port: http}, periodSeconds: 1, failureThreshold: 1}
+          readinessProbe: {tcpSocket: {port: http}, periodSeconds: 1, timeoutSeconds: 20, failureThreshold: 1}
 ---
 apiVersion: v1
 kind: Service

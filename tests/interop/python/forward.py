@@ -245,7 +245,7 @@ spec:
           image: registry.example/web:1
           command: ["python3", "-m", "http.server", "--directory", "WWW", "8000"]
           ports: [{containerPort: 8000}]
-          readinessProbe: {httpGet: {path: /ready, port: 8000}, periodSeconds: 1, failureThreshold: 1}
+          readinessProbe: {httpGet: {path: /ready, port: 8000}, periodSeconds: 1, timeoutSeconds: 20, failureThreshold: 1}
 ---
 apiVersion: v1
 kind: Service
