@@ -80,7 +80,10 @@ impl DiskStorage {
         if is_new {
             // At once: an empty file would be taken for one of release 0.1 if this start is killed.
             notes.write(&files, &directories.notes())?;
-            files.sync_dir(&directories.snapshots)?;
+            // Recovery syncs the directory of the logs.
+            if directories.snapshots != directories.logs {
+                files.sync_dir(&directories.snapshots)?;
+            }
         }
         let last = recover(&files, &directories, &options, restore)?;
         directories.remove_unfinished(&files)?;
