@@ -19,6 +19,30 @@ fn main() {
         // The program is a megabyte smaller, and each start reads that much less.
         println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
     }
+    println!("cargo::rerun-if-changed={LAYOUT}");
+    if is_release && let Some(option) = layout_option() {
+        println!("cargo::rustc-link-arg-bins={option}");
+    }
+}
+
+/// The linker script that puts the server's functions side by side; `link/record` says why.
+const LAYOUT: &str = "link/server.ld";
+
+/// The option for that script, if the linker is LLD. GNU's linker would take more than ten minutes with it.
+fn layout_option() -> Option<String> {
+    let var = |name| std::env::var(name).ok();
+    let option = format!("-T{}/{LAYOUT}", var("CARGO_MANIFEST_DIR")?);
+    let (dir, target) = (var("OUT_DIR")?, var("TARGET")?);
+    let source = format!("{dir}/empty.rs");
+    std::fs::write(&source, "fn main() {}").ok()?;
+    // An empty program is linked as the real one will be. Only LLD takes both the script and `--icf`.
+    let script = format!("-Clink-arg={option}");
+    let mut words =
+        vec![&source, "--out-dir", &dir, "--target", &target, &script, "-Clink-arg=-Wl,--icf=none"];
+    let (flags, linker) = (var("CARGO_ENCODED_RUSTFLAGS")?, var("RUSTC_LINKER"));
+    let linker = linker.map(|linker| format!("-Clinker={linker}"));
+    words.extend(flags.split('\x1f').filter(|flag| !flag.is_empty()).chain(linker.as_deref()));
+    output(&var("RUSTC")?, &words).map(|_| option)
 }
 
 /// Is the program for this machine, and does this machine have glibc 2.36 or later?
