@@ -65,6 +65,14 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// The system's.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
+    /// Removes a file, and may take longer so that syncs of other files do not have to wait.
+    ///
+    /// # Errors
+    /// The system's.
+    fn remove_slowly(&self, path: &Path) -> io::Result<()> {
+        self.remove(path)
+    }
+
     /// Makes the entries of a directory durable.
     ///
     /// # Errors
@@ -204,6 +212,10 @@ impl Files {
 
     pub(super) fn remove(&self, path: &Path) -> Result<(), StorageError> {
         named(Operation::Remove, path, self.0.remove(path))
+    }
+
+    pub(super) fn remove_slowly(&self, path: &Path) -> Result<(), StorageError> {
+        named(Operation::Remove, path, self.0.remove_slowly(path))
     }
 
     pub(super) fn sync_dir(&self, dir: &Path) -> Result<(), StorageError> {

@@ -38,6 +38,7 @@ mod proposals;
 mod purge;
 mod recovery;
 mod search;
+mod slow_removal;
 mod snapshot;
 mod truncate;
 mod verify;

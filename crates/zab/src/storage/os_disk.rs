@@ -10,6 +10,7 @@ use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use rustix::io::Errno;
 
 use super::disk::{Disk, DiskFile, Space};
+use super::slow_removal;
 
 /// The [`Disk`] of a real server.
 #[derive(Debug, Clone, Copy, Default)]
@@ -55,6 +56,10 @@ impl Disk for OsDisk {
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         fs::remove_file(path)
+    }
+
+    fn remove_slowly(&self, path: &Path) -> io::Result<()> {
+        slow_removal::remove(path)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {

@@ -78,7 +78,7 @@ impl Purger {
     fn remove<'a>(&self, superfluous: impl Iterator<Item = &'a ZxidFile>) -> Result<(), StorageError> {
         for file in superfluous {
             info!(path = %file.path.display(), "purging");
-            self.files.remove(&file.path)?;
+            self.files.remove_slowly(&file.path)?;
         }
         Ok(())
     }

@@ -86,3 +86,23 @@ fn on_an_almost_full_disk_only_the_newest_valid_snapshot_stays() {
     let found = place.open().1;
     assert_eq!((found.snapshot.unwrap().0.0, found.txns), (8, vec![9, 10, 11, 12]));
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn large_files_are_deleted_in_steps_unless_a_backup_reads_them() {
+    use std::fs::File;
+
+    use rustix::fs::{Mode, OFlags};
+
+    const LARGE: u64 = 64 << 20;
+    let place = Place::directory();
+    let storage = with_snapshots(&place, 6);
+    let watchers = ["snapshot.0", "log.1", "snapshot.2"].map(|name| {
+        File::options().write(true).open(place.path(name)).unwrap().set_len(LARGE).unwrap();
+        // Such a handle cannot read, so it does not count as a reader.
+        File::from(rustix::fs::open(place.path(name), OFlags::PATH, Mode::empty()).unwrap())
+    });
+    let _backup = File::open(place.path("snapshot.2")).unwrap();
+    storage.purger().purge(keep(3)).unwrap();
+    assert_eq!(watchers.map(|file| file.metadata().unwrap().len() < LARGE), [true, true, false]);
+}

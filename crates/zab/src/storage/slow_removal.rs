@@ -1,0 +1,97 @@
+//! Removes a large file in steps.
+//!
+//! A file system that is mounted with `discard` may hand all blocks of a removed file back to the disk at once. Syncs
+//! of the log wait meanwhile. So the file loses its name first, and then its blocks, a few at a time.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Instant;
+
+/// The bytes that are freed at a time.
+const STEP: u64 = 4 << 20;
+
+/// Removes a file. If it is still open or has another name, as for a backup, its content stays whole.
+pub(super) fn remove(path: &Path) -> io::Result<()> {
+    let opened = OpenOptions::new().write(true).open(path);
+    fs::remove_file(path)?;
+    if let Ok(file) = opened {
+        // What is left, also after an error, is freed when the file is closed.
+        let _ = shorten(&file);
+    }
+    Ok(())
+}
+
+/// Shortens a file that nobody else can read to one step.
+fn shorten(file: &File) -> io::Result<()> {
+    let found = file.metadata()?;
+    if found.nlink() > 0 || !file_lease::is_open_only_here(file) {
+        return Ok(());
+    }
+    for steps in (1..found.len().div_ceil(STEP)).rev() {
+        let began = Instant::now();
+        file.set_len(steps * STEP)?;
+        // The log gets half of the disk's time. Where removing is fast, it stays fast.
+        std::thread::sleep(began.elapsed());
+    }
+    Ok(())
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::path::PathBuf;
+
+    use rustix::fs::{Mode, OFlags};
+
+    use super::*;
+
+    const LARGE: u64 = 3 * STEP + 1;
+
+    fn file_of(len: u64) -> (tempfile::TempDir, PathBuf) {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("snapshot.1");
+        File::create(&path).unwrap().set_len(len).unwrap();
+        (dir, path)
+    }
+
+    #[test]
+    fn a_large_file_is_shortened_until_one_step_is_left() {
+        for (len, left) in [(0, 0), (STEP, STEP), (STEP + 1, STEP), (LARGE, STEP)] {
+            let (_dir, path) = file_of(len);
+            // Such a handle cannot read, so it does not count.
+            let watcher = File::from(rustix::fs::open(&path, OFlags::PATH, Mode::empty()).unwrap());
+            remove(&path).unwrap();
+            assert!(!path.exists());
+            assert_eq!(watcher.metadata().unwrap().len(), left, "of {len} bytes");
+        }
+    }
+
+    #[test]
+    fn a_reader_keeps_all_of_the_file() {
+        let (_dir, path) = file_of(LARGE);
+        let reader = File::open(&path).unwrap();
+        remove(&path).unwrap();
+        assert!(!path.exists());
+        assert_eq!(reader.metadata().unwrap().len(), LARGE);
+    }
+
+    #[test]
+    fn a_file_with_another_name_stays_whole() {
+        let (dir, path) = file_of(LARGE);
+        let (hard, symbolic) = (dir.path().join("hard"), dir.path().join("symbolic"));
+        fs::hard_link(&path, &hard).unwrap();
+        std::os::unix::fs::symlink(&path, &symbolic).unwrap();
+        for link in [hard, symbolic] {
+            remove(&link).unwrap();
+            assert!(!link.exists());
+            assert_eq!(fs::metadata(&path).unwrap().len(), LARGE, "{link:?}");
+        }
+    }
+
+    #[test]
+    fn a_missing_file_is_an_error() {
+        let (dir, _) = file_of(0);
+        assert_eq!(remove(&dir.path().join("missing")).unwrap_err().kind(), io::ErrorKind::NotFound);
+    }
+}
