@@ -13,6 +13,7 @@ import sys
 import tempfile
 import time
 
+from cluster import eventually
 from kazoo.client import KazooClient
 from members import PATIENCE, Load, Member, check, commands, free_ports, wait_until_all_serve
 
@@ -67,6 +68,10 @@ def come_back(ensemble, load, away, missed, is_empty):
     return time.monotonic() - began
 
 
+def newest_log(member):
+    return max(member.place.glob("version-2/log.*"), key=lambda log: int(log.suffix[1:], 16)).read_bytes()
+
+
 def drop(ensemble):
     """The leader logs what no other member has, and must drop that when it comes back."""
     leader = ensemble.leader()
@@ -74,12 +79,14 @@ def drop(ensemble):
     client = KazooClient(f"127.0.0.1:{leader.port}", timeout=15)
     client.start(timeout=PATIENCE)
     others = [member for member in voters if member is not leader]
+    # If they ended now, the leader could notice that before it has logged anything.
     for member in others:
-        member.stop(signal.SIGKILL)
+        member.process.send_signal(signal.SIGSTOP)
     for number in range(5):
         client.create_async(f"/dropped-{number}")
-    time.sleep(0.1)
-    leader.stop(signal.SIGKILL)
+    eventually(f"{leader.place} has logged a write", lambda: b"/dropped-" in newest_log(leader))
+    for member in (*others, leader):
+        member.stop(signal.SIGKILL)
     client.stop()
     ensemble.start(others)
     ensemble.start([leader])
