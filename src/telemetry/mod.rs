@@ -3,10 +3,14 @@
 //! The process neither waits for a log line to be written nor fails if it cannot be. The disk may be full, or the
 //! reader of a pipe may have stopped or gone. Such lines are lost.
 
+mod queue;
+
 use std::io::IsTerminal;
 
-use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
+use anyhow::Context;
 use tracing_subscriber::EnvFilter;
+
+pub use queue::Guard;
 
 /// The form of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -24,18 +28,18 @@ const MAX_WAITING_LINES: usize = 10_000;
 /// guard is dropped.
 ///
 /// # Errors
-/// The filter does not parse, or logging was started before.
-pub fn start(filter: &str, format: LogFormat) -> anyhow::Result<WorkerGuard> {
+/// The filter does not parse, no thread can be started, or logging was started before.
+pub fn start(filter: &str, format: LogFormat) -> anyhow::Result<Guard> {
     let filter = EnvFilter::try_new(filter).map_err(|error| {
         anyhow::anyhow!("the log filter {filter:?} cannot be used: {error}; try \"info\"")
     })?;
-    let lines = NonBlockingBuilder::default().buffered_lines_limit(MAX_WAITING_LINES).thread_name("log");
-    let (lines, guard) = lines.finish(std::io::stderr());
+    let (lines, guard) = queue::start(MAX_WAITING_LINES, std::io::stderr())
+        .context("cannot start the thread that writes the log")?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(std::io::stderr().is_terminal())
         .log_internal_errors(false)
-        .with_writer(lines);
+        .with_writer(move || lines.clone());
     let started = match format {
         LogFormat::Human => builder.try_init(),
         LogFormat::Json => builder.json().try_init(),
