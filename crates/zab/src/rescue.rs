@@ -8,7 +8,7 @@ use zk_wire::ids::Zxid;
 use crate::config::ServerConfig;
 use crate::quorum::Epochs;
 use crate::quorum::members::{Kind, Member, Members, Sid};
-use crate::start::{Opened, open};
+use crate::start::{Recovered, open};
 use crate::start_error::StartError;
 use crate::storage::{DiskStorage, Storage, StorageError};
 
@@ -58,7 +58,7 @@ impl Survivor {
     /// # Errors
     /// The data cannot be read, or this is no member of an ensemble.
     pub fn open(config: &ServerConfig) -> Result<Self, RescueError> {
-        let Opened { storage, quorum, .. } = open(config, &Default::default())?;
+        let (storage, Recovered { quorum, .. }) = open(config, &Default::default())?;
         let (Some(quorum), Some(ensemble)) = (quorum, &config.ensemble) else {
             return Err(RescueError::Standalone);
         };

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zk_wire::jute::extended_limit;
@@ -18,7 +18,7 @@ use crate::net::peers::Peers;
 use crate::net::peers::gate::Gate;
 use crate::net::ports::Ports;
 use crate::net::report::{Facts, Reporter, TRACE_MASK, Tally};
-use crate::net::snapshot_thread::{SnapshotOptions, write_snapshot};
+use crate::net::snapshot_thread::{SnapshotOptions, UnfinishedSnapshot};
 use crate::net::words::Words;
 use crate::quorum::entry::Entry;
 use crate::quorum::history::{History, KEPT};
@@ -62,9 +62,8 @@ impl Server {
         let (opening, tally) = (config.clone(), Arc::new(Tally::default()));
         let opening_tally = Arc::clone(&tally);
         let opened = tokio::task::spawn_blocking(move || open(&opening, &opening_tally));
-        let opened = opened.await.map_err(|_| StartError::Interrupted)??;
-        let Opened { storage, tree, quorum, is_snapshot_due, retention } = opened;
-        Self::serve(config, Box::new(storage), tree, quorum, is_snapshot_due, retention, tally).await
+        let (storage, recovered) = opened.await.map_err(|_| StartError::Interrupted)??;
+        Self::serve(config, Box::new(storage), recovered, tally).await
     }
 
     /// Serves a recovered tree over any storage.
@@ -77,18 +76,18 @@ impl Server {
         tree: Tree,
     ) -> Result<Server, StartError> {
         let retention = config.storage.retention(config.snapshots_retained, None);
-        Self::serve(config, storage, tree, None, false, retention, Arc::default()).await
+        let recovered =
+            Recovered { tree, quorum: None, first_snapshot: None, is_snapshot_due: false, retention };
+        Self::serve(config, storage, recovered, Arc::default()).await
     }
 
     async fn serve(
         mut config: ServerConfig,
         storage: Box<dyn Storage>,
-        tree: Tree,
-        quorum: Option<Quorum>,
-        is_snapshot_due: bool,
-        retention: Retention,
+        recovered: Recovered,
         tally: Arc<Tally>,
     ) -> Result<Server, StartError> {
+        let Recovered { tree, quorum, first_snapshot, is_snapshot_due, retention } = recovered;
         let passwords = match config.sessions.passwords {
             PasswordKind::Derived => Passwords::Derived,
             PasswordKind::Keyed if quorum.is_some() => return Err(StartError::KeyedEnsemble),
@@ -133,11 +132,17 @@ impl Server {
         let (questions, questions_rx) = mpsc::channel(QUESTIONS);
         let log_tally = Arc::clone(&tally);
         let log_stop = stop.clone();
-        let slow_sync = config.slow_sync;
+        let (slow_sync, dir) = (config.slow_sync, config.data_dir.clone());
+        let has_first_snapshot = first_snapshot.is_some();
+        let (log_begins, log_has_begun) = oneshot::channel();
         let log_ended = std::thread::Builder::new()
             .name("zab-log".to_owned())
             .spawn(move || {
-                let ended = log_thread::run(storage, &mut log_rx, &done, &log_tally, slow_sync);
+                // The snapshot comes first, since no server starts on logs alone.
+                let ended = first_snapshot.map_or(Ok(()), UnfinishedSnapshot::finish).and_then(|()| {
+                    let _ = log_begins.send(());
+                    log_thread::run(storage, &mut log_rx, &done, &log_tally, slow_sync)
+                });
                 log_stop.cancel();
                 ended
             })
@@ -187,18 +192,18 @@ impl Server {
         tasks.spawn(driver.run());
         ports.serve(&tasks, &shared);
         tasks.close();
+        let log_ended = Some(log_ended);
+        let server = Server { address, secure_address, audit: is_audited, reporter, stop, tasks, log_ended };
+        if has_first_snapshot && log_has_begun.await.is_err() {
+            return Err(match server.stop().await {
+                Err(source) => StartError::Storage { dir, source: Box::new(source) },
+                Ok(()) => StartError::Interrupted,
+            });
+        }
         if is_audited {
             audit::server("serverStart", "success");
         }
-        Ok(Server {
-            address,
-            secure_address,
-            audit: is_audited,
-            reporter,
-            stop,
-            tasks,
-            log_ended: Some(log_ended),
-        })
+        Ok(server)
     }
 
     /// Where clients connect: the secure port, if it is the only one.
@@ -253,19 +258,20 @@ impl Drop for Server {
 }
 
 /// The recovered data.
-pub(crate) struct Opened {
-    pub(crate) storage: DiskStorage,
+pub(crate) struct Recovered {
     tree: Tree,
     /// The member of an ensemble; `None` for a standalone server.
     pub(crate) quorum: Option<Quorum>,
+    /// The snapshot of a standalone server that has none yet. The log thread syncs it while the server is set up.
+    first_snapshot: Option<UnfinishedSnapshot>,
     /// Were so many transactions replayed that a new snapshot must begin at once?
     is_snapshot_due: bool,
     retention: Retention,
 }
 
-/// Recovers the data. If there is no snapshot yet, one is written first, since no ZooKeeper server starts on logs
-/// alone. Otherwise the server does not wait for a new snapshot, unlike Apache's (`ZooKeeperServer.loadData`).
-pub(crate) fn open(config: &ServerConfig, tally: &Tally) -> Result<Opened, StartError> {
+/// Recovers the data. If there is no snapshot yet, one is written before the first transaction is logged. Otherwise the
+/// server does not wait for a new snapshot, unlike Apache's (`ZooKeeperServer.loadData`).
+pub(crate) fn open(config: &ServerConfig, tally: &Tally) -> Result<(DiskStorage, Recovered), StartError> {
     let options = StorageOptions {
         pre_alloc_bytes: config.pre_alloc_bytes,
         force_sync: config.force_sync,
@@ -293,10 +299,15 @@ pub(crate) fn open(config: &ServerConfig, tally: &Tally) -> Result<Opened, Start
     tally.recovery.add(began.elapsed());
     tally.digest_mismatches.fetch_add(mismatches, std::sync::atomic::Ordering::Relaxed);
     tracing::info!(%last, replayed, mismatches, "the data has been recovered");
+    let mut first_snapshot = None;
     // A member's log may have what was never committed. It must not get into a snapshot.
     if !had_snapshot && (config.ensemble.is_none() || replayed == 0) {
         let sink = storage.snapshot_writer(tree.last_zxid()).map_err(failed)?;
-        write_snapshot(sink, &tree).map_err(failed)?;
+        let snapshot = UnfinishedSnapshot::of(&tree, sink).map_err(failed)?;
+        match config.ensemble {
+            Some(_) => snapshot.finish().map_err(failed)?,
+            None => first_snapshot = Some(snapshot),
+        }
     }
     let is_snapshot_due = had_snapshot && replayed >= u64::from(config.snap_count / 2).max(1);
     let before = storage.purged_before().map_err(failed)?;
@@ -313,7 +324,7 @@ pub(crate) fn open(config: &ServerConfig, tally: &Tally) -> Result<Opened, Start
         }
         None => None,
     };
-    Ok(Opened { storage, tree, quorum, is_snapshot_due, retention })
+    Ok((storage, Recovered { tree, quorum, first_snapshot, is_snapshot_due, retention }))
 }
 
 /// The members as the files of the operator or the last reconfiguration name them.
@@ -352,4 +363,38 @@ fn timing(config: &ServerConfig, ensemble: &EnsembleConfig) -> Timing {
 fn wall_ms() -> i64 {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(wall.as_millis()).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    fn files(dir: &Path) -> Vec<String> {
+        let entries = std::fs::read_dir(dir.join("version-2")).unwrap();
+        let mut names: Vec<_> =
+            entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        names.sort();
+        names
+    }
+
+    #[tokio::test]
+    async fn a_first_start_fails_without_its_snapshot_and_returns_only_with_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = ServerConfig::local(dir.path().to_owned());
+        let (storage, recovered) = open(&config, &Tally::default()).unwrap();
+        // A file cannot be renamed over a directory.
+        let obstacle = dir.path().join("version-2/snapshot.0");
+        std::fs::create_dir(&obstacle).unwrap();
+        let refused = Server::serve(config.clone(), Box::new(storage), recovered, Arc::default()).await;
+        let Err(StartError::Storage { source, .. }) = refused else { panic!("{refused:?}") };
+        assert!(source.to_string().contains("snapshot.0"), "{source}");
+        std::fs::remove_dir(&obstacle).unwrap();
+        assert_eq!(files(dir.path()), ["zab.lock"]);
+
+        let server = Server::start(config).await.unwrap();
+        assert_eq!(files(dir.path()), ["snapshot.0", "zab.lock"]);
+        server.stop().await.unwrap();
+    }
 }

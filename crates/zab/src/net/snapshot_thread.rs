@@ -11,6 +11,7 @@ use std::time::Instant;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::oneshot;
+use zk_wire::digest::TxnDigest;
 use zk_wire::ids::Zxid;
 
 use super::log_thread::LogRequest;
@@ -161,16 +162,32 @@ fn write_parts(
 ///
 /// # Errors
 /// The file cannot be written. There is then no snapshot.
-pub fn write_snapshot(mut sink: Box<dyn SnapshotSink>, tree: &Tree) -> Result<(), StorageError> {
-    let head = SnapshotHead::of(tree);
-    sink.begin(&head.sessions, &head.acls)?;
-    let mut walk = Walk::default();
-    loop {
-        let part = SnapshotPart::next(&mut walk, tree, PART_BYTES);
-        sink.encoded(&part.nodes)?;
-        if let Some(end) = part.end {
-            return sink.finish(Some(end), end.0);
+pub fn write_snapshot(sink: Box<dyn SnapshotSink>, tree: &Tree) -> Result<(), StorageError> {
+    UnfinishedSnapshot::of(tree, sink)?.finish()
+}
+
+/// A snapshot that has all znodes, but is not durable and does not have its name yet. Dropping it removes the file.
+pub(crate) struct UnfinishedSnapshot {
+    sink: Box<dyn SnapshotSink>,
+    end: (Zxid, TxnDigest),
+}
+
+impl UnfinishedSnapshot {
+    pub(crate) fn of(tree: &Tree, mut sink: Box<dyn SnapshotSink>) -> Result<Self, StorageError> {
+        let head = SnapshotHead::of(tree);
+        sink.begin(&head.sessions, &head.acls)?;
+        let mut walk = Walk::default();
+        loop {
+            let part = SnapshotPart::next(&mut walk, tree, PART_BYTES);
+            sink.encoded(&part.nodes)?;
+            if let Some(end) = part.end {
+                return Ok(UnfinishedSnapshot { sink, end });
+            }
         }
+    }
+
+    pub(crate) fn finish(self) -> Result<(), StorageError> {
+        self.sink.finish(Some(self.end), self.end.0)
     }
 }
 
