@@ -6,6 +6,7 @@ acknowledged write may be lost, all trees must be equal, and no member may find 
 catching_up.py [--ours COMMAND] [--apache COMMAND]: as members.py.
 """
 
+import os
 import pathlib
 import shutil
 import signal
@@ -82,6 +83,8 @@ def drop(ensemble):
     # If they ended now, the leader could notice that before it has logged anything.
     for member in others:
         member.process.send_signal(signal.SIGSTOP)
+        # Until its last thread has stopped, it can still log a proposal.
+        os.waitpid(member.process.pid, os.WUNTRACED)
     for number in range(5):
         client.create_async(f"/dropped-{number}")
     eventually(f"{leader.place} has logged a write", lambda: b"/dropped-" in newest_log(leader))
