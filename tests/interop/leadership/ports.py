@@ -3,17 +3,21 @@
 import random
 import socket
 
-# Each is tried once, since a port that was chosen stays free until its server starts.
-UNTRIED = random.sample(range(20000, 32000), 12000)
+# The UDP port with the same number marks a TCP port as chosen, also for scenarios in other processes.
+CHOSEN: list[socket.socket] = []
 
 
 def free_port():
     """Below those that the kernel gives to connections: while a server is away, none of them takes its port."""
     while True:
-        port = UNTRIED.pop()
+        port = random.randrange(20000, 32000)
+        mark = socket.socket(type=socket.SOCK_DGRAM)
         with socket.socket() as attempt:
             try:
+                mark.bind(("127.0.0.1", port))
                 attempt.bind(("127.0.0.1", port))
-                return port
             except OSError:
-                pass  # Somebody has it.
+                mark.close()  # Somebody has it.
+                continue
+        CHOSEN.append(mark)
+        return port
