@@ -27,6 +27,7 @@ mod readers;
 mod reconcile;
 mod retention;
 mod revision;
+pub mod spring;
 mod state;
 mod terms;
 #[cfg(test)]
