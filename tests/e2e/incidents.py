@@ -4,7 +4,8 @@
 
 Each incident has servers, a Kubernetes API (kube-dev) and one or two replicas of the bridge of its own, all on this
 machine, and all incidents run at the same time. INTO/INCIDENT.yaml is a test for `promtool test rules`: what was scraped,
-and which alerts must fire. Run it as root, which may mount the servers' small disks.
+and which alerts must fire. Run it as root, which may mount the servers' small disks. The incidents of backups also compile
+kube-state-metrics, and share a real control plane.
 """
 
 import argparse
@@ -29,11 +30,12 @@ import yaml
 from kazoo.security import ANYONE_ID_UNSAFE, Permissions, make_acl
 from prometheus_client.parser import text_string_to_metric_families
 
+from e2e.chart import CHART, RELEASE, helm
 from e2e.prometheus import metrics_settings, scrape
-from framework.kubernetes import StandInApi
+from framework.kubernetes import StandInApi, kubectl
 from framework.network import free_port
 from framework.process import Processes, cleanup, eventually, run
-from framework.programs import ROOT, need, zoobridge
+from framework.programs import ROOT, TESTS, build, need, zoobridge
 from framework.zookeeper import Ensemble, Server, connect
 
 RULES = ROOT / "deploy/chart/monitoring/rules.yaml"
@@ -55,6 +57,7 @@ bindings:
 rules:
   - {{formats: [curator], names: ["*"], bindings: {{paths: [/config/orders]}}}}
 """
+KUBE_STATE_METRICS = "k8s.io/kube-state-metrics/v2@v2.19.1"
 
 TEST = """# {what}
 # Recorded by tests/e2e/incidents.py.
@@ -562,11 +565,66 @@ class BindingClosed(QuietEnsemble):
         self.configure("2")
 
 
+class QuietBackups(QuietEnsemble):
+    """The chart's backup CronJob succeeds every minute, as kube-state-metrics reports it from a real control plane."""
+
+    calm_seconds = 90
+    namespace = "quiet"
+
+    def start(self) -> None:
+        with CLUSTER:
+            self.exporter = kube_state_metrics()
+        super().start()
+        values = {"image": "zoobridge", "backup": {"enabled": True, "claim": "backups", "schedule": "* * * * *"}}
+        manifests = helm("template", RELEASE, CHART, "--show-only=templates/backup.yaml", values=values, namespace=self.namespace)
+        kubectl("create", "namespace", self.namespace)
+        kubectl("create", "-f", "-", stdin=manifests)
+        self.began = time.time()
+
+    def samples(self) -> dict[str, float]:
+        label = f'namespace="{self.namespace}"'
+        # These are all timestamps, and promtool's clock starts at 0.
+        found = samples(self.exporter, "exporter", "kube-state-metrics").items()
+        times = {series: (value - self.began) // 1 for series, value in found if label in series}
+        return times | {series.replace("}", f", {label}}}"): value for series, value in super().samples().items()}
+
+    def fault(self) -> None:
+        pass
+
+
+class BackupsStuck(QuietBackups):
+    """The namespace's quota no longer admits the pods of the backup Job."""
+
+    alerts = ("ZoobridgeBackupOld",)
+    namespace = "sick"
+
+    def fault(self) -> None:
+        kubectl("create", "quota", "full", "--hard=pods=0", namespace=self.namespace)
+
+
 def kinds(base: type[Incident]) -> list[type[Incident]]:
     return [kind for child in base.__subclasses__() for kind in (child, *kinds(child))]
 
 
 INCIDENTS = {re.sub("(?<!^)([A-Z])", r"-\1", kind.__name__).lower(): kind for kind in kinds(Incident)}
+CLUSTER = threading.Lock()
+
+
+@functools.cache
+def kube_state_metrics() -> int:
+    """Starts it on a real control plane, sets KUBECONFIG, and returns its port."""
+    directory = pathlib.Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
+    install = f"GOBIN=$PWD go install -gcflags=all='-N -l' -ldflags=-s {KUBE_STATE_METRICS}"
+    programs = build(TESTS / "framework/cached", "kube-state-metrics", ROOT / "LICENSE", "--", "sh", "-c", install)
+    run(TESTS / "controlplane/run", "up", directory / "cluster")
+    cleanup.callback(run, TESTS / "controlplane/run", "down", directory / "cluster")
+    os.environ["KUBECONFIG"] = f"{directory}/cluster/admin.kubeconfig"
+    port = free_port()
+    Processes(directory).start(
+        *("exporter", f"{programs}/kube-state-metrics", f"--kubeconfig={os.environ['KUBECONFIG']}", "--resources=cronjobs"),
+        *("--host=127.0.0.1", f"--port={port}", "--telemetry-host=127.0.0.1", f"--telemetry-port={free_port()}"),
+    )
+    return port
 
 
 @functools.cache

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from e2e.chart import CHART, helm
+from e2e.chart import CHART, helm, rendered
 from e2e.prometheus import MONITORING, Prometheus, panels, queries
+from e2e.workloads import NAMESPACE
 from framework.process import eventually, run
 from framework.programs import TESTS, need
 
@@ -68,6 +69,35 @@ def test_alerts_tell_installations_apart(tmp_path: Path) -> None:
     for test in tests:
         test["promql_expr_test"][0]["exp_samples"] = []
     (tmp_path / "test.json").write_text(json.dumps({"rule_files": ["quiet.yaml"], "evaluation_interval": "15s", "tests": tests}))
+    run("promtool", "test", "rules", tmp_path / "test.json")
+
+
+@pytest.mark.parametrize(
+    ("incident", "without", "backup", "fires"),
+    [
+        ("backups-stuck", None, True, True),
+        ("quiet-backups", None, True, False),
+        ("quiet-backups", "kube_cronjob_", True, True),
+        ("quiet-backups", "kube_cronjob_", False, False),
+        ("backups-stuck", "zoobridge_", True, False),
+    ],
+    ids=["stuck", "quiet", "no-kube-state-metrics", "no-backups-wanted", "another-zookeeper"],
+)
+def test_backup_alert_of_the_chart(tmp_path: Path, incident: str, without: str | None, backup: bool, fires: bool) -> None:
+    """The recording, without the series whose names begin with `without`, for servers with another name."""
+    need("promtool", "prometheus")
+    values = {"image": "zoobridge", "podMonitor": {"enabled": True}, "alerts": {"enabled": True}}
+    values |= {"server": {"fullnameOverride": "zk"}, "backup": {"enabled": True, "claim": "backups"} if backup else {}}
+    [rules] = [one["spec"] for one in rendered(values) if one["kind"] == "PrometheusRule"]
+    (tmp_path / "rules.yaml").write_text(yaml.safe_dump(rules))
+    text = re.sub(r'namespace="\w+"', f'namespace="{NAMESPACE}"', (TESTS / f"e2e/alerts/{incident}.yaml").read_text())
+    recording = yaml.safe_load(text.replace('job="zoobridge"', f'job="{NAMESPACE}/zoobridge"').replace('"zookeeper-', '"zk-'))
+    [test] = recording["tests"]
+    test["input_series"] = [one for one in test["input_series"] if not (without and one["series"].startswith(without))]
+    [check] = test["promql_expr_test"]
+    check["expr"] = check["expr"].replace("alertname)", "namespace)").replace("ALERTS{", 'ALERTS{alertname="ZoobridgeBackupOld", ')
+    check["exp_samples"] = [{"labels": f'{{namespace="{NAMESPACE}"}}', "value": 1}] * fires
+    (tmp_path / "test.json").write_text(json.dumps({**recording, "rule_files": ["rules.yaml"]}))
     run("promtool", "test", "rules", tmp_path / "test.json")
 
 
