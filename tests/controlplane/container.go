@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -41,6 +42,16 @@ func (r runtime) image(pod *core.Pod) string {
 // volumes is the folder of what pods have mounted.
 func (r runtime) volumes() string { return filepath.Join(r.dir, "volumes") }
 
+// logFile has the output of a container that runs only once.
+func (r runtime) logFile(namespace, pod string) string {
+	return filepath.Join(r.dir, namespace+"_"+pod+".out")
+}
+
+// runsOnce says whether the pod ends with its container: it belongs to a Job, or is a Helm test.
+func runsOnce(pod *core.Pod) bool {
+	return pod.Labels[batch.JobNameLabel] != "" || pod.Annotations["helm.sh/hook"] == "test"
+}
+
 // begin is run in the namespaces of a pod: it mounts /proc and each volume into the root, and becomes the program.
 const begin = `root=$1; shift
 mkdir -p "$root/proc"; mount -t proc -o ro proc "$root/proc"
@@ -71,7 +82,11 @@ func (r runtime) command(pod *core.Pod, image string) ([]string, error) {
 	user := pod.Spec.SecurityContext
 	command := append([]string{"sh", "-ec", begin, "sh", image}, mounts...)
 	command = append(append(command, "--"), environment...)
-	command = append(command, chroot, fmt.Sprintf("--userspec=%d:%d", *user.RunAsUser, *user.RunAsGroup), image)
+	command = append(command, chroot, fmt.Sprintf("--userspec=%d:%d", *user.RunAsUser, *user.RunAsGroup))
+	if user.FSGroup != nil {
+		command = append(command, fmt.Sprintf("--groups=%d", *user.FSGroup))
+	}
+	command = append(command, image)
 	words := container.Command
 	if len(words) == 0 {
 		words = []string{"/usr/local/bin/zoobridge"} // The entrypoint of the image.
@@ -141,7 +156,7 @@ func (r runtime) volume(pod *core.Pod, volume core.Volume) (string, error) {
 			return "", err
 		}
 		// The group of a volume may write, whatever this process would allow to new files.
-		return path, errors.Join(os.Chown(path, -1, int(*pod.Spec.SecurityContext.FSGroup)), os.Chmod(path, 0o770))
+		return path, errors.Join(os.Chown(path, -1, int(*pod.Spec.SecurityContext.FSGroup)), os.Chmod(path, os.ModeSetgid|0o770))
 	case volume.Projected != nil:
 		return r.projected(pod, volume)
 	case volume.EmptyDir != nil:

@@ -20,8 +20,8 @@ import (
 	utilexec "k8s.io/utils/exec"
 )
 
-// serveExec answers `kubectl exec`: the API server sends it to the kubelet of the pod's node, here by loopback. It returns
-// the port.
+// serveExec answers `kubectl exec` and `kubectl logs`: the API server sends them to the kubelet of the pod's node, here by
+// loopback. It returns the port.
 func (k *kubelets) serveExec(ctx context.Context, pki string) (int32, error) {
 	certificate, err := tls.LoadX509KeyPair(filepath.Join(pki, "kubelet.crt"), filepath.Join(pki, "kubelet.key"))
 	if err != nil {
@@ -44,6 +44,9 @@ func (k *kubelets) serveExec(ctx context.Context, pki string) (int32, error) {
 	}
 	handler := http.NewServeMux()
 	handler.HandleFunc("/exec/{namespace}/{pod}/{container}", k.exec)
+	handler.HandleFunc("/containerLogs/{namespace}/{pod}/{container}", func(writer http.ResponseWriter, request *http.Request) {
+		http.ServeFile(writer, request, k.containers.logFile(request.PathValue("namespace"), request.PathValue("pod")))
+	})
 	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second}
 	go func() {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {

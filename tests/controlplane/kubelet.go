@@ -14,7 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	batch "k8s.io/api/batch/v1"
 	coordination "k8s.io/api/coordination/v1"
 	core "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/errors"
@@ -307,7 +306,7 @@ func (k *kubelets) sync(ctx context.Context, key string, pod *core.Pod) error {
 	if err != nil {
 		return err
 	}
-	if pod.Labels[batch.JobNameLabel] != "" {
+	if runsOnce(pod) {
 		if state.network == nil || state.network.command == nil {
 			return k.finish(ctx, pod, 0)
 		}
@@ -325,7 +324,7 @@ func (k *kubelets) sync(ctx context.Context, key string, pod *core.Pod) error {
 	return k.report(ctx, pod, state, ready)
 }
 
-// finish reports that the pod of a Job has exited.
+// finish reports that the pod's container has exited.
 func (k *kubelets) finish(ctx context.Context, pod *core.Pod, exitCode int) error {
 	updated := pod.DeepCopy()
 	updated.Status.Phase = core.PodSucceeded

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"strings"
@@ -74,6 +75,15 @@ func (n *podNetwork) run(pod *core.Pod, containers runtime) (err error) {
 	}
 	n.command = exec.Command("ip", append([]string{"netns", "exec", n.name}, command...)...)
 	n.command.Stdout, n.command.Stderr = os.Stdout, os.Stderr
+	if runsOnce(pod) {
+		// The garbage collector closes it.
+		file, err := os.Create(containers.logFile(pod.Namespace, pod.Name))
+		if err != nil {
+			return err
+		}
+		both := io.MultiWriter(file, os.Stdout)
+		n.command.Stdout, n.command.Stderr = both, both
+	}
 	n.command.Env = os.Environ()
 	for _, variable := range container.Env {
 		n.command.Env = append(n.command.Env, variable.Name+"="+variable.Value)

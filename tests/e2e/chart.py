@@ -55,6 +55,8 @@ def create_restricted_namespace(name=NAMESPACE):
 
 def pod_template(document):
     """None if the object has no pods."""
+    if document["kind"] == "Pod":
+        return document
     spec = document.get("spec", {})
     return spec.get("jobTemplate", {"spec": spec})["spec"].get("template")
 

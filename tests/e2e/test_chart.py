@@ -94,7 +94,7 @@ def objects(documents):
         # Helm creates no namespace, and kustomize has no hooks, and no policy for the bridge.
         if (
             "Role" in kind
-            or kind in ("Namespace", "ConfigMap", "Job")
+            or kind in ("Namespace", "ConfigMap", "Job", "Pod")
             or (kind, metadata["name"]) in (("NetworkPolicy", "zoobridge"), ("CronJob", "zookeeper-maintenance"))
         ):
             continue

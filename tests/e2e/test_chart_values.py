@@ -41,6 +41,8 @@ INVALID_VALUES = [
     ({"passwords": {"members": "send"}}, "passwords.members: it has no effect"),
     ({"server": {"clients": [{}]}, "networkPolicy": {"enabled": False}}, "server.clients: it has no effect"),
     ({"server": {"enabled": False, "tls": {"secretName": "a"}}, "config": EXTERNAL}, "server.tls.secretName: it has no effect"),
+    ({"server": {"enabled": False}, "backup": {"enabled": True}, "config": EXTERNAL}, "backup.enabled: it has no effect"),
+    ({"alerts": {"runbookUrl": "https://wiki.example"}}, "alerts.runbookUrl: it has no effect"),
 ]
 
 
@@ -90,7 +92,7 @@ def test_values_of_0_2_suffice_and_immutable_fields_stay(tmp_path):
         **PLAIN,
         **MONITORED,
         "server": {"observers": {"enabled": True}},
-        "global": {"storageClass": "a", "imageRegistry": "b"},
+        "global": {"storageClass": "a", "imageRegistry": "b", "imagePullSecrets": ["c"]},
     }
     new = rendered(values)
     assert rendered(values, reused) == new
@@ -123,7 +125,7 @@ def test_bridge_and_servers_have_separate_pod_settings():
             "extraVolumeMounts": [{"name": name, "mountPath": "/extra"}],
             "nodeSelector": {name: "yes"},
             "affinity": {"nodeAffinity": {"who": name}},
-            "topologySpreadConstraints": [{"topologyKey": name}],
+            "topologySpreadConstraints": [{"topologyKey": name, "labelSelector": {"matchLabels": {"who": name}}}],
         }
 
     shared = {"nodeSelector": {"all": "yes"}, "priorityClassName": "high"}
@@ -144,8 +146,21 @@ def test_bridge_and_servers_have_separate_pod_settings():
     assert "affinity" not in found["zoobridge-check"]["spec"]
 
 
+def test_spread_constraint_without_a_selector_counts_the_pods_of_its_workload() -> None:
+    found = pods(rendered({**PLAIN, "server": {"topologySpreadConstraints": [{"maxSkew": 1}], "observers": {"enabled": True}}}))
+    for app in ("zookeeper", "zookeeper-observer"):
+        assert found[app]["spec"]["topologySpreadConstraints"] == [{"maxSkew": 1, "labelSelector": {"matchLabels": {"app": app}}}]
+
+
+def test_mounting_a_servers_volume_keeps_the_modes_of_its_files() -> None:
+    found = pods(rendered({**PLAIN, "backup": {"enabled": True, "claim": "backups"}}))
+    for app in ("zookeeper", "zoobridge-backup", "zoobridge-maintenance"):
+        assert found[app]["spec"]["securityContext"]["fsGroupChangePolicy"] == "OnRootMismatch"
+
+
 def test_user_ids_can_be_left_to_the_platform():
     for template in pods(rendered({**ALL_OBJECTS, "omitUserIds": True})).values():
+        template["spec"]["securityContext"].pop("fsGroupChangePolicy", None)
         assert template["spec"]["securityContext"] == {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
 
 
@@ -168,6 +183,27 @@ def test_images_storage_and_service():
     assert [port["port"] for port in found["spec"]["ports"]] == [2281]
     public = [rule for rule in find(documents, "NetworkPolicy", "zookeeper")["spec"]["ingress"] if "from" not in rule]
     assert public == [{"ports": [{"port": "client-tls"}, {"port": "metrics"}]}]
+
+
+@pytest.mark.parametrize(
+    ("shared", "own", "classes"),
+    [
+        ({"storageClass": "all"}, {"storageClass": "ssd", "logStorageClass": "nvme"}, ["all", "all"]),
+        ({"defaultStorageClass": "usual"}, {"logStorageClass": "nvme"}, ["usual", "nvme"]),
+    ],
+    ids=["override", "default"],
+)
+def test_global_storage_class(shared: dict, own: dict, classes: list[str]) -> None:
+    documents = rendered({"image": {"repository": "z"}, "global": shared, "server": {"logStorage": "1Gi", **own}})
+    claims = find(documents, "StatefulSet", "zookeeper")["spec"]["volumeClaimTemplates"]
+    assert [claim["spec"]["storageClassName"] for claim in claims] == classes
+
+
+def test_global_pull_secrets_reach_every_pod() -> None:
+    values = {**ALL_OBJECTS, "image": {"repository": "z"}, "podSpec": {"imagePullSecrets": [{"name": "a"}]}}
+    values |= {"backup": {"enabled": True, "claim": "b"}, "global": {"imagePullSecrets": ["a", "b", {"name": "c"}]}}
+    for template in pods(rendered(values)).values():
+        assert template["spec"]["imagePullSecrets"] == [{"name": name} for name in "abc"]
 
 
 def test_subchart_with_other_names_shares_nothing_with_a_default_release(tmp_path):

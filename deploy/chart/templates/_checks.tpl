@@ -11,6 +11,9 @@
 {{- if not (.Values.passwords).enabled }}
 {{- include "zoobridge.refuse" (list "passwords." .Values.passwords "passwords.enabled is false") }}
 {{- end }}
+{{- if not .Values.alerts.enabled }}
+{{- include "zoobridge.refuse" (list "alerts." (pick .Values.alerts "runbookUrl") "alerts.enabled is false") }}
+{{- end }}
 {{- if $server.enabled }}
 {{- include "zoobridge.checkServer" . }}
 {{- else }}
@@ -18,6 +21,7 @@
 {{- $new := omit $server "enabled" "members" "replicas" "storage" "observers" "config" "clients" "resources" }}
 {{- include "zoobridge.refuse" (list "server." $new "server.enabled is false") }}
 {{- include "zoobridge.refuse" (list "passwords." (dict "members" (.Values.passwords).members) "server.enabled is false") }}
+{{- include "zoobridge.refuse" (list "backup." (pick (.Values.backup | default dict) "enabled" "claim") "server.enabled is false") }}
 {{- if not ($config.zookeeper).connect }}
 {{- fail "config.zookeeper.connect: name your ensemble here, since server.enabled is false" }}
 {{- end }}

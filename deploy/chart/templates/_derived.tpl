@@ -1,4 +1,12 @@
-{{- /* What follows from the bridge's configuration. A template returns text, so lists are JSON. */}}
+{{- /* What follows from the values. A template returns text, so lists are JSON. */}}
+
+{{- /*
+The values below `global`. Release 0.2 ignored them, and a StorageClass cannot change in an upgrade, so they apply only
+if `image` is a map, which 0.2 did not accept.
+*/}}
+{{- define "zoobridge.global" -}}
+{{- and (kindIs "map" .Values.image) .Values.global | default dict | toJson }}
+{{- end }}
 
 {{- /* The Secrets with the sessions, one for each ensemble. */}}
 {{- define "zoobridge.secrets" -}}

@@ -5,6 +5,7 @@ A pod template with one container. It takes:
   container, spec        the fields that are specific to the workload
   files                  optional: the contents of configuration files by path; they must share a directory
   secrets                optional: Secret volume sources by name, mounted at /etc/secrets/NAME
+  hasData                optional: whether it mounts a server's volumes
   annotations            optional
 
 Files are annotations of the pod, not a ConfigMap. Each revision thus keeps its own, and nothing can prune them.
@@ -41,6 +42,8 @@ Files are annotations of the pod, not a ConfigMap. Each revision thus keeps its 
 {{- if not $all.omitUserIds }}
 {{- $_ := merge $security (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) }}
 {{- end }}
+{{- /* Otherwise the kubelet makes each file readable by the group at every start, and a server rejects such a session.key. */}}
+{{- if .hasData }}{{ $_ := set $security "fsGroupChangePolicy" "OnRootMismatch" }}{{ end }}
 {{- $limits := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
 {{- $_ := merge $container (dict
   "image" (include "zoobridge.image" .)
@@ -49,18 +52,25 @@ Files are annotations of the pod, not a ConfigMap. Each revision thus keeps its 
   "terminationMessagePolicy" "FallbackToLogsOnError") }}
 {{- with (kindIs "map" $all.image | ternary $all.image dict).pullPolicy }}{{ $_ := set $container "imagePullPolicy" . }}{{ end }}
 
+{{- $selector := dict "matchLabels" (dict "app" .app) }}
 {{- if not $spec.restartPolicy }}
 {{- $spread := list }}
 {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-{{- $selector := dict "matchLabels" (dict "app" $.app) }}
 {{- $spread = append $spread (dict "maxSkew" 1 "topologyKey" . "whenUnsatisfiable" "ScheduleAnyway" "labelSelector" $selector) }}
 {{- end }}
 {{- $_ := set $spec "topologySpreadConstraints" $spread }}
 {{- end }}
-{{- range list $all.podSpec (pick $values "nodeSelector" "tolerations" "affinity" "priorityClassName" "topologySpreadConstraints") }}
+{{- $placement := pick $values "nodeSelector" "tolerations" "affinity" "priorityClassName" "topologySpreadConstraints" | deepCopy }}
+{{- /* A constraint without a selector would count no pods, and so have no effect. */}}
+{{- range $placement.topologySpreadConstraints }}{{ $_ := set . "labelSelector" (.labelSelector | default $selector) }}{{ end }}
+{{- range list $all.podSpec $placement }}
 {{- range $key, $value := . }}{{ if $value }}{{ $_ := set $spec $key $value }}{{ end }}{{ end }}
 {{- end }}
 {{- $_ := set $spec "securityContext" (mergeOverwrite $security (deepCopy (($all.podSpec).securityContext | default dict)) ($values.podSecurityContext | default dict)) }}
+{{- range (include "zoobridge.global" .root | fromJson).imagePullSecrets }}
+{{- $secret := kindIs "map" . | ternary . (dict "name" .) }}
+{{- $_ := set $spec "imagePullSecrets" (append ($spec.imagePullSecrets | default list) $secret | uniq) }}
+{{- end }}
 {{- $_ := set $spec "enableServiceLinks" false }}
 {{- if not $spec.serviceAccountName }}{{ $_ := set $spec "automountServiceAccountToken" false }}{{ end }}
 {{- $_ := set $spec "containers" (list $container) -}}
@@ -172,7 +182,7 @@ A pod with the bridge's configuration and credentials: the bridge itself, or a J
   "readinessProbe" (dict "httpGet" (dict "path" "/ready" "port" "metrics") "periodSeconds" 2 "timeoutSeconds" 5)) }}
 {{- $_ := set . "spec" (dict "terminationGracePeriodSeconds" 60 "volumes" .volumes) }}
 {{- $_ := set . "files" (dict "/etc/zookeeper/zoo.cfg" (include "zoobridge.zooCfg" (dict "root" .root "secure" true))) }}
-{{- include "zoobridge.pod" (set (set . "secrets" $secrets) "values" $server) }}
+{{- include "zoobridge.pod" (set (set (set . "secrets" $secrets) "values" $server) "hasData" true) }}
 {{- end }}
 
 {{- /* The client ports, as a Service lists them. */}}

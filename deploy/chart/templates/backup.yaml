@@ -64,6 +64,6 @@ spec:
 {{- $mounts = append $mounts (dict "name" $name "mountPath" (printf "/%s" $name) "readOnly" $readOnly) }}
 {{- end }}
 {{- include "zoobridge.jobPod" (dict
-  "root" .root "component" .component "values" (set (deepCopy .values) "affinity" .affinity)
+  "root" .root "component" .component "hasData" true "values" (set (deepCopy .values) "affinity" .affinity)
   "container" (dict "args" .args "volumeMounts" $mounts) "spec" (dict "volumes" $volumes)) }}
 {{- end }}

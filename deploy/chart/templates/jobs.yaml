@@ -6,7 +6,10 @@ therefore ends in a hash of the template.
 */}}
 {{- define "zoobridge.job" -}}
 {{- $name := printf "%s-%s-%s" (include "zoobridge.name" .root) .component (sha256sum .pod | trunc 8) }}
-{{- $hook := dict "helm.sh/hook" .hook "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" -}}
+{{- $hook := dict
+  "helm.sh/hook" .hook
+  "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded"
+  "helm.sh/hook-output-log-policy" "hook-failed,hook-succeeded" -}}
 apiVersion: batch/v1
 kind: Job
 metadata: {{- include "zoobridge.metadata" (dict "root" .root "name" $name "component" .component "annotations" (and .hook $hook)) | nindent 2 }}
@@ -34,9 +37,14 @@ spec:
 {{- $pod := include "zoobridge.jobPod" (dict "root" . "component" "check" "container" $container "files" $files) }}
 {{ include "zoobridge.job" (dict "root" . "component" "check" "pod" $pod "backoffLimit" 0 "hook" "pre-upgrade") }}
 ---
-# For `helm test`.
+# For `helm test`. Its option --logs needs a Pod, not a Job, and one that still exists.
 {{- $pod = include "zoobridge.bridgePod" (dict "root" . "component" "test" "container" (dict "args" (list "doctor")) "spec" (dict "serviceAccountName" $name)) }}
-{{ include "zoobridge.job" (dict "root" . "component" "test" "pod" $pod "backoffLimit" 2 "hook" "test") }}
+{{- $test := fromYaml $pod }}
+{{- $annotations := merge (dict "helm.sh/hook" "test") ($test.metadata.annotations | default dict) }}
+apiVersion: v1
+kind: Pod
+metadata: {{- include "zoobridge.metadata" (dict "root" . "name" (printf "%s-test-%s" $name (sha256sum $pod | trunc 8)) "component" "test" "labels" $test.metadata.labels "annotations" $annotations) | nindent 2 }}
+spec: {{- toYaml $test.spec | nindent 2 }}
 {{- if and (.Values.passwords).enabled (not .Values.passwords.existingSecret) }}
 ---
 # Creates the Secret with the passwords, unless it exists. Pods that mount it wait for that.

@@ -55,6 +55,7 @@ spec:
     {{- include "zoobridge.serverPod" (dict "root" . "component" "server" "app" $name "args" $args "env" $env) | nindent 4 }}
   # Immutable, so they have no labels.
   volumeClaimTemplates:
+    {{- $global := include "zoobridge.global" . | fromJson }}
     {{- range $claim, $size := dict "data" $server.storage "log" $server.logStorage }}
     {{- if $size }}
     - apiVersion: v1
@@ -63,7 +64,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: {{ $size | quote }}}}
-        {{- with and (eq $claim "log") $server.logStorageClass | default $server.storageClass }}
+        {{- with coalesce $global.storageClass (and (eq $claim "log") $server.logStorageClass) $server.storageClass $global.defaultStorageClass }}
         storageClassName: {{ eq . "-" | ternary "" . | quote }}
         {{- end }}
     {{- end }}

@@ -5,6 +5,9 @@ patches:
   - target: {kind: Deployment|StatefulSet, name: zoobridge|zookeeper|zookeeper-observer}
     patch: |
       - {op: replace, path: /spec/template/spec/securityContext, value: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}}
+  - target: {kind: StatefulSet, name: zookeeper|zookeeper-observer}
+    patch: |
+      - {op: add, path: /spec/template/spec/securityContext/fsGroupChangePolicy, value: OnRootMismatch}
   - target: {kind: CronJob, name: zoobridge-uninstall}
     patch: |
       - {op: replace, path: /spec/jobTemplate/spec/template/spec/securityContext, value: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}}
