@@ -6,7 +6,7 @@ import random
 import threading
 
 from framework.kubernetes import ready_set
-from framework.process import cleanup, eventually
+from framework.process import TIMEOUT, cleanup, eventually
 
 
 class Service:
@@ -14,8 +14,11 @@ class Service:
         self.subject = (namespace, name, port)
         self.ready = eventually(f"a pod of {name} is ready", self.endpoints)
         self.address, self.stopped = "", False
+        thread = threading.Thread(target=lambda: asyncio.run(self.serve()), daemon=True)
+        thread.start()
+        # Its last request must end before the control plane does.
+        cleanup.callback(thread.join, TIMEOUT)
         cleanup.callback(setattr, self, "stopped", True)
-        threading.Thread(target=lambda: asyncio.run(self.serve()), daemon=True).start()
         eventually("it listens", lambda: self.address)
 
     def endpoints(self):

@@ -9,14 +9,13 @@ from e2e import pages
 from e2e.chart import CHART, RELEASE, chart_image, create_restricted_namespace, helm
 from e2e.registry import addresses, stats, wait_for_ready
 from e2e.service import Service
-from e2e.workloads import NAMESPACE
+from e2e.workloads import DRILL, NAMESPACE, pod_ids
 from framework.kubernetes import items, kubectl
 from framework.process import attempt, eventually
 from framework.programs import kubernetes_program
 from framework.zookeeper import Writer, connect
 
 ORDERS = "/services/shop.orders"
-DRILL = "drill"
 STORAGE_CLASS = {
     "apiVersion": "storage.k8s.io/v1",
     "kind": "StorageClass",
@@ -40,10 +39,6 @@ def is_healthy(namespace):
 
 def client(namespace):
     return connect(Service(namespace, "zookeeper", "client").address)
-
-
-def pod_ids(namespace):
-    return {pod["metadata"]["uid"] for pod in items("pods", namespace, "app=zookeeper")}
 
 
 def bind_claims():

@@ -1,4 +1,4 @@
-"""The chart with running pods: upgraded from 0.2, secured, and applied as rendered manifests."""
+"""The chart with running pods: upgraded from 0.2, secured, restored, and applied as rendered manifests."""
 
 import re
 import socket
@@ -15,10 +15,11 @@ from e2e import pages
 from e2e.chart import CHART, RELEASE, RELEASE_0_2, chart_at, chart_image, create_restricted_namespace, helm, try_helm
 from e2e.registry import addresses, stats, wait_for_ready
 from e2e.service import Service
-from e2e.workloads import NAMESPACE, members
+from e2e.workloads import DRILL, NAMESPACE, members, pod_ids
 from framework.kubernetes import items, kubectl, ready_set
+from framework.pages import Page
 from framework.process import TIMEOUT, cleanup, eventually
-from framework.programs import TESTS, build
+from framework.programs import ROOT, TESTS, build
 from framework.zookeeper import connect
 
 pytestmark = pytest.mark.long(name="chart")
@@ -91,7 +92,22 @@ def assert_own_znodes_are_protected(client, path=OWN):
             client.create(f"{directory}/intruder")
 
 
-def test_upgrade_from_0_2_then_tls_and_passwords(zoobridge, cluster, page, tmp_path):
+def restore_with_the_original_values(guide: Page, image: str) -> None:
+    """Backs up the secured installation, and restores it into DRILL, which gets its own certificate from the same CA."""
+    create_restricted_namespace(DRILL)
+    for language, directive, text in guide.blocks("Certificates"):
+        guide.run_block(language, directive, text.replace(NAMESPACE, DRILL))
+    kubectl("create", "secret", "generic", "zookeeper-users", f"--from-file={guide.directory}/jaas.conf", namespace=DRILL)
+    (guide.directory / "original.yaml").write_text(helm("get", "values", RELEASE, "-o", "yaml"))
+    guide.path = ROOT / pages.BACKUP
+    guide.run("Back up from Kubernetes")
+    for language, directive, text in guide.blocks("Restore an ensemble"):
+        text = re.sub(r"--set image=\S+", "--values original.yaml", text.replace(f"kubectl create namespace {DRILL}\n", ""))
+        guide.run_block(language, directive, text)
+    assert {pod["spec"]["containers"][0]["image"] for pod in items("pods", DRILL)} == {image}
+
+
+def test_upgrade_from_0_2_then_tls_and_passwords_then_restore(zoobridge, cluster, page, tmp_path):
     old, new = chart_image(cluster, build(TESTS / "releases/build", "0.2"), "0.2.0"), chart_image(cluster, zoobridge, "new")
     create_restricted_namespace()
     helm("install", RELEASE, chart_at(RELEASE_0_2, tmp_path), "--wait", values={"image": old})
@@ -104,8 +120,8 @@ def test_upgrade_from_0_2_then_tls_and_passwords(zoobridge, cluster, page, tmp_p
     workloads = ("get", "deployment,statefulset", "-o=jsonpath={.items[*].metadata.generation}")
     generations = kubectl(*workloads, namespace=NAMESPACE)
     for values, reason in [(INVALID_RULE, "namspace"), ({"server": {"members": 1}}, "voters zookeeper-1,zookeeper-2")]:
-        assert "pre-upgrade hooks failed" in try_helm(*upgrade, values=values).stderr
-        assert reason in pod_log(cluster)
+        error = try_helm(*upgrade, values=values).stderr
+        assert "pre-upgrade hooks failed" in error and reason in error, error
     assert kubectl(*workloads, namespace=NAMESPACE) == generations
 
     guide = page(pages.SECURE)
@@ -123,12 +139,23 @@ def test_upgrade_from_0_2_then_tls_and_passwords(zoobridge, cluster, page, tmp_p
     eventually("all servers present the new certificate", lambda: presented_certificates(guide.directory) == {renewed})
     guide.run("Rotate credentials")
     consumer.is_undisturbed("the rotation")
-    helm("test", RELEASE)
+    assert re.search(r"voters +3 of 3 are serving", helm("test", RELEASE, "--logs"))
+
+    consumer.client.create("/precious", b"kept")
+    servers = pod_ids(NAMESPACE)
+    restore_with_the_original_values(guide, new)
+    drill = connect(Service(DRILL, "zookeeper", "client-tls").address, use_ssl=True, verify_certs=False, sasl_options=sasl)
+    assert drill.get("/precious") == consumer.client.get("/precious")
+    assert_own_znodes_are_protected(drill)
+    drill.create("/only-in-drill")
+    consumer.client.sync("/")
+    assert not consumer.client.exists("/only-in-drill") and pod_ids(NAMESPACE) == servers
+    consumer.is_undisturbed("the restore")
 
     consumer.stopped = True
     kubectl("scale", "deployment", "orders", "--replicas=3", namespace="shop")
     ready = wait_for_ready("shop", "orders", "", 3)
-    eventually("the bridge still publishes", lambda: addresses(consumer.client, ORDERS) == ready)
+    eventually("both bridges publish", lambda: addresses(consumer.client, ORDERS) == addresses(drill, ORDERS) == ready)
 
 
 def test_rendered_manifests_with_an_arbitrary_user(zoobridge, cluster, page, processes):
@@ -139,8 +166,9 @@ def test_rendered_manifests_with_an_arbitrary_user(zoobridge, cluster, page, pro
     tls = {"secretName": "zookeeper-tls"}
     values = {
         "image": chart_image(cluster, zoobridge, "new"),
-        # The stand-in for the kubelet does not add fsGroup to the groups of a process.
-        "podSpec": {"securityContext": {"runAsUser": user, "runAsGroup": user, "fsGroup": user}},
+        # What OpenShift assigns.
+        "omitUserIds": True,
+        "podSpec": {"securityContext": {"runAsUser": user, "runAsGroup": 0, "fsGroup": user}},
         "server": {
             "logStorage": "1Gi",
             "tls": {**tls, "clientAuth": "need", "bridgeSecretName": "zookeeper-tls"},

@@ -3,11 +3,13 @@
 import re
 import shutil
 
-from framework.kubernetes import ready_set
+from framework.kubernetes import items, ready_set
 from framework.process import attempt, eventually, run
 from framework.programs import ROOT
 
 NAMESPACE = "zoobridge"
+# The manual restores a backup into this namespace.
+DRILL = "drill"
 
 
 def make_image(cluster, program, tag="0.2.0", container="server"):
@@ -20,6 +22,10 @@ def make_image(cluster, program, tag="0.2.0", container="server"):
 
 def members():
     return ready_set(NAMESPACE, "zookeeper", "client")
+
+
+def pod_ids(namespace: str) -> set[str]:
+    return {pod["metadata"]["uid"] for pod in items("pods", namespace, "app=zookeeper")}
 
 
 def verify(writer, count):
