@@ -118,6 +118,10 @@ deletionGuard:
   # After this time it deletes without a confirmation. With 0 it holds no endpoints.
   holdFor: 15m
 
+# After each change, all consumers of a directory list it again. Under sustained churn, the changes of a large directory
+# wait up to this long (at most 1.5s), and are written together. With 0, each is written at once.
+coalesceFor: 1s
+
 # Who may publish what. What no rule grants is not published, and the Service gets an Event. (must be set)
 # Patterns are shell globs: * ? [a-z]. The bridge reloads the rules when the file changes; all other keys
 # need a restart.

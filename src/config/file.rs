@@ -11,6 +11,7 @@ use zoobridge_core::import::Import;
 use zoobridge_core::model::EnsembleName;
 use zoobridge_core::rules::{Policy, Rule, Rules};
 
+use super::coalesce_for;
 use super::deletion_guard::DeletionGuard;
 use super::{Config, FurtherEnsemble, History, Http, LeaderElection, Paths, Sessions, ZooKeeper};
 
@@ -56,6 +57,11 @@ pub(super) struct File {
     /// The deletion guard, which delays mass deletions of published endpoints.
     #[serde(default)]
     deletion_guard: DeletionGuard,
+    /// How long changes of a large directory may wait under sustained churn, so that its consumers list it less often.
+    /// At most `1.5s`. `0` writes each change at once.
+    #[serde(default = "coalesce_for::default", deserialize_with = "coalesce_for::deserialize")]
+    #[schemars(with = "coalesce_for::Window", extend("default" = "1s"))]
+    coalesce_for: std::time::Duration,
     /// Rules that define which Services may be published, and how. Anything that no rule grants is refused.
     rules: Vec<Rule>,
     /// Membership groups: ZooKeeper directories that list the ready nodes, or the holder of a Lease.
@@ -87,6 +93,7 @@ impl From<File> for Config {
             policy: file.policy,
             rules: Rules::from(file.rules)
                 .holding_for(file.deletion_guard.hold_for)
+                .coalescing_for(file.coalesce_for)
                 .with_pod_annotations(file.pod_annotations),
             groups: file.groups,
             imports: file.imports,

@@ -76,6 +76,11 @@ impl<K: Ord + Clone> Deadlines<K> {
         self.by_time.first().map(|(at, _)| *at)
     }
 
+    /// Whether a key has a deadline.
+    pub fn has(&self, key: &K) -> bool {
+        self.by_key.contains_key(key)
+    }
+
     /// The number of keys that have a deadline.
     #[must_use]
     pub fn count(&self) -> usize {

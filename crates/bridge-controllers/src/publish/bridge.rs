@@ -11,7 +11,7 @@ use zoobridge_core::exports::{ExportSources, RegistrationRoots};
 use zoobridge_core::groups::Groups;
 use zoobridge_core::guard::DeletionBreaker;
 use zoobridge_core::model::AddressKind;
-use zoobridge_core::publish::Roots;
+use zoobridge_core::publish::{Coalescer, Roots};
 use zoobridge_core::rules::{Policy, Rules};
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::kubernetes::{Extra, Observation};
@@ -193,6 +193,7 @@ impl Bridge {
             Planner::new(current, roots, inherited, audit).under(policy).with_groups(groups, began_ms);
         (planner.guard, planner.began_ms) = (guard, Some(began_ms));
         planner.exports = Exports::new(sources.clone(), &pool.state().records(), REPORT_AFTER);
+        planner.ledger.coalescer = Coalescer::new(planner.rules.coalesce_for());
         *planner.ledger.breaker() = DeletionBreaker::ready();
         let reporter =
             Reporter::new(instruments.events(client.clone()), pool.clone(), client.default_namespace());

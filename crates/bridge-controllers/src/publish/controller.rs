@@ -324,7 +324,7 @@ impl<O> Leader<O> {
     ) {
         // If another plan follows, it also covers this event.
         let received = if waits { None } else { self.received.remove(&owner) };
-        let news = self.origins.remove(&owner);
+        let news = if waits { self.origins.get(&owner).cloned() } else { self.origins.remove(&owner) };
         self.instruments.apply.plans.inc();
         let Some(mut change) = change else {
             return self.reporter.refusals(&owner, &mut self.planner, &self.store);

@@ -28,7 +28,7 @@ use zoobridge_core::format::{Format, first_ready_by_name};
 use zoobridge_core::guard::{DeletionBreaker, MassDeletion};
 use zoobridge_core::model::{Holds, Host, Known, MemberSource, SharedZnode, ZnodePath};
 use zoobridge_core::owner::Owner;
-use zoobridge_core::publish::{Cause, Changes, Desired, FirstReady, Kept, Refusal, Roots, diff};
+use zoobridge_core::publish::{Cause, Changes, Coalescer, Desired, FirstReady, Kept, Refusal, Roots, diff};
 use zoobridge_core::queue::{Backoff, WorkQueue};
 use zoobridge_core::rules::Policy;
 use zoobridge_io::zookeeper::{DirtyZnode, Inherited, Owned, ReadResult};
@@ -46,6 +46,7 @@ pub(super) struct Ledger {
     /// unknown.
     keeps_all: bool,
     breaker: DeletionBreaker,
+    pub(super) coalescer: Coalescer,
     /// Services whose deletions bypass the breaker.
     confirmed: BTreeSet<Owner>,
     /// The mass deletion that tripped the breaker, until [`Ledger::take_mass_deletion`].
@@ -316,9 +317,10 @@ impl Ledger {
         if self.keeps_all {
             Policy::UpsertOnly.limit(&mut changes);
         }
+        let is_confirmed = self.confirmed.remove(owner);
+        self.coalesce(owner, &mut changes, &held, is_confirmed);
         let lost = self.causes_of(owner, &changes);
         self.breaker.created(changes.creates.len());
-        let is_confirmed = self.confirmed.remove(owner);
         if !changes.gone.is_empty()
             && !is_confirmed
             && let Err(why) = self.breaker.ask(changes.gone.len(), || self.ours)
@@ -343,6 +345,28 @@ impl Ledger {
             self.dirty_paths.remove(path);
         }
         Some(Change { changes, held, lost })
+    }
+
+    /// Leaves out the changes that wait for others in their directory. Repairs, members of groups and confirmed
+    /// deletions never wait.
+    fn coalesce(
+        &mut self,
+        owner: &Owner,
+        changes: &mut Changes,
+        held: &BTreeMap<ZnodePath, Owned>,
+        is_confirmed: bool,
+    ) {
+        let is_urgent = is_confirmed || owner.service().is_none() || self.lost.contains_key(owner);
+        let list_bytes = |directory: &ZnodePath| {
+            ours_in(&self.leaves, directory).map(|(path, _)| path.name().len()).sum()
+        };
+        let deferred = self.coalescer.defer(owner, changes, held, is_urgent, list_bytes);
+        // The delay is intended, so it does not count against the error budget.
+        if let Some(state) = self.owners.get_mut(owner) {
+            for path in &deferred {
+state.missing.remove(path);
+}
+        }
     }
 
     /// Whether this group must wait for the sessions' lists. If so, they trigger its next plan.
@@ -441,14 +465,14 @@ impl Ledger {
         }
     }
 
-    /// When the next backoff ends.
+    /// When the next backoff ends, or coalesced changes are due.
     pub(super) fn deadline(&self) -> Option<Duration> {
-        self.queue.deadline()
+        self.queue.deadline().into_iter().chain(self.coalescer.deadline()).min()
     }
 
-    /// Queues the owners whose backoff has ended.
+    /// Queues the owners whose backoff has ended, or whose coalesced changes are due.
     pub(super) fn retry_due(&mut self, now: Duration) {
-        while let Some(owner) = self.queue.deadlines().pop_due(now) {
+        while let Some(owner) = self.queue.deadlines().pop_due(now).or_else(|| self.coalescer.pop_due(now)) {
             self.push(owner);
         }
     }
@@ -700,30 +724,18 @@ impl Ledger {
 
     /// Whether we have any leaf in this directory.
     pub(super) fn has_any_in(&self, directory: &ZnodePath) -> bool {
-        self.ours_in(directory).next().is_some()
+        ours_in(&self.leaves, directory).next().is_some()
     }
 
     /// When the hosts of our leaves in this directory were first seen ready, according to those leaves.
     pub(super) fn first_ready(&self, directory: &ZnodePath) -> FirstReady {
         let mut all = FirstReady::new();
-        for (path, owned) in self.ours_in(directory) {
+        for (path, owned) in ours_in(&self.leaves, directory) {
             let Some((_, host)) = self.roots.endpoint_of(path) else { continue };
             let first = first_ready_by_name(path.name()).or(owned.first_ready_ms).unwrap_or(0);
             all.entry(host).and_modify(|known| *known = first.min(*known)).or_insert(first);
         }
         all
-    }
-
-    fn ours_in(&self, directory: &ZnodePath) -> impl Iterator<Item = (&ZnodePath, &Owned)> {
-        let prefix = format!("{directory}/");
-        let below = self.leaves.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
-        let end = prefix.len() - 1;
-        below.take_while(move |(path, _)| path.as_str().starts_with(&prefix)).filter_map(
-            move |(path, leaf)| match &leaf.there {
-                Cached::Ours(owned) if path.as_str().rfind('/') == Some(end) => Some((path, owned)),
-                _ => None,
-            },
-        )
     }
 
     /// The host of each leaf.
@@ -761,7 +773,7 @@ impl Ledger {
 
     pub(super) fn counts(&self) -> Counts {
         let retries = self.queue.failing().filter(|owner| !self.queue.is_in_flight(owner)).count();
-        let waiting = retries + self.awaiting_lists.as_ref().map_or(0, BTreeSet::len);
+        let waiting = retries + self.coalescer.waiting() + self.awaiting_lists.as_ref().map_or(0, BTreeSet::len);
         let pending =
             self.queue.queued() + self.queue.in_flight() + waiting + self.dirty_paths.len() + self.reading;
         let missing = self.missing();
@@ -829,6 +841,22 @@ impl Ledger {
         let failing: BTreeSet<_> = self.queue.failing().cloned().collect();
         failing.into_iter().for_each(|owner| self.push(owner));
     }
+}
+
+/// Our leaves in a directory.
+fn ours_in<'l>(
+    leaves: &'l BTreeMap<ZnodePath, Box<Leaf>>,
+    directory: &ZnodePath,
+) -> impl Iterator<Item = (&'l ZnodePath, &'l Owned)> + use<'l> {
+    let prefix = format!("{directory}/");
+    let below = leaves.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
+    let start = prefix.len();
+    below.take_while(move |(path, _)| path.as_str().starts_with(&prefix)).filter_map(
+        move |(path, leaf)| match &leaf.there {
+            Cached::Ours(owned) if !path.as_str()[start..].contains('/') => Some((path, owned)),
+            _ => None,
+        },
+    )
 }
 
 #[cfg(test)]

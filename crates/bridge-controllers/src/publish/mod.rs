@@ -13,6 +13,8 @@
 
 mod audit;
 mod bridge;
+#[cfg(test)]
+mod coalesce_test;
 mod controller;
 mod directories;
 mod dry_run;

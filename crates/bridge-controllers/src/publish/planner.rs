@@ -72,7 +72,7 @@ pub(super) struct Planned {
     pub(super) change: Option<Change>,
     /// Leaves that are omitted because other clients have registered the same endpoints, each with the foreign znode.
     pub(super) foreign: BTreeMap<ZnodePath, ZnodePath>,
-    /// Whether a leaf is omitted only until a read completes. Then another plan follows.
+    /// Whether a change is omitted until a read completes, or to be coalesced. Then another plan follows.
     pub(super) waits: bool,
 }
 
@@ -368,6 +368,7 @@ impl Planner {
     /// Computes the change that leads to the desired state.
     fn change(&mut self, owner: Owner, mut desired: Desired, now: Duration) -> Planned {
         self.ledger.breaker().at(now);
+        self.ledger.coalescer.at(now);
         if let Some(wake) = desired.wake {
             self.alarms.no_later_than(Alarm::Replan(owner.clone()), wake);
         }
@@ -380,6 +381,7 @@ impl Planner {
                 self.alarms.set(Alarm::ReleaseBreaker, Some(now + RELIST_TIMEOUT));
             }
         }
+        let waits = waits || self.ledger.coalescer.is_waiting(&owner);
         Planned { owner, change, foreign, waits }
     }
 

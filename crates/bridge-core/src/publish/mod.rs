@@ -10,6 +10,7 @@
 
 mod batch;
 mod cause;
+mod coalesce;
 mod desired;
 mod diff;
 mod endpoint_guard;
@@ -31,6 +32,7 @@ mod warm_up;
 
 pub use batch::{Op, Step, Steps, steps};
 pub use cause::{Because, Cause, Evidence, causes};
+pub use coalesce::{Coalescer, DEFAULT_WINDOW, MAX_WINDOW};
 pub use desired::desired_for;
 pub use desired::{Desired, Drains, Kept, PlanContext, Roots, desired};
 pub use diff::{Changes, Held, diff};

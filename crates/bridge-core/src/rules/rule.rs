@@ -28,6 +28,8 @@ pub struct Rules {
     ensemble: EnsembleName,
     /// How long the deletion guard holds a large withdrawal of what the rules publish.
     hold_for: Duration,
+    /// How long changes of a large directory may wait.
+    coalesce_for: Duration,
     /// Whether Services may take their exports from the annotations of pods.
     pod_annotations: bool,
     /// The custom formats that can be published.
@@ -137,6 +139,7 @@ impl From<Vec<Rule>> for Rules {
             list,
             ensemble: EnsembleName::default(),
             hold_for: DEFAULT_HOLD,
+            coalesce_for: crate::publish::DEFAULT_WINDOW,
             pod_annotations: false,
             custom: Vec::new(),
         }
@@ -164,6 +167,16 @@ impl Rules {
     /// How long the deletion guard holds endpoints.
     pub fn hold_for(&self) -> Duration {
         self.hold_for
+    }
+
+    /// Sets how long changes of a large directory may wait.
+    pub fn coalescing_for(self, coalesce_for: Duration) -> Rules {
+        Rules { coalesce_for, ..self }
+    }
+
+    /// How long changes of a large directory may wait.
+    pub fn coalesce_for(&self) -> Duration {
+        self.coalesce_for
     }
 
     /// Sets whether Services may take their exports from the annotations of pods.

@@ -1,0 +1,225 @@
+//! Tests of coalescing: the planner and the writer on an in-memory tree, with a virtual clock.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use futures::FutureExt;
+use kube::runtime::watcher::Event;
+use serde_json::{from_value, json};
+use zk_wire::codes::{EventType, KeeperState};
+use zk_wire::ids::SessionId;
+use zk_wire::multi::WriteOp;
+use zk_wire::reply::WatcherEvent;
+use zk_wire::request::DeleteRequest;
+use zoobridge_core::format::Format;
+use zoobridge_core::model::ZnodePath;
+use zoobridge_core::publish::{Coalescer, Roots};
+use zoobridge_io::kubernetes::{Observation, Store};
+use zoobridge_io::zookeeper::{Inherited, PoolEvent, Sessions, Tree};
+
+use super::audit::Audit;
+use super::in_memory_tree::{InMemoryTree, Write};
+use super::planner::{Planned, Planner};
+use super::write::write;
+
+const WINDOW: Duration = Duration::from_secs(1);
+const STEP: Duration = Duration::from_millis(100);
+const LARGE: &str = "/dubbo/acme.Orders/providers";
+const SMALL: &str = "/services/orders";
+
+/// Services that publish their pods in both directories. Pods are numbers.
+struct World {
+    planner: Planner,
+    store: Store,
+    tree: InMemoryTree,
+    now: Duration,
+    /// How many plans have written to [`LARGE`].
+    herds: usize,
+}
+
+fn roots() -> Roots {
+    Roots(Format::ALL.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
+}
+
+fn address(pod: u16) -> String {
+    format!("10.0.{}.{}", pod / 256, pod % 256)
+}
+
+fn addresses(pods: impl IntoIterator<Item = u16>) -> BTreeSet<String> {
+    pods.into_iter().map(address).collect()
+}
+
+impl World {
+    /// Begins when the pods of each Service are published, and the directories have rested.
+    fn new(window: Duration, services: &[(&str, Range<u16>)]) -> Self {
+        let rules = "[{formats: [curator, dubbo], names: ['*'], addresses: [pod, custom]}]";
+        let rules = serde_saphyr::from_str(rules).unwrap();
+        let mut planner = Planner::new(rules, roots(), Inherited::new(), Audit::every(Duration::MAX));
+        planner.ledger.coalescer = Coalescer::new(window);
+        let mut store = Store::default();
+        for observation in [Observation::Service(Event::InitDone), Observation::Slice(Event::InitDone)] {
+            store.observe(observation);
+        }
+        planner.sync(&store, Duration::ZERO);
+        let tree = InMemoryTree::new(Tree::default(), BTreeSet::new());
+        let mut world = World { planner, store, tree, now: Duration::ZERO, herds: 0 };
+        for (name, pods) in services {
+            world.create(name);
+            world.set(name, pods.clone());
+        }
+        world.pass(10 * WINDOW);
+        World { herds: 0, ..world }
+    }
+
+    fn create(&mut self, name: &str) {
+        let annotations = json!({
+            "zoobridge.io/curator": "orders",
+            "zoobridge.io/dubbo": "acme.Orders",
+            "zoobridge.io/dubbo-parameters": format!("methods={}", "m".repeat(300)),
+        });
+        let metadata = json!({"namespace": "shop", "name": name, "uid": "u", "annotations": annotations});
+        let service = json!({"metadata": metadata, "spec": {"ports": [{"port": 80}]}});
+        self.observe(Observation::Service(Event::Apply(from_value(service).unwrap())));
+    }
+
+    /// Sets the ready pods of a Service.
+    fn set(&mut self, name: &str, pods: impl IntoIterator<Item = u16>) {
+        let endpoints: Vec<_> = pods.into_iter().map(|pod| json!({"addresses": [address(pod)]})).collect();
+        let slice = json!({
+            "metadata": {"namespace": "shop", "name": name, "labels": {"kubernetes.io/service-name": name}},
+            "addressType": "IPv4", "endpoints": endpoints, "ports": [{"port": 80}],
+        });
+        self.observe(Observation::Slice(Event::Apply(from_value(slice).unwrap())));
+    }
+
+    fn observe(&mut self, observation: Observation) {
+        self.planner.observed(self.store.apply(observation));
+        self.work();
+    }
+
+    /// Lets time pass. As the driver does, it calls the planner only at its deadlines.
+    fn pass(&mut self, time: Duration) {
+        let until = self.now + time;
+        while let Some(deadline) = self.planner.deadline().filter(|deadline| *deadline <= until) {
+            self.now = self.now.max(deadline);
+            self.planner.run_due(self.now);
+            self.work();
+        }
+        self.now = until;
+    }
+
+    fn work(&mut self) {
+        loop {
+            for read in self.planner.take_pending_reads(usize::MAX) {
+                let result = self.tree.read_result(&read.dirty().path);
+                self.planner.on_read(read, result, self.now, |_| true);
+            }
+            let Some(Planned { owner, change, .. }) = self.planner.next(&self.store, self.now) else { return };
+            let Some(change) = change else { continue };
+            let outcome = write(&self.tree, change, None).now_or_never().unwrap();
+            self.planner.written(&owner, outcome, self.now, |_| true);
+            let is_large = |it: &Write| matches!(it, Write::Leaf(_, path) if path.as_str().starts_with(LARGE));
+            self.herds += usize::from(self.tree.take_writes().iter().any(is_large));
+        }
+    }
+
+    /// The leaves in a directory, by their address.
+    fn leaves(&self, directory: &str) -> BTreeMap<String, ZnodePath> {
+        let paths = self.tree.ephemerals().into_iter().flat_map(|(_, paths)| paths);
+        let (paths, roots) = (paths.filter(|path| path.as_str().starts_with(directory)), roots());
+        paths.map(|path| (roots.endpoint_of(&path).unwrap().1.to_string(), path)).collect()
+    }
+
+    fn listed(&self, directory: &str) -> BTreeSet<String> {
+        self.leaves(directory).into_keys().collect()
+    }
+
+    /// A Service `a` with the pods up to 103, whose directory has used up its burst.
+    fn busy() -> Self {
+        let mut world = World::new(WINDOW, &[("a", 0..100)]);
+        (101..=103).for_each(|end| world.set("a", 0..end));
+        world
+    }
+}
+
+/// Replaces 50 of 100 pods in 10 s. Returns the number of herds.
+fn roll(window: Duration) -> usize {
+    let mut world = World::new(window, &[("a", 0..100)]);
+    let ready = |step: u16| step / 2..100 + step.div_ceil(2);
+    for step in 1..=100 {
+        world.set("a", ready(step));
+        assert_eq!(world.listed(SMALL), addresses(ready(step)));
+        // The list is one that was correct within the last window.
+        let listed = world.listed(LARGE);
+        assert!((step.saturating_sub(10)..=step).any(|it| listed == addresses(ready(it))), "step {step}");
+        world.pass(STEP);
+    }
+    world.pass(window);
+    assert_eq!((world.listed(LARGE), world.planner.counts().pending), (addresses(50..150), 0));
+    world.herds
+}
+
+#[test]
+fn a_rolling_update_writes_a_large_directory_once_per_window() {
+    assert_eq!((roll(WINDOW), roll(Duration::ZERO)), (13, 100));
+}
+
+#[test]
+fn one_replaced_pod_is_written_at_once_also_after_churn_has_ended() {
+    let mut world = World::busy();
+    assert_eq!(world.listed(LARGE), addresses(0..103));
+    world.pass(3 * WINDOW);
+    for pods in [0..104, 1..104, 2..104] {
+        world.set("a", pods.clone());
+        assert_eq!(world.listed(LARGE), addresses(pods));
+    }
+}
+
+#[test]
+fn a_waiting_change_is_pending_and_not_missing() {
+    let mut world = World::busy();
+    world.set("a", 1..104);
+    let counts = world.planner.counts();
+    assert_eq!((world.listed(LARGE), counts.pending, counts.missing), (addresses(0..103), 1, 0));
+    // The change is reverted.
+    world.set("a", 0..103);
+    assert_eq!(world.planner.counts().pending, 0);
+}
+
+#[test]
+fn a_change_of_more_than_a_tenth_does_not_wait() {
+    let mut world = World::busy();
+    world.set("a", 5..108);
+    assert_eq!(world.listed(LARGE), addresses(0..103));
+    world.set("a", 6..108);
+    assert_eq!(world.listed(LARGE), addresses(6..108));
+}
+
+#[test]
+fn a_repair_does_not_wait() {
+    let mut world = World::busy();
+    let path = world.leaves(LARGE)[&address(7)].to_string();
+    let delete = WriteOp::Delete(DeleteRequest { path: path.clone(), version: -1 });
+    (&world.tree).write(SessionId::NONE, vec![delete], None)
+        .now_or_never()
+        .unwrap()
+        .unwrap();
+    let event = WatcherEvent { kind: EventType::NodeDeleted, state: KeeperState::SyncConnected, path };
+    world.planner.on_pool_event(PoolEvent::Watch(event));
+    world.work();
+    assert_eq!(world.listed(LARGE), addresses(0..103));
+}
+
+#[test]
+fn services_that_share_a_directory_do_not_starve_each_other() {
+    let mut world = World::new(WINDOW, &[("a", 0..150), ("b", 200..350)]);
+    for step in 1..=50 {
+        world.set("a", step..150);
+        world.set("b", 200 + step..350);
+        world.pass(STEP);
+        let dead = (0..step.saturating_sub(9)).flat_map(|pod| [pod, 200 + pod]);
+        assert!(world.listed(LARGE).is_disjoint(&addresses(dead)), "step {step}");
+    }
+    assert!(world.herds < 20, "{}", world.herds);
+}
