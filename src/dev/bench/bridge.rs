@@ -1,10 +1,10 @@
 //! Measures a bridge as its operator sees it, with many Services: how long the first registration and a restart take,
 //! and what the process costs.
 //!
-//! The Kubernetes API (kube-dev), the ZooKeeper server and the bridge run in separate processes. `--binary` measures
-//! the bridge of another release.
+//! The Kubernetes API (kube-dev), the ZooKeeper server and the bridge run in separate processes.
 
 use std::collections::HashMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,14 +16,15 @@ use kube::{Api, Client};
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
-use zk_client::{Event, Session};
-use zk_wire::codes::{AddWatchMode, EventType};
+use zk_client::{Event, RequestError, Session};
+use zk_wire::codes::{AddWatchMode, ErrorCode, EventType};
 use zk_wire::reply::Response;
 use zk_wire::request::{PathRequest, Request};
 
+use super::child::Child;
 use super::consumer::Consumer;
 use super::latency::Latencies;
-use super::population::{PORT, Population};
+use super::population::{Population, address_in};
 use super::stage::{READY, Setting, Stage};
 
 /// The command line of `bench bridge`.
@@ -35,6 +36,12 @@ pub(super) struct Args {
     /// The total number of endpoints, divided equally among the Services.
     #[arg(long, default_value_t = 150_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     endpoints: u32,
+    /// The percentage of Services that are Dubbo providers with 500-byte URLs. The others use the Curator format.
+    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u8).range(0..=100))]
+    dubbo_percent: u8,
+    /// Another zoobridge binary to measure first, for comparison.
+    #[arg(long, value_name = "FILE", conflicts_with = "zookeeper")]
+    baseline: Option<PathBuf>,
     /// How many endpoints to replace per second while measuring latency.
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=2_000))]
     rate: u32,
@@ -42,7 +49,7 @@ pub(super) struct Args {
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     seconds: u64,
     /// Also measure a consumer: a shell command that gets the server's address and a path. It must print `ready`, and
-    /// then the name of each new znode two levels below that path.
+    /// then the name of each new znode two levels below that path. It sees only the Curator Services.
     #[arg(long, value_name = "COMMAND")]
     consumer: Option<String>,
     #[command(flatten)]
@@ -53,10 +60,17 @@ pub(super) struct Args {
 struct Figures {
     /// From the start of the process until it is ready.
     first_registration_s: f64,
+    /// The CPU time of the bridge until then, and that of the API and the server together.
+    first_registration_cpu_s: f64,
+    first_registration_others_cpu_s: f64,
     /// The peak resident memory until then.
     rss_mb: f64,
+    /// The peak resident memory of any bridge process in the whole run.
+    peak_rss_mb: f64,
     /// From a restart until the process is ready.
     restart_s: f64,
+    restart_cpu_s: f64,
+    restart_others_cpu_s: f64,
     /// Znodes that the new process wrote.
     restart_writes: u64,
     /// Znodes written in the steady state.
@@ -71,6 +85,15 @@ struct Figures {
     consumer_p50_ms: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     consumer_p99_ms: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    baseline: Option<Box<Figures>>,
+}
+
+/// The start of a bridge until it is ready, in seconds.
+struct Startup {
+    wall: f64,
+    cpu: f64,
+    others_cpu: f64,
 }
 
 /// When each watcher first saw an address.
@@ -79,6 +102,8 @@ struct Observation {
     slice: Option<Instant>,
     znode: Option<Instant>,
     consumer: Option<Instant>,
+    /// Whether the consumer watches its znode.
+    is_consumed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -89,36 +114,52 @@ struct Delays {
 
 /// The timeout for a change to become visible.
 const VISIBLE: Duration = Duration::from_secs(30);
+/// How long the bridge may still work in the background after a phase of the benchmark.
+const SETTLE: Duration = Duration::from_secs(2);
 /// The root of Curator's znodes.
 const ROOT: &str = "/services";
+const DUBBO_ROOT: &str = "/dubbo";
 
 /// Runs the benchmark and prints the figures.
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
+    let mut baseline = None;
+    if let Some(binary) = &args.baseline {
+        let mut stage = args.setting.stage().await?;
+        stage.binary =
+            std::fs::canonicalize(binary).with_context(|| format!("--baseline {}", binary.display()))?;
+        baseline = Some(Box::new(measure(&args, &stage).await?));
+    }
     let stage = args.setting.stage().await?;
-    args.setting.print(&measure(&args, &stage).await?)
+    args.setting.print(&Figures { baseline, ..measure(&args, &stage).await? })
+}
+
+async fn start(stage: &Stage) -> anyhow::Result<(Child, Startup)> {
+    let (began, others) = (Instant::now(), stage.cpu()?);
+    let bridge = stage.bridge()?;
+    bridge.until_ready(stage.port, READY).await?;
+    let [wall, cpu, others_cpu] =
+        [began.elapsed(), bridge.cpu()?, stage.cpu()? - others].map(|it| it.as_secs_f64());
+    Ok((bridge, Startup { wall, cpu, others_cpu }))
 }
 
 async fn measure(args: &Args, stage: &Stage) -> anyhow::Result<Figures> {
     let client = stage.client().await?;
-    let mut population = Population::create(client.clone(), args.services, args.endpoints).await?;
-    stage.configure("rules: [{formats: [curator], names: ['*']}]")?;
+    let mut population =
+        Population::create(client.clone(), args.services, args.endpoints, args.dubbo_percent).await?;
+    stage.configure("sessions: {limit: 1000}\nrules: [{formats: [curator, dubbo], names: ['*']}]")?;
     let port = stage.port;
 
-    let began = Instant::now();
-    let first = stage.bridge()?;
-    first.until_ready(port, READY).await?;
-    let first_registration = began.elapsed();
+    let (first, registration) = start(stage).await?;
     let peak = first.peak_bytes()?;
     let (session, events) = stage.session().await?;
-    let there = descendants(&session, ROOT).await?;
-    let expected = usize::try_from(args.services)? + population.endpoints();
-    ensure!(there == expected, "{there} znodes are below {ROOT} instead of {expected}");
+    let there = descendants(&session, ROOT).await? + descendants(&session, DUBBO_ROOT).await?;
+    let expected = population.znodes();
+    ensure!(there == expected, "{there} znodes are published instead of {expected}");
+    tokio::time::sleep(SETTLE).await;
+    let first_peak = first.peak_bytes()?;
     first.stop().await?;
 
-    let began = Instant::now();
-    let second = stage.bridge()?;
-    second.until_ready(port, READY).await?;
-    let restart = began.elapsed();
+    let (second, restart) = start(stage).await?;
     let restart_writes = second.writes(port).await?;
 
     let mut consumer = match &args.consumer {
@@ -130,18 +171,23 @@ async fn measure(args: &Args, stage: &Stage) -> anyhow::Result<Figures> {
     let consumed = consumer.map(|_| delays.consumer.quantiles());
 
     let rest = Duration::from_secs(args.seconds);
-    // Let the work caused by the changes finish first.
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    tokio::time::sleep(SETTLE).await;
     let (writes, cpu, began) = (second.writes(port).await?, second.cpu()?, Instant::now());
     tokio::time::sleep(rest).await;
     let steady_cpu = (second.cpu()? - cpu).as_secs_f64() / began.elapsed().as_secs_f64();
     let steady_writes = second.writes(port).await? - writes;
+    let whole_peak = first_peak.max(second.peak_bytes()?);
     second.stop().await?;
     let ms = |delay: Duration| delay.as_secs_f64() * 1e3;
     Ok(Figures {
-        first_registration_s: first_registration.as_secs_f64(),
+        first_registration_s: registration.wall,
+        first_registration_cpu_s: registration.cpu,
+        first_registration_others_cpu_s: registration.others_cpu,
         rss_mb: peak as f64 / 1e6,
-        restart_s: restart.as_secs_f64(),
+        peak_rss_mb: whole_peak as f64 / 1e6,
+        restart_s: restart.wall,
+        restart_cpu_s: restart.cpu,
+        restart_others_cpu_s: restart.others_cpu,
         restart_writes,
         steady_writes,
         steady_cpu_percent: steady_cpu * 100.0,
@@ -149,13 +195,15 @@ async fn measure(args: &Args, stage: &Stage) -> anyhow::Result<Figures> {
         commit_p99_ms: ms(commits.p99),
         consumer_p50_ms: consumed.map(|consumed| ms(consumed.p50)),
         consumer_p99_ms: consumed.map(|consumed| ms(consumed.p99)),
+        baseline: None,
     })
 }
 
 /// How many znodes are below a root.
 pub(super) async fn descendants(session: &Session, root: &str) -> anyhow::Result<usize> {
-    match session.request(Request::GetAllChildrenNumber(PathRequest { path: root.to_owned() })).await? {
-        Response::Number(number) => Ok(usize::try_from(number)?),
+    match session.request(Request::GetAllChildrenNumber(PathRequest { path: root.to_owned() })).await {
+        Ok(Response::Number(number)) => Ok(usize::try_from(number)?),
+        Err(RequestError::Refused(ErrorCode::NoNode)) => Ok(0),
         other => anyhow::bail!("unexpected response: {other:?}"),
     }
 }
@@ -170,7 +218,9 @@ async fn delays(
     mut events: zk_client::Events,
     mut consumer: Option<&mut Consumer>,
 ) -> anyhow::Result<Delays> {
-    session.add_watch(ROOT, AddWatchMode::PersistentRecursive).await?;
+    for root in [ROOT, DUBBO_ROOT] {
+        session.add_watch(root, AddWatchMode::PersistentRecursive).await?;
+    }
     let (slice_seen, mut slice_seen_rx) = mpsc::unbounded_channel();
     let (listed, are_listed) = tokio::sync::oneshot::channel();
     let _watching = AbortOnDropHandle::new(tokio::spawn(watch_slices(client, slice_seen, listed)));
@@ -182,7 +232,7 @@ async fn delays(
     let mut observations = HashMap::<Arc<str>, Observation>::new();
     let (mut delays, mut sent, mut done) = (Delays::default(), 0, 0);
     let has_consumer = consumer.is_some();
-    let address_of = |name: &str| name.strip_suffix(&format!(":{PORT}")).map(Arc::<str>::from);
+    let address_of = |path: &str| address_in(path).map(Arc::<str>::from);
     let mut last = Instant::now();
     while done < total {
         let address = tokio::select! {
@@ -204,23 +254,24 @@ async fn delays(
             Some(event) = events.recv() => {
                 let at = Instant::now();
                 let Event::Watch(event) = event else { anyhow::bail!("ZooKeeper watch events were lost") };
-                let Some(address) = address_of(event.path.rsplit('/').next().unwrap_or_default()) else { continue };
+                let Some(address) = address_of(&event.path) else { continue };
                 if event.kind != EventType::NodeCreated {
                     continue;
                 }
-                observations.entry(Arc::clone(&address)).or_default().znode = Some(at);
+                let observation = observations.entry(Arc::clone(&address)).or_default();
+                (observation.znode, observation.is_consumed) = (Some(at), has_consumer && event.path.starts_with(ROOT));
                 address
             }
             () = tokio::time::sleep_until((last + VISIBLE).into()) => {
                 anyhow::bail!("{} changes are not visible after {VISIBLE:?}", total - done);
             }
         };
-        if let Some(Observation { slice: Some(slice_seen), znode: Some(there), consumer }) =
+        if let Some(Observation { slice: Some(slice_seen), znode: Some(there), consumer, is_consumed }) =
             observations.get(&address)
-            && consumer.is_some() == has_consumer
+            && consumer.is_some() == *is_consumed
         {
             delays.commits.add(there.saturating_duration_since(*slice_seen));
-            delays.consumer.add(consumer.unwrap_or(*there).saturating_duration_since(*slice_seen));
+            consumer.iter().for_each(|at| delays.consumer.add(at.saturating_duration_since(*slice_seen)));
             done += 1;
         }
     }

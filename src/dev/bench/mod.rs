@@ -3,8 +3,10 @@
 mod api;
 mod bridge;
 mod child;
+mod churn;
 mod consumer;
 mod exports;
+mod herd;
 mod latency;
 mod population;
 mod registrations;
@@ -25,6 +27,8 @@ enum What {
     Visibility(visibility::Args),
     /// Measures a bridge with many Services, in a separate process.
     Bridge(bridge::Args),
+    /// Measures the bytes sent to Dubbo consumers during a rolling update, with and without the bridge.
+    Churn(churn::Args),
     /// Measures the imports of a bridge with many registered instances, in a separate process.
     Reverse(reverse::Args),
     /// Measures the memory of a bridge that publishes the same Dubbo providers from each source of exports.
@@ -41,6 +45,7 @@ pub(crate) async fn run(Args { what }: Args) -> anyhow::Result<()> {
     match what {
         What::Visibility(args) => visibility::run(args).await,
         What::Bridge(args) => bridge::run(args).await,
+        What::Churn(args) => churn::run(args).await,
         What::Reverse(args) => reverse::run(args).await,
         What::Exports(args) => exports::run(args).await,
         What::Api(args) => api::run(args).await,

@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -16,16 +17,27 @@ pub(super) struct Population {
     slices: Api<EndpointSlice>,
     /// The addresses of each Service.
     addresses: Vec<Vec<String>>,
+    dubbo_percent: usize,
     replaced: u32,
     patches: JoinSet<Result<EndpointSlice, kube::Error>>,
 }
 
 /// How many objects are created at the same time.
 const CREATES: usize = 32;
+/// With these, the name of a provider's znode has about 500 bytes.
+const PARAMETERS: &str = "methods=cancelOrder,createOrder,findOrders,getOrder,listOrders,refundOrder,updateOrder&\
+                          owner=payments&release=2.7.23&retries=2&revision=1.4.2&timeout=3000";
 
 impl Population {
-    /// Creates `services` Services and divides `endpoints` equally among them, rounding down.
-    pub(super) async fn create(client: Client, services: u32, endpoints: u32) -> anyhow::Result<Population> {
+    /// Creates `services` Services and divides `endpoints` equally among them, rounding down. This percentage of them
+    /// is published as Dubbo providers, and the others for Curator.
+    pub(super) async fn create(
+        client: Client,
+        services: u32,
+        endpoints: u32,
+        dubbo_percent: u8,
+    ) -> anyhow::Result<Population> {
+        let dubbo_percent = usize::from(dubbo_percent);
         let each = (endpoints / services).max(1);
         let addresses: Vec<Vec<String>> = (0..services)
             .map(|service| (0..each).map(|endpoint| address(10, service * each + endpoint)).collect())
@@ -36,8 +48,15 @@ impl Population {
             let (services, slices) = (services.clone(), slices.clone());
             async move {
                 let name = name(number);
+                let annotations = match is_dubbo(number, dubbo_percent) {
+                    true => json!({
+                        "zoobridge.io/dubbo": format!("{}:1.0.0", interface(number)),
+                        "zoobridge.io/dubbo-parameters": PARAMETERS,
+                    }),
+                    false => json!({"zoobridge.io/curator": name}),
+                };
                 let service = json!({
-                    "metadata": {"name": name, "annotations": {"zoobridge.io/curator": name}},
+                    "metadata": {"name": name, "annotations": annotations},
                     "spec": {"selector": {"app": name}, "ports": [{"port": PORT}]},
                 });
                 let slice = json!({
@@ -53,21 +72,29 @@ impl Population {
             }
         });
         futures::stream::iter(creates).buffer_unordered(CREATES).try_collect::<()>().await?;
-        Ok(Population { slices, addresses, replaced: 0, patches: JoinSet::new() })
+        Ok(Population { slices, addresses, dubbo_percent, replaced: 0, patches: JoinSet::new() })
     }
 
-    /// How many endpoints there are.
-    pub(super) fn endpoints(&self) -> usize {
-        self.addresses.iter().map(Vec::len).sum()
+    /// How many znodes are below the roots when everything is published. A Dubbo Service has two directories.
+    pub(super) fn znodes(&self) -> usize {
+        let directories = |number| 1 + usize::from(is_dubbo(number, self.dubbo_percent));
+        self.addresses.iter().enumerate().map(|(number, it)| directories(number) + it.len()).sum()
     }
 
     /// Replaces the first endpoint of the next Service by a new one at the end. Works in the background.
     pub(super) fn replace_one(&mut self) {
-        let number = self.replaced as usize % self.addresses.len();
-        let addresses = &mut self.addresses[number];
-        addresses.remove(0);
-        addresses.push(address(100, self.replaced));
+        let (number, new) = (self.replaced as usize % self.addresses.len(), address(100, self.replaced));
         self.replaced += 1;
+        self.change(number, |addresses| {
+            addresses.remove(0);
+            addresses.push(new);
+        });
+    }
+
+    /// Changes the endpoints of a Service. Works in the background.
+    pub(super) fn change(&mut self, number: usize, change: impl FnOnce(&mut Vec<String>)) {
+        let addresses = &mut self.addresses[number];
+        change(addresses);
         let patch = Patch::Merge(json!({"endpoints": endpoints_of(addresses)}));
         let slices = self.slices.clone();
         self.patches.spawn(async move { slices.patch(&name(number), &PatchParams::default(), &patch).await });
@@ -80,6 +107,39 @@ impl Population {
         }
         Ok(())
     }
+}
+
+/// Spreads the Dubbo Services evenly.
+fn is_dubbo(number: usize, percent: usize) -> bool {
+    (number + 1) * percent / 100 > number * percent / 100
+}
+
+fn interface(number: usize) -> String {
+    format!("com.acme.platform.app{number:05}.api.OrderService")
+}
+
+/// The directory of a Dubbo Service.
+pub(super) fn providers(number: usize) -> String {
+    format!("/dubbo/{}/providers", interface(number))
+}
+
+/// The name of a provider that registers itself, with the parameters that the bridge would write.
+pub(super) fn provider_name(number: usize, address: &str) -> String {
+    const FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-');
+    let (application, interface) = (name(number), interface(number));
+    let url = format!(
+        "dubbo://{address}:{PORT}/{interface}?anyhost=true&application={application}&deprecated=false&dubbo=2.0.2&\
+         dynamic=true&generic=false&interface={interface}&{PARAMETERS}&side=provider&timestamp=1700000000000&\
+         version=1.0.0"
+    );
+    utf8_percent_encode(&url, FORM).to_string()
+}
+
+/// The address in the path or name of an instance, in either format.
+pub(super) fn address_in(path: &str) -> Option<&str> {
+    let name = path.rsplit('/').next()?;
+    let (address, _) = name.strip_prefix("dubbo%3A%2F%2F").unwrap_or(name).split_once([':', '%'])?;
+    Some(address)
 }
 
 pub(super) fn name(number: usize) -> String {

@@ -36,11 +36,11 @@ enum Output {
 
 /// The two sides of a bridge. They are killed when this value is dropped.
 pub(super) struct Stage {
-    _api: Child,
-    _server: Option<Child>,
+    api: Child,
+    server: Option<Child>,
     kubeconfig: PathBuf,
     pub(super) zookeeper: String,
-    binary: PathBuf,
+    pub(super) binary: PathBuf,
     /// Where each bridge serves its metrics.
     pub(super) port: u16,
     /// Deleted after the processes have exited.
@@ -80,7 +80,7 @@ impl Setting {
             }
         };
         let (binary, port) = (self.binary.clone().unwrap_or(this), free_port()?);
-        Ok(Stage { _api: api, _server: server, kubeconfig, zookeeper, binary, port, dir })
+        Ok(Stage { api, server, kubeconfig, zookeeper, binary, port, dir })
     }
 
     pub(super) fn print(&self, figures: &impl Serialize) -> anyhow::Result<()> {
@@ -88,8 +88,12 @@ impl Setting {
         match self.output {
             Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(figures)?)?,
             Output::Human => {
-                for (name, value) in serde_json::to_value(figures)?.as_object().into_iter().flatten() {
-                    writeln!(out, "{name:<24}{value:>12.2}", value = value.as_f64().unwrap_or_default())?;
+                let figures = serde_json::to_value(figures)?;
+                for (name, value) in figures.as_object().into_iter().flatten() {
+                    let Some(value) = value.as_f64() else { continue };
+                    let baseline =
+                        figures["baseline"][name].as_f64().map(|it| format!("  baseline{it:>10.2}"));
+                    writeln!(out, "{name:<32}{value:>12.2}{}", baseline.unwrap_or_default())?;
                 }
             }
         }
@@ -112,6 +116,11 @@ impl Stage {
         let kubeconfig = [("KUBECONFIG", self.kubeconfig.as_path())];
         let run = ["run", "--config", "zoobridge.yaml"];
         Child::spawn(&self.binary, &run, self.dir.path(), "bridge", &kubeconfig)
+    }
+
+    /// The CPU time that the API and the server have used. An external server is not counted.
+    pub(super) fn cpu(&self) -> anyhow::Result<Duration> {
+        [&self.api].into_iter().chain(&self.server).map(Child::cpu).sum()
     }
 
     /// A client of the Kubernetes API.
