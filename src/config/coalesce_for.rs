@@ -41,7 +41,8 @@ mod tests {
     #[test]
     fn the_window_is_limited_and_needs_a_unit() {
         let window = |key: &str| {
-            let config = serde_saphyr::from_str::<Config>(&format!("zookeeper: {{connect: zk}}\nrules: []\n{key}"));
+            let config =
+                serde_saphyr::from_str::<Config>(&format!("zookeeper: {{connect: zk}}\nrules: []\n{key}"));
             config.map(|it| it.rules.coalesce_for().as_millis()).map_err(|error| error.to_string())
         };
         assert_eq!(["", "coalesceFor: 0", "coalesceFor: 1.5s"].map(window), [Ok(1_000), Ok(0), Ok(1_500)]);

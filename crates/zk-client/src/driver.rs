@@ -41,6 +41,11 @@ pub(crate) struct Ask {
 /// No further requests are accepted while more bytes than this wait for the socket.
 const OUTPUT_HIGH_WATER: usize = 1 << 20;
 
+/// The room for one read from the socket.
+const READ_BYTES: usize = 16 * 1024;
+/// A buffer that has grown beyond this size is freed after use. A process may have hundreds of sessions.
+const LARGE_BUFFER: usize = 64 * 1024;
+
 /// The timeout of one last read before a server counts as unresponsive. If this process was suspended, its timers may
 /// fire before the runtime has polled the socket; one turn of the runtime is enough.
 const LAST_READ_TIMEOUT: Duration = Duration::from_millis(100);
@@ -197,6 +202,12 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
         loop {
             while let Some(frame) = next_frame(&mut self.input, self.max_frame)? {
                 self.frame(&frame)?;
+                if frame.len() > LARGE_BUFFER {
+                    self.input = BytesMut::from(&self.input[..]);
+                }
+            }
+            if self.input.capacity() - self.input.len() < READ_BYTES / 4 && self.input.len() < READ_BYTES {
+                self.input.reserve(READ_BYTES);
             }
             let accepts = self.output.len() < OUTPUT_HIGH_WATER && self.in_flight.len() < self.max_in_flight;
             let ping_at = self.last_sent + self.ping_after;
@@ -209,7 +220,12 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
                             self.last_sent = Instant::now();
                             self.unflushed = true;
                         }
-                        Ok(Sent::All) => self.unflushed = false,
+                        Ok(Sent::All) => {
+                            self.unflushed = false;
+                            if self.output.try_reclaim(LARGE_BUFFER) {
+                                self.output = BytesMut::new();
+                            }
+                        }
                         Err(error) => return Err(io_lost(&error)),
                     }
                 }

@@ -115,11 +115,14 @@ impl World {
                 let result = self.tree.read_result(&read.dirty().path);
                 self.planner.on_read(read, result, self.now, |_| true);
             }
-            let Some(Planned { owner, change, .. }) = self.planner.next(&self.store, self.now) else { return };
+            let Some(Planned { owner, change, .. }) = self.planner.next(&self.store, self.now) else {
+                return;
+            };
             let Some(change) = change else { continue };
             let outcome = write(&self.tree, change, None).now_or_never().unwrap();
             self.planner.written(&owner, outcome, self.now, |_| true);
-            let is_large = |it: &Write| matches!(it, Write::Leaf(_, path) if path.as_str().starts_with(LARGE));
+            let is_large =
+                |it: &Write| matches!(it, Write::Leaf(_, path) if path.as_str().starts_with(LARGE));
             self.herds += usize::from(self.tree.take_writes().iter().any(is_large));
         }
     }
@@ -201,10 +204,7 @@ fn a_repair_does_not_wait() {
     let mut world = World::busy();
     let path = world.leaves(LARGE)[&address(7)].to_string();
     let delete = WriteOp::Delete(DeleteRequest { path: path.clone(), version: -1 });
-    (&world.tree).write(SessionId::NONE, vec![delete], None)
-        .now_or_never()
-        .unwrap()
-        .unwrap();
+    (&world.tree).write(SessionId::NONE, vec![delete], None).now_or_never().unwrap().unwrap();
     let event = WatcherEvent { kind: EventType::NodeDeleted, state: KeeperState::SyncConnected, path };
     world.planner.on_pool_event(PoolEvent::Watch(event));
     world.work();

@@ -357,15 +357,14 @@ impl Ledger {
         is_confirmed: bool,
     ) {
         let is_urgent = is_confirmed || owner.service().is_none() || self.lost.contains_key(owner);
-        let list_bytes = |directory: &ZnodePath| {
-            ours_in(&self.leaves, directory).map(|(path, _)| path.name().len()).sum()
-        };
+        let list_bytes =
+            |directory: &ZnodePath| ours_in(&self.leaves, directory).map(|(path, _)| path.name().len()).sum();
         let deferred = self.coalescer.defer(owner, changes, held, is_urgent, list_bytes);
         // The delay is intended, so it does not count against the error budget.
         if let Some(state) = self.owners.get_mut(owner) {
             for path in &deferred {
-state.missing.remove(path);
-}
+                state.missing.remove(path);
+            }
         }
     }
 
@@ -593,23 +592,33 @@ state.missing.remove(path);
         }
     }
 
-    /// Compares the ephemerals of a session, as listed a moment ago, with the ledger. Differences are read back.
-    pub(super) fn listed(&mut self, session: SessionId, paths: Vec<ZnodePath>) {
-        let listed: BTreeSet<_> = paths.into_iter().collect();
-        let is_in = |leaf: &Leaf| matches!(leaf.there, Cached::Ours(owned) if owned.session == session);
-        let missing: Vec<_> = self
-            .leaves
-            .iter()
-            .filter(|(path, leaf)| is_in(leaf) && !listed.contains(*path))
-            .map(|(path, _)| path.clone())
-            .collect();
+    /// Compares the ephemerals of each session, as listed a moment ago, with the ledger. Differences are read back.
+    pub(super) fn listed(&mut self, mut lists: BTreeMap<SessionId, Vec<ZnodePath>>) {
+        lists.values_mut().for_each(|paths| paths.sort_unstable());
+        // The leaves are sorted too, so one pass finds all differences.
+        let mut unmatched: BTreeMap<_, _> =
+            lists.iter().map(|(session, paths)| (*session, &paths[..])).collect();
+        let (mut missing, mut unknown) = (Vec::new(), Vec::new());
+        for (path, leaf) in &self.leaves {
+            let Cached::Ours(Owned { session, .. }) = leaf.there else { continue };
+            let Some(rest) = unmatched.get_mut(&session) else { continue };
+            while let Some(before) = rest.first().filter(|first| *first != path && *first < path) {
+                unknown.push((session, before.clone()));
+                rest.split_off_first();
+            }
+            match rest.first() == Some(path) {
+                true => *rest = &rest[1..],
+                false => missing.push(path.clone()),
+            }
+        }
+        for (session, rest) in unmatched {
+            unknown.extend(rest.iter().map(|path| (session, path.clone())));
+        }
         for path in &missing {
             self.unreported(path, |ledger| ledger.mark_dirty(path.as_str()));
         }
-        for path in listed {
-            if (self.roots.format_of(&path).is_some() || self.source_of(&path).is_some())
-                && !self.leaves.get(&path).is_some_and(|leaf| is_in(leaf))
-            {
+        for (session, path) in unknown {
+            if self.roots.format_of(&path).is_some() || self.source_of(&path).is_some() {
                 let leaf = self.leaves.entry(path.clone()).or_default();
                 leaf.via.get_or_insert(session);
                 if leaf.holder.is_none()
@@ -773,7 +782,8 @@ state.missing.remove(path);
 
     pub(super) fn counts(&self) -> Counts {
         let retries = self.queue.failing().filter(|owner| !self.queue.is_in_flight(owner)).count();
-        let waiting = retries + self.coalescer.waiting() + self.awaiting_lists.as_ref().map_or(0, BTreeSet::len);
+        let waiting =
+            retries + self.coalescer.waiting() + self.awaiting_lists.as_ref().map_or(0, BTreeSet::len);
         let pending =
             self.queue.queued() + self.queue.in_flight() + waiting + self.dirty_paths.len() + self.reading;
         let missing = self.missing();
@@ -851,12 +861,12 @@ fn ours_in<'l>(
     let prefix = format!("{directory}/");
     let below = leaves.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
     let start = prefix.len();
-    below.take_while(move |(path, _)| path.as_str().starts_with(&prefix)).filter_map(
-        move |(path, leaf)| match &leaf.there {
+    below.take_while(move |(path, _)| path.as_str().starts_with(&prefix)).filter_map(move |(path, leaf)| {
+        match &leaf.there {
             Cached::Ours(owned) if !path.as_str()[start..].contains('/') => Some((path, owned)),
             _ => None,
-        },
-    )
+        }
+    })
 }
 
 #[cfg(test)]

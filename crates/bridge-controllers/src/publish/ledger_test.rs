@@ -312,7 +312,7 @@ fn a_leaf_changes_its_holder_without_being_deleted() {
 fn lists_are_compared_and_only_differences_are_read_back() {
     let mut ledger = synced(&[], &["a"]);
     publish(&mut ledger, "a", &[1, 2]);
-    ledger.listed(A, vec![leaf(2), leaf(3), ZnodePath::new("/elsewhere").unwrap()]);
+    ledger.listed([(A, vec![leaf(2), leaf(3), ZnodePath::new("/elsewhere").unwrap()])].into());
     let pending_reads = ledger.take_pending_reads(100);
     assert_eq!(lasts(pending_reads.iter().map(|read| read.dirty.path.clone())), ["1:80", "3:80"]);
     ledger.on_read(&pending_reads[0], ReadResult::Ours(owned(A, 1)));
@@ -340,10 +340,10 @@ fn a_new_lease_holder_waits_for_the_lists_and_replaces_a_restored_holder() {
             ledger.written(&group, BTreeSet::new(), &BTreeMap::new(), BTreeSet::new(), FAILED, |_| true);
         }
         // These lists were requested before the connection was lost.
-        ledger.listed(A, Vec::new());
+        ledger.listed([(A, Vec::new())].into());
         assert_eq!(ledger.plan(&group, holder()), None);
         assert!(ledger.take_wants_lists());
-        ledger.listed(A, vec![leaf(1)]);
+        ledger.listed([(A, vec![leaf(1)])].into());
         assert_eq!(ledger.pop_due(), Some(group.clone()));
         assert_eq!(ledger.plan(&group, holder()), None);
         answer_reads(&mut ledger, &ReadResult::Ours(owned(A, 1)));
@@ -710,7 +710,7 @@ impl World {
                 self.ledger.take_wants_lists();
                 let ours = self.tree.iter().filter(|(_, owned)| owned.is_some());
                 let paths = ours.map(|(path, _)| path.clone()).collect();
-                self.ledger.listed(SessionId(self.session), paths);
+                self.ledger.listed([(SessionId(self.session), paths)].into());
             }
             Step::Expire => {
                 self.tree.retain(|_, owned| owned.is_none());

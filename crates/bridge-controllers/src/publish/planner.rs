@@ -593,7 +593,7 @@ impl Planner {
     /// Processes the ephemerals of each session; `None` if reading them failed.
     pub(super) fn listed(&mut self, lists: Option<Vec<(SessionId, Vec<ZnodePath>)>>, now: Duration) {
         match lists {
-            Some(lists) => lists.into_iter().for_each(|(session, paths)| self.ledger.listed(session, paths)),
+            Some(lists) => self.ledger.listed(lists.into_iter().collect()),
             None => self.alarms.no_later_than(Alarm::ReadLists, now + READ_RETRY_DELAY),
         }
     }

@@ -15,10 +15,10 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{percent_decode_str, percent_encode_byte};
 use zk_wire::path::PathError;
 
 use super::definition::{Asking, BadAnnotation, Claim, Definition, NoIpv6, Target};
@@ -51,6 +51,8 @@ pub(super) struct Provider {
     /// The parameters from annotations, which override the others.
     pub(super) shared: Arc<Parameters>,
     pub(super) location: Location,
+    /// The name and the encoded form of each parameter, sorted. All endpoints share them.
+    encoded: OnceLock<Vec<(String, String)>>,
 }
 
 /// Why a text cannot be part of a provider's URL.
@@ -174,9 +176,6 @@ const DEFAULT_WEIGHT: &str = "100";
 const WEIGHT: &str = "weight";
 /// The time when a provider started. Consumers increase its weight for ten minutes from then on.
 const TIMESTAMP: &str = "timestamp";
-
-/// The characters that `java.net.URLEncoder` does not escape, plus the space, which becomes a '+' later.
-const FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'*').remove(b'_').remove(b' ');
 
 /// Parameters that are derived from the Service or that every ephemeral provider has.
 const RESERVED: [&str; 7] = ["anyhost", "category", "dynamic", "enabled", "interface", "side", "disabled"];
@@ -493,13 +492,19 @@ impl Provider {
         let (location, shared) = own_parameters(query, protocol, shared.clone()?).map_err(invalid)?;
         let longest = Host::Ip(Ipv6Addr::from([0xff; 16]).into()).with_port(u16::MAX);
         let not_overridden = own.iter().filter(|(name, _)| !shared.values.contains_key(**name));
-        let not_overridden = not_overridden.map(|(name, value)| (*name, value.as_str())).collect();
-        match encode_url(&location, &longest, interface, &not_overridden).len() + shared.encoded_bytes {
+        let not_overridden = not_overridden.map(|(name, value)| encode_parameter(name, value));
+        match encode_url(&location, &longest, interface, not_overridden).len() + shared.encoded_bytes {
             bytes if bytes > MAX_URL_BYTES && !query.is_empty() => {
                 Err(invalid(DubboError::TooLong(bytes).to_string()))
             }
             bytes if bytes > MAX_URL_BYTES => Err(DubboError::TooLong(bytes)),
-            _ => Ok(Provider { interface: interface.to_owned(), own, shared, location }),
+            _ => Ok(Provider {
+                interface: interface.to_owned(),
+                own,
+                shared,
+                location,
+                encoded: OnceLock::new(),
+            }),
         }
     }
 
@@ -508,7 +513,11 @@ impl Provider {
         if self.location.needs_grant() && refused.contains("protocol") {
             return None;
         }
-        Some(Provider { shared: Arc::new(self.shared.without(refused)?), ..self.clone() })
+        Some(Provider {
+            shared: Arc::new(self.shared.without(refused)?),
+            encoded: OnceLock::new(),
+            ..self.clone()
+        })
     }
 
     /// The interface's own parameters that a rule must grant. Other protocols than Dubbo's own load other decoders.
@@ -573,22 +582,39 @@ impl Provider {
 
     /// The encoded URL. The parameters are sorted, except that `anyhost` always comes first.
     fn url(&self, address: &str, more: &[(&str, &str)]) -> String {
-        let mut all = self.parameters();
-        all.extend(more.iter().copied());
-        encode_url(&self.location, address, &self.interface, &all)
+        let encode = |(name, value): (&str, &str)| (name.to_owned(), encode_parameter(name, value));
+        let shared = self.encoded.get_or_init(|| self.parameters().into_iter().map(encode).collect());
+        let own: Vec<_> = more.iter().copied().map(encode).collect();
+        let mut all: Vec<_> = shared.iter().filter(|(name, _)| more.iter().all(|it| it.0 != name)).collect();
+        for one in &own {
+            all.insert(all.partition_point(|(name, _)| *name < one.0), one);
+        }
+        if let Some(first) = all.iter().position(|(name, _)| name == FIRST) {
+            all[..=first].rotate_right(1);
+        }
+        encode_url(&self.location, address, &self.interface, all.iter().map(|(_, encoded)| encoded))
     }
 }
 
+fn encode_parameter(name: &str, value: &str) -> String {
+    form_encode_all([name, "=", value])
+}
+
+/// `parameters` are encoded already.
 fn encode_url(
     location: &Location,
     address: &str,
     interface: &str,
-    parameters: &BTreeMap<&str, &str>,
+    parameters: impl Iterator<Item = impl AsRef<str>>,
 ) -> String {
-    let (first, rest): (Vec<_>, Vec<_>) = parameters.iter().partition(|(name, _)| **name == FIRST);
-    let query: Vec<_> = first.iter().chain(&rest).map(|(name, value)| format!("{name}={value}")).collect();
-    let (protocol, path) = (&location.protocol, location.path.as_deref().unwrap_or(interface));
-    form_encode(&format!("{protocol}://{address}/{path}?{}", query.join("&")))
+    let path = location.path.as_deref().unwrap_or(interface);
+    let mut url = form_encode_all([&location.protocol, "://", address, "/", path]);
+    url.reserve(512);
+    for (index, parameter) in parameters.enumerate() {
+        url.push_str(if index == 0 { "%3F" } else { "%26" });
+        url.push_str(parameter.as_ref());
+    }
+    url
 }
 
 pub(super) fn is_java_identifier(text: &str) -> bool {
@@ -639,7 +665,27 @@ fn cut(text: &str) -> Option<TextError> {
 }
 
 pub(super) fn form_encode(text: &str) -> String {
-    utf8_percent_encode(text, FORM).to_string().replace(' ', "+")
+    form_encode_all([text])
+}
+
+/// Encodes the concatenation of these texts as `java.net.URLEncoder` does.
+fn form_encode_all<const N: usize>(texts: [&str; N]) -> String {
+    let mut encoded = String::with_capacity(texts.iter().map(|text| text.len() + 4).sum());
+    for text in texts {
+        // The start of the characters that need no escape and have not been copied yet.
+        let mut plain = 0;
+        for (at, byte) in text.bytes().enumerate() {
+            if !matches!(byte, b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'*' | b'_') {
+                if plain < at {
+                    encoded.push_str(&text[plain..at]);
+                }
+                encoded.push_str(if byte == b' ' { "+" } else { percent_encode_byte(byte) });
+                plain = at + 1;
+            }
+        }
+        encoded.push_str(&text[plain..]);
+    }
+    encoded
 }
 
 /// The interface that a child of the root stands for. Consumers only look in the directory that Dubbo itself creates,
@@ -653,14 +699,19 @@ fn interface(child: &str) -> Option<String> {
 
 /// The time when a provider started, from the name of its znode.
 fn first_ready(name: &str) -> Option<i64> {
-    let (_, rest) = name.split_once("%26timestamp%3D")?;
+    // Few parameters follow it.
+    let (_, rest) = name.rsplit_once("%26timestamp%3D")?;
     rest.split('%').next()?.parse().ok()
 }
 
 /// The address or name in the name of a provider's znode.
 fn host(name: &str) -> Option<Host> {
+    // The bridge's own URLs are long, and need not be decoded as a whole.
+    let mut slashes =
+        name.as_bytes().windows(3).enumerate().filter(|(_, it)| matches!(it, [b'%', b'2', b'F']));
+    let name = slashes.nth(2).map_or(name, |(path, _)| &name[..path]);
     let url = percent_decode_str(name).decode_utf8().ok()?;
-    let authority = url.split_once("://")?.1.split('/').next()?;
+    let authority = url.split_once(':')?.1.strip_prefix("//")?.split('/').next()?;
     Host::parse_with_port(authority).map(|(host, _)| host)
 }
 

@@ -360,8 +360,10 @@ impl Dubbo3 {
 
 /// The time when an instance started, from its data.
 fn first_ready(data: &[u8]) -> Option<i64> {
+    const KEY: &str = r#""timestamp":""#;
     let text = std::str::from_utf8(data).ok()?;
-    let (_, rest) = text.split_once(r#""timestamp":""#)?;
+    // `contains` is much faster, and most data is of other formats.
+    let (_, rest) = Some(text).filter(|text| text.contains(KEY))?.split_once(KEY)?;
     rest.split('"').next()?.parse().ok()
 }
 

@@ -28,8 +28,7 @@ impl ZnodePath {
     /// ZooKeeper does not accept the name.
     pub fn child(&self, name: &str) -> Result<Self, PathError> {
         path::validate_component(name)?;
-        let parent = self.0.trim_end_matches('/');
-        Ok(ZnodePath(format!("{parent}/{name}").into()))
+        Ok(ZnodePath([self.0.trim_end_matches('/'), "/", name].concat().into()))
     }
 
     /// The parent; `None` for the root.

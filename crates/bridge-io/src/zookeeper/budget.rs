@@ -46,6 +46,11 @@ impl Budget {
         }
     }
 
+    /// The reserved path with this text. It shares its memory with the reservation.
+    pub(super) fn get(&self, path: &str) -> Option<ZnodePath> {
+        self.paths.get(path).cloned()
+    }
+
     /// The number of paths reserved.
     pub(super) fn paths(&self) -> usize {
         self.paths.len()
@@ -72,6 +77,13 @@ pub(super) struct Room {
     pub(super) attached: bool,
 }
 
+impl Room {
+    /// Whether a path of this cost fits within the preferred size.
+    pub(super) fn fits(self, cost: usize) -> bool {
+        self.used + cost <= PREFERRED
+    }
+}
+
 /// The session for a new path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Placement {
@@ -86,7 +98,7 @@ pub(super) enum Placement {
 /// Chooses the first session with capacity within the preferred size, attached sessions first. Without one, asks for a
 /// new session; at the limit of sessions, chooses the emptiest one if it stays below the maximum size.
 pub(super) fn place(cost: usize, rooms: &[Room], limit: usize) -> Placement {
-    let has_room = |room: &Room| room.used + cost <= PREFERRED;
+    let has_room = |room: &Room| room.fits(cost);
     let attached = rooms.iter().position(|room| room.attached && has_room(room));
     if let Some(index) = attached.or_else(|| rooms.iter().position(has_room)) {
         return Placement::Into(index);

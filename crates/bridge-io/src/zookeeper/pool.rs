@@ -1,7 +1,7 @@
 //! The pool: sessions that are kept attached. All writes of the bridge go through it.
 
 use std::future::Future;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -181,6 +181,7 @@ impl Pool {
             holds: watch::Sender::default(),
             failures: FailureList::default(),
             slots: Mutex::default(),
+            filling: AtomicUsize::default(),
             opening: tokio::sync::Mutex::default(),
             not_opened: Mutex::default(),
             credentials_changed: Notify::new(),
@@ -381,18 +382,22 @@ impl Pool {
         self.0.tasks.wait().await;
     }
 
-    /// Reserves capacity without opening a session.
+    /// Reserves capacity without opening a session. The session of the last leaf is preferred, so that the leaves of
+    /// one change share a transaction.
     fn try_place(&self, path: &ZnodePath, limit: usize) -> Result<SessionId, Placement> {
-        let slots = self.0.slots();
-        let rooms: Vec<_> = slots.iter().map(|slot| slot.room()).collect();
-        match place(cost(path, self.0.chroot()), &rooms, limit) {
-            Placement::Into(index) => {
-                let mut tenant = lock(&slots[index].tenant);
-                tenant.budget.reserve(path, self.0.chroot());
-                Ok(tenant.credentials.id)
-            }
-            placement => Err(placement),
+        let (slots, cost) = (lock(&self.0.slots), cost(path, self.0.chroot()));
+        let mut index = self.0.filling.load(Ordering::Relaxed);
+        if !slots.get(index).map(|slot| slot.room()).is_some_and(|room| room.attached && room.fits(cost)) {
+            let rooms: Vec<_> = slots.iter().map(|slot| slot.room()).collect();
+            index = match place(cost, &rooms, limit) {
+                Placement::Into(index) => index,
+                placement => return Err(placement),
+            };
+            self.0.filling.store(index, Ordering::Relaxed);
         }
+        let mut tenant = lock(&slots[index].tenant);
+        tenant.budget.reserve(path, self.0.chroot());
+        Ok(tenant.credentials.id)
     }
 }
 

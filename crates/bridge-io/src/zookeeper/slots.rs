@@ -47,6 +47,8 @@ pub(super) struct Shared {
     pub(super) holds: watch::Sender<ActiveHolds>,
     pub(super) failures: FailureList,
     pub(super) slots: Mutex<Vec<Arc<Slot>>>,
+    /// The position of the slot that got the last leaf.
+    pub(super) filling: AtomicUsize,
     /// Held while a session is opened, so that two concurrent placements open only one.
     pub(super) opening: tokio::sync::Mutex<()>,
     /// When opening a session last failed.

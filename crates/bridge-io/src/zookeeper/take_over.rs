@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::try_join_all;
+use futures::stream::iter;
+use futures::{StreamExt, TryStreamExt};
 use tokio::time::timeout;
 use zk_client::{Credentials, Opening, RequestError, WatchSet};
 use zk_wire::ids::{SessionId, Zxid};
@@ -15,12 +18,16 @@ use super::failures::Failures;
 use super::holds::Holds;
 use super::locked::lock;
 use super::own::members;
-use super::owned::Inherited;
+use super::owned::{Inherited, Owned};
 use super::reads::read;
-use super::slots::Shared;
+use super::slots::{Shared, Slot};
 use super::state::read_state;
 
 const RETRY: Duration = Duration::from_millis(200);
+/// How many sessions are listed at a time. Each list takes up to a megabyte.
+const SESSIONS: usize = 4;
+/// How many leaves of one session are read at a time.
+const READS: usize = 512;
 
 impl Shared {
     /// Resumes the sessions of the previous leader, or opens a new one if none can be resumed. Call it only when the
@@ -38,7 +45,7 @@ impl Shared {
             }
             Ok::<_, PoolError>(attached.map(|(session, events)| (session, events, connector)))
         });
-        let attached: Vec<_> = futures::future::try_join_all(resuming).await?.into_iter().flatten().collect();
+        let attached: Vec<_> = try_join_all(resuming).await?.into_iter().flatten().collect();
         let resumed = attached.len();
         for (session, events, connector) in attached {
             self.keep(session, events, connector);
@@ -120,20 +127,10 @@ impl Shared {
         self.state.inherit(records.clone());
         Holds(self).inherit(&records);
         Failures(self).forget_inherited(&records);
-        let what = "list the sessions' ephemerals";
         let mut inherited = Inherited::new();
-        for (session, paths) in self.ephemerals().await.map_err(|error| TakeOverError::of(error, what))? {
-            let attached = self.attached(session).await.map_err(|error| TakeOverError::of(error, what))?;
-            self.own.record_session(&attached).await;
-            let what = "read a session's ephemerals";
-            let reads = paths.iter().map(|path| read(&attached, path));
-            let found = futures::future::try_join_all(reads).await.map_err(failed(what))?;
-            for (path, owned) in paths.into_iter().zip(found) {
-                if let Some(owned) = owned {
-                    self.reserve(session, &path);
-                    inherited.insert(path, owned);
-                }
-            }
+        let mut sessions = iter(self.slots()).map(|slot| self.inherit(slot)).buffered(SESSIONS);
+        while let Some(leaves) = sessions.try_next().await? {
+            inherited.extend(leaves);
         }
         let leaves = self.recorded_leaves().await;
         for (path, owned) in leaves.map_err(|error| TakeOverError::of(error, "read the persistent znodes"))? {
@@ -143,18 +140,38 @@ impl Shared {
         Ok(inherited)
     }
 
+    /// Reads the leaves of a resumed session, and reserves their capacity.
+    async fn inherit(&self, slot: Arc<Slot>) -> Result<Vec<(ZnodePath, Owned)>, TakeOverError> {
+        let what = "list the sessions' ephemerals";
+        let (session, mut paths) =
+            self.ephemerals_of(slot).await.map_err(|error| TakeOverError::of(error, what))?;
+        let attached = self.attached(session).await.map_err(|error| TakeOverError::of(error, what))?;
+        self.own.record_session(&attached).await;
+        paths.sort_unstable();
+        let mut leaves = Vec::with_capacity(paths.len());
+        for paths in paths.chunks(READS) {
+            let reads = try_join_all(paths.iter().map(|path| read(&attached, path)));
+            let found = reads.await.map_err(failed("read a session's ephemerals"))?;
+            leaves.extend(paths.iter().zip(found).filter_map(|(path, owned)| Some((path.clone(), owned?))));
+        }
+        leaves.iter().for_each(|(path, _)| self.reserve(session, path));
+        Ok(leaves)
+    }
+
     /// Lists the leaves of all sessions, after a `sync`.
     pub(super) async fn ephemerals(&self) -> Result<Vec<(SessionId, Vec<ZnodePath>)>, WriteError> {
-        let listings = self.slots().into_iter().map(|slot| async move {
-            let session = self.wait(&slot).await?;
-            session.sync("/").await?;
-            let paths = session.ephemerals("/").await?;
-            // Skip invalid paths, which we cannot have created, and the znodes that describe the sessions.
-            let paths = paths.iter().filter_map(|path| ZnodePath::new(path).ok());
-            let leaves = paths.filter(|path| !path.is_below(&self.own.paths.root)).collect();
-            Ok((session.credentials().id, leaves))
-        });
-        futures::future::try_join_all(listings).await
+        iter(self.slots()).map(|slot| self.ephemerals_of(slot)).buffered(SESSIONS).try_collect().await
+    }
+
+    async fn ephemerals_of(&self, slot: Arc<Slot>) -> Result<(SessionId, Vec<ZnodePath>), WriteError> {
+        let session = self.wait(&slot).await?;
+        session.sync("/").await?;
+        let paths = session.ephemerals("/").await?;
+        let tenant = lock(&slot.tenant);
+        // Skip invalid paths, which we cannot have created, and the znodes that describe the sessions.
+        let paths =
+            paths.iter().filter_map(|path| tenant.budget.get(path).or_else(|| ZnodePath::new(path).ok()));
+        Ok((session.credentials().id, paths.filter(|path| !path.is_below(&self.own.paths.root)).collect()))
     }
 }
 

@@ -6,6 +6,7 @@ use axum::response::Response;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jiff::Timestamp;
+use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::json_response;
@@ -56,21 +57,27 @@ pub(super) fn list(api: &Api, target: &Target, query: &Query, as_table: bool) ->
 }
 
 /// Objects as a list of their kind.
-pub(super) fn list_of(kind: &Kind, objects: &[Arc<Value>], metadata: Value) -> Value {
-    let items: Vec<Value> = objects.iter().map(|object| item(object)).collect();
-    json!({
-        "kind": format!("{}List", kind.kind), "apiVersion": kind.api_version(),
-        "metadata": metadata, "items": items,
-    })
+pub(super) fn list_of(kind: &Kind, objects: &[Arc<Value>], metadata: Value) -> impl Serialize {
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct List<'a> {
+        kind: String,
+        api_version: String,
+        metadata: Value,
+        items: Vec<Item<'a>>,
+    }
+    let items = objects.iter().map(|object| Item(object)).collect();
+    List { kind: format!("{}List", kind.kind), api_version: kind.api_version(), metadata, items }
 }
 
 /// An item of a list, without `kind` and `apiVersion`, which the list has.
-fn item(object: &Value) -> Value {
-    let mut item = object.clone();
-    if let Some(map) = item.as_object_mut() {
-        map.retain(|name, _| !matches!(&**name, "kind" | "apiVersion"));
+struct Item<'a>(&'a Value);
+
+impl Serialize for Item<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let fields = self.0.as_object().into_iter().flatten();
+        serializer.collect_map(fields.filter(|(name, _)| !matches!(name.as_str(), "kind" | "apiVersion")))
     }
-    item
 }
 
 impl Token {

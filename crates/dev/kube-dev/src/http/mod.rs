@@ -115,7 +115,7 @@ fn get(api: &Api, target: &Target, name: &str, as_table: bool) -> Result<Respons
     Ok(match target.subresource.as_deref() {
         Some("scale") => json_response(200, &scale(&object)),
         _ if as_table => json_response(200, &table(target.kind, &[object], revision, Timestamp::now())),
-        _ => json_response(200, &object),
+        _ => json_response(200, &*object),
     })
 }
 
@@ -157,7 +157,7 @@ fn update(
             if is_scale { rescale(kind, before, &change(&scale(before))?) } else { change(before) }
         })
     })?;
-    Ok(if is_scale { json_response(200, &scale(&after)) } else { json_response(200, &after) })
+    Ok(if is_scale { json_response(200, &scale(&after)) } else { json_response(200, &*after) })
 }
 
 fn part(subresource: &Option<String>) -> Part {
@@ -188,7 +188,11 @@ fn delete_collection(caller: Caller<'_>, query: &Query, body: &Bytes) -> Result<
                 // An object may have been deleted together with its owner.
                 let _ = store.delete(kind, namespace_of(object), name_of(object), gracefully, stamp);
             }
-            Ok(list::list_of(kind, &to_delete, json!({"resourceVersion": store.revision().to_string()})))
+            Ok(json!(list::list_of(
+                kind,
+                &to_delete,
+                json!({"resourceVersion": store.revision().to_string()})
+            )))
         })
         .map(|deleted| json_response(200, &deleted))
 }
@@ -222,7 +226,7 @@ fn decode(kind: &Kind, headers: &HeaderMap, body: &Bytes) -> Result<Value, ApiEr
     }
 }
 
-fn json_response(code: u16, value: &Value) -> Response {
+fn json_response(code: u16, value: &impl serde::Serialize) -> Response {
     let code = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    (code, [(CONTENT_TYPE, "application/json")], value.to_string()).into_response()
+    (code, axum::Json(value)).into_response()
 }
