@@ -33,6 +33,8 @@ pub(super) struct Directories {
     directories: BTreeMap<ZnodePath, WantedDirectory>,
     /// The directories that each Service wants. Services that want none are left out.
     wanted: BTreeMap<ServiceKey, BTreeSet<ZnodePath>>,
+    /// The Services whose last plan has omitted leaves until more is known about a directory.
+    waiting: BTreeSet<ServiceKey>,
     /// Whether each Service of the initial list has been planned.
     all_planned: bool,
     /// Znodes whose read is queued or in flight.
@@ -99,11 +101,19 @@ impl Directories {
 
     /// Records what a Service wants now.
     pub(super) fn planned(&mut self, key: &ServiceKey, desired: &Desired) {
+        match desired.waits {
+            true => self.waiting.insert(key.clone()),
+            false => self.waiting.remove(key),
+        };
         let directories =
             desired.companions.iter().filter(|shared_znode| shared_znode.holds == Holds::Anything);
         let now: BTreeSet<_> = directories.map(|shared_znode| shared_znode.path.clone()).collect();
         for path in &now {
             let directory = self.directories.entry(path.clone()).or_default();
+            if directory.users.is_empty() {
+                // Most directories have one user.
+                directory.users = LiteMap::with_capacity(1);
+            }
             directory.users.insert(key.clone(), desired.formats.get(path).copied());
         }
         let before = self.wanted.remove(key).unwrap_or_default();
@@ -309,7 +319,10 @@ impl Directories {
         if directory.unseen.as_ref().is_some_and(BTreeSet::is_empty) {
             directory.unseen = None;
             if !std::mem::replace(&mut directory.is_known, true) {
-                self.due.extend(directory.users.keys().cloned());
+                // A plan that did not wait has assumed that there are no foreign instances.
+                let is_affected =
+                    |user: &&ServiceKey| !directory.others.is_empty() || self.waiting.contains(*user);
+                self.due.extend(directory.users.keys().filter(is_affected).cloned());
             }
         }
     }

@@ -85,8 +85,10 @@ fn a_directory_is_known_once_all_its_znodes_were_read() {
 }
 
 #[test]
-fn an_empty_directory_is_known_at_once() {
+fn an_empty_directory_is_known_at_once_and_only_services_that_wait_are_planned_again() {
     let mut directories = directories();
+    directories.planned(&key(), &Desired { waits: true, ..wanted() });
+    directories.planned(&named("published"), &wanted());
     directories.listed(&directory(), &[], |_| false);
     assert_eq!(others(&directories), Some(vec![]));
     assert_eq!((directories.take_due(), directories.pending()), ([key()].into(), 0));

@@ -21,7 +21,7 @@ use zoobridge_io::zookeeper::{RecordKey, Records};
 
 use super::exports::Exports;
 pub use records::Applied;
-use records::{service_record, stored_services};
+use records::{json, service_key, stored_services};
 
 /// The state of the deletion guard.
 #[derive(Debug, Default)]
@@ -30,7 +30,8 @@ pub(super) struct Guard {
     timeout: Duration,
     /// The start of the planner's clock, in milliseconds since 1970.
     began_ms: i64,
-    last_good: HashMap<ServiceKey, LastGood>,
+    /// The record of each Service as it is stored. A parsed one takes ten times the memory.
+    last_good: HashMap<ServiceKey, Bytes>,
     applied: Option<Applied>,
     rule_hold: Option<RuleHold>,
     endpoints: EndpointGuard,
@@ -59,8 +60,6 @@ const NOT_READY: &str = "not-ready";
 const NO_SLICES: &str = "no-slices";
 /// How many of the affected Services get an Event about a hold.
 const EVENTS_PER_HOLD: usize = 10;
-/// The record of a Service that has none.
-static NONE: LastGood = LastGood::new();
 
 impl Guard {
     /// A guard that continues from the records and holds of the previous leader.
@@ -263,7 +262,12 @@ impl Guard {
 
     /// The source of a Service's exports.
     pub(super) fn source(&self, service: &Service, rules: &Rules) -> Source {
-        Source::of(service, rules, self.last_good.get(&service.key).unwrap_or(&NONE))
+        Source::of(service, rules, &self.last_good(&service.key))
+    }
+
+    /// The record of a Service. One that cannot be read counts as empty.
+    fn last_good(&self, key: &ServiceKey) -> LastGood {
+        self.last_good.get(key).and_then(|data| serde_json::from_slice(data).ok()).unwrap_or_default()
     }
 
     /// The publications of a Service, with those that it keeps.
@@ -287,9 +291,9 @@ impl Guard {
         (rules, previous): (&Rules, Option<&Rules>),
         now: Duration,
     ) -> Resolution {
+        let (overlay, last_good) = (&Overlay::None, &self.last_good(&service.key));
         let partition =
-            exports.partition(store, (service, slices), (rules, self.source(service, rules)), now);
-        let (overlay, last_good) = (&Overlay::None, self.last_good.get(&service.key).unwrap_or(&NONE));
+            exports.partition(store, (service, slices), (rules, Source::of(service, rules, last_good)), now);
         let resolver =
             Resolver { service, overlay, slices, nodes: store.nodes(), rules, previous, last_good };
         Resolution::new(resolver, partition)
@@ -302,7 +306,7 @@ impl Guard {
         found: Option<(&Service, &[&Slice], &Resolution)>,
         now: Duration,
     ) {
-        let last_good = found.map_or(&NONE, |(_, _, resolution)| &resolution.last_good);
+        let last_good = found.map(|(_, _, resolution)| &resolution.last_good).filter(|it| !it.is_empty());
         match found.filter(|(_, _, resolution)| resolution.wanted().next().is_some()) {
             None => self.endpoints.forget(key),
             Some((service, slices, resolution)) => {
@@ -313,11 +317,12 @@ impl Guard {
                 }
             }
         }
-        if self.last_good.get(key) != Some(last_good).filter(|it| !it.is_empty()) {
-            self.changed.extend([service_record(key, last_good)]);
-            match last_good.is_empty() {
-                true => self.last_good.remove(key),
-                false => self.last_good.insert(key.clone(), last_good.clone()),
+        let record = last_good.and_then(json);
+        if self.last_good.get(key) != record.as_ref() {
+            self.changed.insert(service_key(key), record.clone());
+            match record {
+                None => self.last_good.remove(key),
+                Some(record) => self.last_good.insert(key.clone(), record),
             };
         }
     }

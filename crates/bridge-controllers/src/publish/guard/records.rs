@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use zoobridge_core::format::Format;
 use zoobridge_core::guard::fingerprint;
 use zoobridge_core::model::ServiceKey;
-use zoobridge_core::publish::{LastGood, Roots};
+use zoobridge_core::publish::Roots;
 use zoobridge_core::rules::{Rule, Rules};
 use zoobridge_io::zookeeper::{RecordKey, Records};
 
@@ -56,24 +56,24 @@ impl Applied {
     }
 }
 
-/// The record of a Service. An empty one is deleted.
-pub(super) fn service_record(key: &ServiceKey, last_good: &LastGood) -> (RecordKey, Option<Bytes>) {
+/// The key of a Service's record.
+pub(super) fn service_key(key: &ServiceKey) -> RecordKey {
     // Namespaces have no dots.
     let name = format!("{}.{}", key.namespace, key.name);
     let directory = format!("{SERVICES}{}", &fingerprint([&name])[..1]);
-    (RecordKey::new(directory, name), json(last_good).filter(|_| !last_good.is_empty()))
+    RecordKey::new(directory, name)
 }
 
-/// The stored records of Services. One that cannot be read counts as empty.
-pub(super) fn stored_services(records: &Records) -> HashMap<ServiceKey, LastGood> {
+/// The stored records of Services.
+pub(super) fn stored_services(records: &Records) -> HashMap<ServiceKey, Bytes> {
     let of_services = records.iter().filter(|(key, _)| key.directory.starts_with(SERVICES));
-    let parsed = of_services.filter_map(|(key, data)| {
+    let keyed = of_services.filter_map(|(key, data)| {
         let (namespace, name) = key.name.split_once('.').filter(|(namespace, _)| !namespace.is_empty())?;
-        Some((ServiceKey::new(namespace, name), serde_json::from_slice(data).unwrap_or_default()))
+        Some((ServiceKey::new(namespace, name), data.clone()))
     });
-    parsed.collect()
+    keyed.collect()
 }
 
-fn json(value: &impl Serialize) -> Option<Bytes> {
-    serde_json::to_vec(value).ok().map(Bytes::from)
+pub(super) fn json(value: &impl Serialize) -> Option<Bytes> {
+    serde_json::to_vec(value).ok().map(|json| Bytes::copy_from_slice(&json))
 }

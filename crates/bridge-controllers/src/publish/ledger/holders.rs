@@ -16,7 +16,10 @@ impl Ledger {
         let (mut conflicts, mut waits, mut claimed) = (Vec::new(), BTreeSet::new(), Vec::new());
         let mut unknown = Vec::new();
         desired.leaves.retain(|path, _| {
-            let Some(leaf) = self.leaves.get_mut(path) else { return true };
+            // The ledger's own copy of the path is kept, since a second one would double the memory for paths.
+            let Some((path, leaf)) = self.leaves.range_mut::<ZnodePath, _>(path..=path).next() else {
+                return true;
+            };
             let is_unknown = leaf.there == Cached::Nothing && leaf.dirty;
             let whose = match (&leaf.holder, &leaf.there) {
                 (_, Cached::Foreign(whose)) => Some(whose.clone()),

@@ -37,7 +37,9 @@ impl Ledger {
         let is_there = |path: &ZnodePath| {
             self.leaves.get(path).is_some_and(|leaf| matches!(leaf.there, Cached::Ours(_)))
         };
-        state.missing.retain(|path| !is_there(path));
+        // A set that was emptied in place would keep its memory.
+        state.missing =
+            std::mem::take(&mut state.missing).into_iter().filter(|path| !is_there(path)).collect();
     }
 
     /// The number of missing leaves: those of the last plans, and those that have disappeared since.
