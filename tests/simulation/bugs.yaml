@@ -65,6 +65,12 @@
   seed: 1
   scenario: {controllers: [publishing], has-fleet: true, script: [[10, wrong-list, 1]]}
 
+# Changes that wait to be coalesced are written only with the next change.
+- failpoint: forgets-coalesced
+  violation: publishing has not converged
+  seed: 1
+  scenario: {controllers: [publishing], has-churn: true, script: []}
+
 # The election session resumes with its last seen zxid, which a wiped server never reaches.
 - failpoint: resumes-with-old-zxid
   violation: groups have not converged

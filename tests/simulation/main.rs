@@ -37,7 +37,7 @@ use serde::Deserialize;
 
 use scenario::Scenario;
 
-/// These seeds always run. Together they have every accident, and the fleet.
+/// These seeds always run. Together they have every accident, the fleet and churn.
 const SEEDS: &[u64] = &[341, 582, 670, 999];
 /// A bug counts as missed after this many seeds.
 const ATTEMPTS: u64 = 20;

@@ -12,6 +12,9 @@ pub(super) struct Scenario {
     /// Whether one Service has enough pods to trip the deletion breaker.
     #[serde(default)]
     pub(super) has_fleet: bool,
+    /// Whether one Service has a list that is large enough, and changes often enough, to be coalesced.
+    #[serde(default)]
+    pub(super) has_churn: bool,
     /// Faults at fixed times: the second at which each begins, and how many seconds it lasts. They hit the leader.
     pub(super) script: Vec<(f64, Fault, f64)>,
     /// Whether the seed draws further faults.
@@ -106,6 +109,7 @@ impl Scenario {
         Scenario {
             controllers: vec![Publishing, Groups, Imports, Bindings],
             has_fleet: seed.is_multiple_of(9),
+            has_churn: seed.is_multiple_of(3),
             script,
             is_random: true,
         }

@@ -93,8 +93,8 @@ impl Tree {
 impl Znode {
     /// Whether the bridge has created it for other clients to read, and not as a directory or as its own state.
     pub(super) fn is_published(&self, path: &str) -> bool {
-        self.creator.is_some()
-            && !self.data.is_empty()
-            && ["/services/", "/groups/"].iter().any(|it| path.starts_with(it))
+        let is_record =
+            !self.data.is_empty() && ["/services/", "/groups/"].iter().any(|it| path.starts_with(it));
+        self.creator.is_some() && (is_record || path.contains("/providers/"))
     }
 }

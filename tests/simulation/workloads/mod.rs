@@ -44,7 +44,7 @@ pub(super) trait Workload {
 pub(super) fn start(scenario: &Scenario, cluster: &mut Cluster) -> Vec<Box<dyn Workload>> {
     let start = |controller: &Controller| -> Box<dyn Workload> {
         match controller {
-            Controller::Publishing => Box::new(publishing::Publishing::new(scenario.has_fleet, cluster)),
+            Controller::Publishing => Box::new(publishing::Publishing::new(scenario, cluster)),
             Controller::Groups => Box::new(groups::Groups::new(cluster)),
             Controller::Imports => Box::new(imports::Imports::new(cluster)),
             Controller::Bindings => Box::new(bindings::Bindings::new(cluster)),

@@ -3,27 +3,32 @@
 //! - A ready pod is never removed, and a pod is not removed before its successor is published.
 //! - Nothing is removed while the API server is unavailable.
 //! - Nothing is published that was never ready, or that no rule grants.
+//! - All this also holds while the changes of a large directory are coalesced.
 //! - Exactly the ready pods are published in the end, although one Service has invalid annotations.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::{Workload, removed};
 use crate::cluster::{Checked, Cluster, PROMPT};
-use crate::scenario::Accident;
+use crate::scenario::{Accident, Scenario};
 use crate::tree::Commit;
 use crate::zookeeper::create;
 
+#[derive(Default)]
 pub(super) struct Publishing {
     /// The published Services, with their usual number of pods.
-    services: &'static [(&'static str, usize)],
+    services: Vec<(&'static str, usize)>,
     /// All pods that have ever existed, by the path of their znode.
     pods: BTreeMap<String, Pod>,
     /// Whether kubelets reach the API server. If not, no pod is ready in a slice.
     kubelets_report: bool,
     has_foreign_znode: bool,
+    /// Until then, the pods of [`CHURN`] change with each tick.
+    churns_until: Duration,
 }
 
 /// An address is used once, and a pod that has stopped being ready never becomes ready again.
@@ -45,11 +50,31 @@ enum Phase {
     Gone,
 }
 
-const SERVICES: [(&str, usize); 4] = [("orders", 3), (DRAINING, 4), ("static", 2), ("fleet", 60)];
+const SERVICES: [(&str, usize); 3] = [("orders", 3), (DRAINING, 4), ("static", 2)];
+const FLEET: (&str, usize) = ("fleet", 60);
+/// A Dubbo Service with long URLs.
+const CHURN: (&str, usize) = ("churn", 40);
+const PROVIDERS: &str = "/dubbo/acme.Churn/providers/";
 /// The Service whose terminating pods stay published for a while.
 const DRAINING: &str = "carts";
 const UNGRANTED: &str = "others";
 const FOREIGN_ZNODE: &str = "/services/orders/10.99.0.1:8080";
+
+fn churn_parameters() -> String {
+    format!("methods={}&timestamp=1", "m".repeat(800))
+}
+
+fn path_of(service: &str, address: &str) -> String {
+    if service != CHURN.0 {
+        return format!("/services/{service}/{address}:8080");
+    }
+    let url = format!(
+        "dubbo://{address}:8080/acme.Churn?anyhost=true&application=churn&deprecated=false&dubbo=2.0.2&dynamic=true&\
+         generic=false&interface=acme.Churn&{}",
+        churn_parameters().replace('&', "&side=provider&")
+    );
+    format!("{PROVIDERS}{}", utf8_percent_encode(&url, const { &NON_ALPHANUMERIC.remove(b'.') }))
+}
 
 fn annotate(cluster: &mut Cluster, service: &str, annotations: &Value) {
     cluster.kubernetes.apply(&json!({
@@ -60,15 +85,19 @@ fn annotate(cluster: &mut Cluster, service: &str, annotations: &Value) {
 }
 
 impl Publishing {
-    pub(super) fn new(has_fleet: bool, cluster: &mut Cluster) -> Self {
-        let services = &SERVICES[..if has_fleet { 4 } else { 3 }];
+    pub(super) fn new(scenario: &Scenario, cluster: &mut Cluster) -> Self {
+        let further = [scenario.has_fleet.then_some(FLEET), scenario.has_churn.then_some(CHURN)];
+        let services: Vec<_> = SERVICES.into_iter().chain(further.into_iter().flatten()).collect();
         let mut this =
-            Publishing { services, pods: BTreeMap::new(), kubelets_report: true, has_foreign_znode: false };
+            Publishing { services: services.clone(), kubelets_report: true, ..Publishing::default() };
         for &(service, pods) in services.iter().chain(&[(UNGRANTED, 1), ("invalid", 0)]) {
             let annotations = match service {
                 DRAINING => json!({
                     "zoobridge.io/curator": "", "zoobridge.io/drain": "disable", "zoobridge.io/drain-grace": "20s",
                 }),
+                "churn" => {
+                    json!({"zoobridge.io/dubbo": "acme.Churn", "zoobridge.io/dubbo-parameters": churn_parameters()})
+                }
                 "invalid" => json!({"zoobridge.io/curator": "a/b//", "zoobridge.io/port": "none"}),
                 _ => json!({"zoobridge.io/curator": ""}),
             };
@@ -81,7 +110,7 @@ impl Publishing {
 
     fn start_pod(&mut self, service: &'static str, phase: Phase, since: Duration) {
         let address = format!("10.0.{}.{}", self.pods.len() / 200, self.pods.len() % 200 + 1);
-        let path = format!("/services/{service}/{address}:8080");
+        let path = path_of(service, &address);
         self.pods.insert(path, Pod { service, address, phase, since, was_ready: phase == Phase::Ready });
     }
 
@@ -107,26 +136,12 @@ impl Publishing {
         }));
     }
 
-    fn report_pods(&mut self, kubelets_report: bool, cluster: &mut Cluster) {
-        self.kubelets_report = kubelets_report;
-        self.services.iter().for_each(|(service, _)| self.write_slice(service, cluster));
-    }
-}
-
-impl Workload for Publishing {
-    fn config(&self) -> (&'static str, &'static str) {
-        let rules = "{services: [static], formats: [curator], names: ['*'], addresses: [pod], mode: static}, \
-            {services: [orders, carts, fleet, invalid], formats: [curator], names: ['*'], addresses: [pod]},";
-        ("", rules)
-    }
-
-    /// Advances the lifecycle of a random Service's pods. This produces rolling updates, among other changes.
-    fn change(&mut self, cluster: &mut Cluster) {
-        let (service, usual) = cluster.choose(self.services).unwrap();
+    /// Advances the lifecycle of a Service's pods. This produces rolling updates, among other changes.
+    fn advance(&mut self, (service, usual): (&'static str, usize), cluster: &mut Cluster) {
         let mut pods: Vec<_> = self.pods.iter_mut().filter(|(_, pod)| pod.service == service).collect();
         let ready = pods.iter().filter(|(_, pod)| pod.phase == Phase::Ready).count();
         let mut is_first = true;
-        for (path, pod) in &mut pods {
+        for (_, pod) in &mut pods {
             let next = match pod.phase {
                 Phase::Starting if cluster.one_in(8) => Phase::Gone,
                 Phase::Starting if !cluster.one_in(4) => Phase::Ready,
@@ -142,7 +157,7 @@ impl Workload for Publishing {
             };
             (pod.phase, pod.since, is_first) = (next, cluster.now, false);
             pod.was_ready |= next == Phase::Ready;
-            cluster.note(&format!("{path} is {next:?}"));
+            cluster.note(&format!("{} of {service} is {next:?}", pod.address));
         }
         let coming =
             pods.iter().filter(|(_, pod)| matches!(pod.phase, Phase::Starting | Phase::Ready)).count();
@@ -150,7 +165,31 @@ impl Workload for Publishing {
         self.write_slice(service, cluster);
     }
 
+    fn report_pods(&mut self, kubelets_report: bool, cluster: &mut Cluster) {
+        self.kubelets_report = kubelets_report;
+        self.services.iter().for_each(|(service, _)| self.write_slice(service, cluster));
+    }
+}
+
+impl Workload for Publishing {
+    fn config(&self) -> (&'static str, &'static str) {
+        let rules = "{services: [static], formats: [curator], names: ['*'], addresses: [pod], mode: static}, \
+            {services: [churn], formats: [dubbo], names: ['*'], addresses: [pod], parameters: [timestamp]}, \
+            {services: [orders, carts, fleet, invalid], formats: [curator], names: ['*'], addresses: [pod]},";
+        ("", rules)
+    }
+
+    fn change(&mut self, cluster: &mut Cluster) {
+        match cluster.choose(&self.services).unwrap() {
+            CHURN => self.churns_until = cluster.now + Duration::from_secs(5),
+            service => self.advance(service, cluster),
+        }
+    }
+
     fn tick(&mut self, cluster: &mut Cluster) {
+        if cluster.now < self.churns_until {
+            self.advance(CHURN, cluster);
+        }
         if cluster.is_healthy() && !std::mem::replace(&mut self.has_foreign_znode, true) {
             cluster.zookeeper.write(vec![create(FOREIGN_ZNODE, "{}")]);
         }
@@ -187,14 +226,15 @@ impl Workload for Publishing {
     fn committed(&mut self, commit: &Commit, cluster: &Cluster) -> Checked {
         for change in commit.changes.iter().filter(|it| commit.by.is_some() && it.after.is_some()) {
             let path = &change.path;
-            let is_instance = path.strip_prefix("/services/").is_some_and(|rest| rest.contains('/'));
+            let is_instance = path.strip_prefix("/services/").is_some_and(|rest| rest.contains('/'))
+                || path.starts_with(PROVIDERS);
             if is_instance
                 && !self.pods.get(path).is_some_and(|pod| pod.was_ready && pod.service != UNGRANTED)
             {
                 return Err(format!("{path} is published, and was never ready or granted"));
             }
         }
-        let paths = removed(commit, "/services/", cluster)?;
+        let paths = [removed(commit, "/services/", cluster)?, removed(commit, PROVIDERS, cluster)?].concat();
         // A restored etcd reports ready pods as absent.
         for path in paths.into_iter().filter(|_| !cluster.is_recovering_from(Accident::EtcdRestored)) {
             let old = &self.pods[path];

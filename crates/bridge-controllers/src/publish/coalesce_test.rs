@@ -21,7 +21,7 @@ use zoobridge_io::zookeeper::{Inherited, PoolEvent, Sessions, Tree};
 use super::audit::Audit;
 use super::in_memory_tree::{InMemoryTree, Write};
 use super::planner::{Planned, Planner};
-use super::write::write;
+use super::write::{End, Outcome, write};
 
 const WINDOW: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(100);
@@ -209,6 +209,18 @@ fn a_repair_does_not_wait() {
     world.planner.on_pool_event(PoolEvent::Watch(event));
     world.work();
     assert_eq!(world.listed(LARGE), addresses(0..103));
+}
+
+#[test]
+fn a_retry_does_not_wait() {
+    let mut world = World::busy();
+    world.set("a", 1..103);
+    world.now += WINDOW;
+    world.planner.run_due(world.now);
+    let Planned { owner, .. } = world.planner.next(&world.store, world.now).unwrap();
+    world.planner.written(&owner, Outcome { end: End::Again, ..Outcome::default() }, world.now, |_| true);
+    world.pass(WINDOW / 2);
+    assert_eq!(world.listed(LARGE), addresses(1..103));
 }
 
 #[test]

@@ -209,7 +209,7 @@ impl Ledger {
 
     /// The source of a group's member at this path.
     fn source_of(&self, path: &ZnodePath) -> Option<&Owner> {
-        self.groups.get(&path.parent()?)
+        self.groups.get(zk_wire::path::parent(path.as_str())?)
     }
 
     /// Restricts what may be written.
@@ -347,8 +347,8 @@ impl Ledger {
         Some(Change { changes, held, lost })
     }
 
-    /// Leaves out the changes that wait for others in their directory. Repairs, members of groups and confirmed
-    /// deletions never wait.
+    /// Leaves out the changes that wait for others in their directory. Repairs, retries, members of groups and
+    /// confirmed deletions never wait.
     fn coalesce(
         &mut self,
         owner: &Owner,
@@ -416,7 +416,11 @@ impl Ledger {
         let Some(state) = self.owners.get_mut(owner) else { return };
         state.written = refusals;
         match failed_at {
-            Some(now) => drop(self.queue.retry(owner.clone(), BACKOFF, now)),
+            Some(now) => {
+                self.queue.retry(owner.clone(), BACKOFF, now);
+                // These changes may have waited for a whole window already.
+                self.coalescer.hurry(owner);
+            }
             None => self.queue.succeeded(owner),
         }
         for path in state.leaves.clone() {

@@ -35,7 +35,7 @@ pub struct Coalescer {
     rested: BTreeMap<ZnodePath, Duration>,
     /// The owners whose changes wait, and until when.
     waiting: Deadlines<Owner>,
-    /// The owners that have waited. Their next plan is written as a whole, even if another owner has just written.
+    /// The owners whose next plan is written as a whole, even if another owner has just written.
     due: BTreeSet<Owner>,
 }
 
@@ -72,8 +72,8 @@ impl Coalescer {
             if list_bytes(&directory) < LARGE_LIST_BYTES {
                 continue;
             }
-            let leaves = held.range(directory.clone()..).filter(|(path, _)| path.is_below(&directory));
-            let is_minor = leaves.take(changed * ONE_IN).count() == changed * ONE_IN;
+            let mut leaves = held.range(directory.clone()..).filter(|(path, _)| path.is_below(&directory));
+            let is_minor = leaves.nth(changed * ONE_IN - 1).is_some();
             let rested = self.rested.entry(directory.clone()).or_insert(self.now);
             let next_write = rested.saturating_sub(self.window * (BURST - 1));
             if may_wait && is_minor && next_write > self.now {
@@ -86,13 +86,20 @@ impl Coalescer {
             self.waiting.set(owner.clone(), None);
             return Vec::new();
         };
-        self.waiting.no_later_than(owner.clone(), until);
+        if !failpoints::is_active("forgets-coalesced") {
+            self.waiting.no_later_than(owner.clone(), until);
+        }
         let waits = |path: &ZnodePath| path.parent().is_some_and(|it| deferred.contains_key(&it));
         changes.gone.retain(|path| !waits(path));
         changes.swaps.retain(|old, _| !waits(old));
         // The replacement of a leaf that is not swapped may be in a directory that waits.
         changes.replaced.retain(|path| changes.swaps.contains_key(path));
         changes.creates.extract_if(.., |path, _| waits(path)).map(|(path, _)| path).collect()
+    }
+
+    /// Lets no change of this owner's next plan wait.
+    pub fn hurry(&mut self, owner: &Owner) {
+        self.due.insert(owner.clone());
     }
 
     /// Whether changes of this owner wait.
@@ -113,7 +120,7 @@ impl Coalescer {
     /// Takes an owner that must be planned again.
     pub fn pop_due(&mut self, now: Duration) -> Option<Owner> {
         let owner = self.waiting.pop_due(now)?;
-        self.due.insert(owner.clone());
+        self.hurry(&owner);
         Some(owner)
     }
 }
