@@ -320,7 +320,7 @@ async fn differences_are_reported_while_pods_register_themselves() {
         "spec": {"selector": {"app": "orders"}, "ports": [{"port": 20880}]},
     });
     shop.services().patch("other", &PatchParams::apply("test"), &Patch::Apply(other)).await.unwrap();
-    event(&shop.sides.client, "orders", "Published", "").await;
+    event(&shop.sides.client, "orders", "Published", "everything").await;
     eventually(async || bridge.status().refused == 0).await;
     let (code, report) = files.json(&["verify"]).await;
     assert!(code == 0 && !report.to_string().contains("registrationDiffers"), "{report}");

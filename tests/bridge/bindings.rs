@@ -2,6 +2,7 @@
 
 mod accidents;
 mod failures;
+mod feedback;
 mod rotation;
 
 use std::collections::BTreeMap;

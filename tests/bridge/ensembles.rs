@@ -207,7 +207,8 @@ async fn a_service_is_published_only_in_the_ensembles_of_its_rules() {
     let events: Api<Event> = Api::default_namespaced(two.sides.client.clone());
     let events = within(async {
         loop {
-            let events = events.list(&ListParams::default()).await.unwrap().items;
+            let mut events = events.list(&ListParams::default()).await.unwrap().items;
+            events.retain(|event| event.type_.as_deref() == Some("Warning"));
             if events.len() > 1 {
                 break events;
             }

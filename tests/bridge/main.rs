@@ -11,6 +11,7 @@ mod custom_formats;
 mod ensembles;
 mod exports;
 mod faults;
+mod feedback;
 mod foreign;
 mod gates;
 mod groups;
@@ -186,7 +187,7 @@ async fn an_invalid_annotation_withdraws_nothing() {
     world.slice("orders", &[2, 3]).await;
     world.until(DIRECTORY, &["10.0.0.2:8080", "10.0.0.3:8080"]).await;
     world.annotate("orders", "port", None).await;
-    world.event("orders", "Published").await;
+    world.event_about("orders", "Published", "everything").await;
 }
 
 #[tokio::test]
@@ -202,7 +203,7 @@ async fn two_services_share_a_directory_and_the_first_wins_conflicts() {
     let services: Api<Service> = Api::default_namespaced(world.local.client.clone());
     services.delete("orders", &DeleteParams::default()).await.unwrap();
     world.until(DIRECTORY, &["10.0.0.2:8080", "10.0.0.3:8080"]).await;
-    world.event("carts", "Published").await;
+    world.event_about("carts", "Published", "everything").await;
 }
 
 /// Invariant (publishing): The bridge never changes or deletes a znode that it did not write, even one that replaced

@@ -134,7 +134,7 @@ async fn metric_values_follow_activity() {
     let scrape = until_scrape(&scraper, |scrape| {
         scrape.value("zoobridge_znodes") == 1.0
             && scrape.value("zoobridge_pending") == 0.0
-            && scrape.value("zoobridge_events_total{result=\"written\"}") == 1.0
+            && scrape.value("zoobridge_events_total{result=\"written\"}") == 2.0
     })
     .await;
     for (sample, expected) in [

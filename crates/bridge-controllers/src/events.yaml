@@ -78,7 +78,7 @@ services:
       get the Event.
     remedy: Revert the cause, or run `zoobridge confirm` with the name of the hold.
   - reason: Published
-    meaning: Nothing is refused any more.
+    meaning: The Service is published for the first time or with a changed request, or nothing is refused any more.
     remedy: Nothing.
     type: Normal
 
@@ -104,7 +104,7 @@ imports:
     meaning: A Service has reached `maxEndpoints`, or has more than 100 different ports.
     remedy: Raise `maxEndpoints`, or restrict `ports`.
   - reason: Unreadable
-    meaning: The znode is not an instance in the import's format.
+    meaning: The znode is not an instance in the import's format, or belongs to an election and has no sequence number.
     remedy: Check `format` and `root`.
   - reason: NotPermitted
     meaning: An ACL prevents the bridge from reading the znode.
@@ -194,6 +194,10 @@ bindings:
       The ACL of a [Secret's](../guides/secrets.md) znode is open to everybody, or has a reader that `acl` does not
       name.
     remedy: Change the ACL, or delete the znode.
+  - reason: Synced
+    meaning: Both sides are equal after a change, a problem or a new object.
+    remedy: Nothing.
+    type: Normal
 
 groups:
   - reason: Conflict

@@ -8,7 +8,7 @@ use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
 use super::failures;
 use super::write::RoundError;
-use crate::report::{BindingMetrics, Events, Warning, named, new_problems};
+use crate::report::{BindingMetrics, Events, Lasting, Warning, named, new_problems};
 
 /// Reports on one binding. However many keys are concerned, there is one Event for each reason.
 pub(super) struct Reporter {
@@ -20,16 +20,26 @@ pub(super) struct Reporter {
     reported: BTreeMap<Subject, String>,
     /// The uid and the resourceVersion of the object when it was last read.
     object: Option<(String, String)>,
+    lasting: Lasting<()>,
+    /// Whether `Synced` is due once there is no problem.
+    is_changed: bool,
 }
 
 impl Reporter {
     pub(super) fn new(binding: Binding, pool: Pool, events: Events, metrics: BindingMetrics) -> Self {
-        Reporter { binding, pool, events, metrics, reported: BTreeMap::new(), object: None }
+        let (reported, lasting) = (BTreeMap::new(), Lasting::new(&events));
+        Reporter { binding, pool, events, metrics, reported, object: None, lasting, is_changed: false }
     }
 
     /// Sets the object that Events are about.
     pub(super) fn observed(&mut self, object: Option<&Object>) {
+        self.is_changed |= self.object.as_ref().zip(object).is_some_and(|((uid, _), it)| *uid != it.uid);
         self.object = object.map(|it| (it.uid.clone(), it.resource_version.clone()));
+    }
+
+    /// The binding has changed, so it gets the Event `Synced` when it next has no problem.
+    pub(super) fn changed(&mut self) {
+        self.is_changed = true;
     }
 
     /// Adds an error that keeps recurring to the current problems.
@@ -45,26 +55,41 @@ impl Reporter {
     pub(super) fn problems(&mut self, problems: BTreeMap<Subject, String>, is_read: bool) {
         let name = &self.binding.name;
         self.pool.failures().set(FailedWrite::Binding, name, failures::summary(name, &problems, is_read));
-        let now = problems.keys().filter(|subject| subject.cause != Some(Cause::Held));
-        for new in new_problems(self.reported.keys(), now, |it| (it.name(), it.key.is_some())) {
-            let text = format!("{}{}", problems[new[0]], more(new.len() - 1, "`zoobridge explain` lists"));
-            self.warn(new[0].key.as_deref(), None, new[0].name(), &text);
-        }
+        let new = self.warnings(&self.reported, &problems);
+        new.iter().for_each(Warning::log);
+        self.lasting.set((), new, self.warnings(&BTreeMap::new(), &problems));
         if problems.is_empty() && !self.reported.is_empty() {
             tracing::info!("both sides are equal again");
+        }
+        self.is_changed |= !problems.is_empty();
+        if problems.is_empty() && self.object.is_some() && std::mem::take(&mut self.is_changed) {
+            let note =
+                format!("binding {name}: the {} and {} are in sync", self.binding.kind(), self.binding.path);
+            self.events.inform(self.reference(None), "Synced", note);
         }
         self.metrics.unequal(i64::from(!problems.is_empty()) - i64::from(!self.reported.is_empty()));
         self.reported = problems;
     }
 
-    /// Writes the Event about an accident that this revision deals with.
-    pub(super) fn accident(&self, reason: &'static str, number: u64, text: &str) {
-        self.warn(None, Some(self.revision(number)), reason, text);
+    /// The warnings about the problems of `now` that `before` lacks.
+    fn warnings(&self, before: &BTreeMap<Subject, String>, now: &BTreeMap<Subject, String>) -> Vec<Warning> {
+        let subjects = now.keys().filter(|subject| subject.cause != Some(Cause::Held));
+        let warnings = new_problems(before.keys(), subjects, |it| (it.name(), it.key.is_some())).map(|new| {
+            let text = format!("{}{}", now[new[0]], more(new.len() - 1, "`zoobridge explain` lists"));
+            self.warning(new[0].key.as_deref(), None, new[0].name(), &text)
+        });
+        warnings.collect()
     }
 
-    fn warn(&self, key: Option<&str>, related: Option<ObjectReference>, reason: &'static str, text: &str) {
-        let note = format!("binding {}: {text}", self.binding.name);
-        Warning { about: self.reference(key), related, reason, note }.report(&self.events);
+    /// Writes the Event about an accident that this revision deals with.
+    pub(super) fn accident(&self, reason: &'static str, number: u64, text: &str) {
+        self.warning(None, Some(number), reason, text).report(&self.events);
+    }
+
+    fn warning(&self, key: Option<&str>, revision: Option<u64>, reason: &'static str, text: &str) -> Warning {
+        let name = &self.binding.name;
+        let related = revision.map(|number| named("Revision", format!("{name}/{number}")));
+        Warning { about: self.reference(key), related, reason, note: format!("binding {name}: {text}") }
     }
 
     /// Writes the Event about the values that a revision has overwritten in a conflict. A value of the object is only
@@ -80,11 +105,11 @@ impl Reporter {
             .filter_map(|change| Some((&change.key, self.note(number, revision, change, written)?)));
         let Some((key, note)) = notes.next() else { return Ok(()) };
         let others = notes.count();
-        let note = format!("{note}{}", more(others, "the revision has"));
-        tracing::warn!(reason = "ChangeReplaced", "{note}");
-        let written =
-            self.events.write(self.reference(Some(key)), self.revision(number), "ChangeReplaced", note).await;
-        written.map_err(|answer| {
+        let text = format!("{note}{}", more(others, "the revision has"));
+        let warning = self.warning(Some(key), Some(number), "ChangeReplaced", &text);
+        warning.log();
+        self.events.write(&warning).await.map_err(|answer| {
+            tracing::warn!("cannot write an Event: {answer}");
             format!(
                 "Kubernetes rejected the Event about a change that revision {number} replaced, so no further change \
                  is replaced: {answer}"
@@ -94,13 +119,8 @@ impl Reporter {
         Ok(())
     }
 
-    /// The recorder deduplicates Events that differ only in their notes, so each one references its revision.
-    fn revision(&self, number: u64) -> ObjectReference {
-        named("Revision", format!("{}/{number}", self.binding.name))
-    }
-
     fn note(&self, number: u64, revision: &Revision, change: &Change, written: Written) -> Option<String> {
-        let Binding { name, path, .. } = &self.binding;
+        let path = &self.binding.path;
         let znode = match &change.znode {
             Some((znode, version)) => format!("{path}/{znode} (version {version})"),
             None => format!("{path} without it"),
@@ -113,11 +133,15 @@ impl Reporter {
             (_, Written::Unknown) => format!("{znode} may have replaced a change in {object}"),
             (_, Written::No) => return None,
         };
-        let remedy = match self.binding.is_secret() {
+        Some(format!("key {}: {what}; {}", change.key, self.remedy(number)))
+    }
+
+    /// Where to find the value that a revision has overwritten.
+    fn remedy(&self, number: u64) -> String {
+        match self.binding.is_secret() {
             true => "the bridge does not store Secret values".to_owned(),
-            false => format!("`zoobridge config diff {name} {number}` shows it"),
-        };
-        Some(format!("binding {name}: key {}: {what}; {remedy}", change.key))
+            false => format!("`zoobridge config diff {} {number}` shows it", self.binding.name),
+        }
     }
 
     /// A reference to the object, or to one of its keys.
@@ -144,9 +168,12 @@ fn more(keys: usize, place: &str) -> String {
     }
 }
 
-/// A replica that no longer leads has no out-of-sync bindings.
+/// A binding that has ended, or whose replica no longer leads, has no problems.
 impl Drop for Reporter {
     fn drop(&mut self) {
-        self.metrics.unequal(-i64::from(!self.reported.is_empty()));
+        if !self.reported.is_empty() {
+            self.metrics.unequal(-1);
+            self.pool.failures().set(FailedWrite::Binding, &self.binding.name, None);
+        }
     }
 }

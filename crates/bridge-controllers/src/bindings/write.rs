@@ -277,6 +277,7 @@ impl BindingState {
         }
         self.binder.metrics.bindings.wrote(Wrote::Zookeeper, writes.len());
         self.growth.revisions += 1;
+        self.reporter.changed();
         log(number, &recorded.revision);
         if let Some(accident) = accident {
             self.reporter.accident(accident.reason(), number, &accident.describe(&sides.terms));

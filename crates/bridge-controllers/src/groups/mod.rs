@@ -13,4 +13,4 @@ mod planner;
 mod report;
 
 pub(crate) use planner::GroupPlanner;
-pub(crate) use report::report;
+pub(crate) use report::warning;

@@ -1,32 +1,20 @@
-//! Events about members of groups that cannot be written.
-
-use std::collections::BTreeSet;
+//! Warnings about members of groups that cannot be written.
 
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::runtime::events::EventType;
 use zoobridge_core::format::member_id;
 use zoobridge_core::model::{MemberSource, ZnodePath};
 use zoobridge_core::publish::Refusal;
 
-use crate::report::{Events, named};
+use crate::report::{Warning, named};
 
-/// Writes a warning for every new refusal, on the Node or the Lease that it is about.
-pub(crate) fn report(
-    events: &Events,
-    source: &MemberSource,
-    before: &BTreeSet<Refusal>,
-    now: &BTreeSet<Refusal>,
-) {
-    let members = source.key();
-    for refusal in now.difference(before) {
-        events.metrics.refusals.inc(refusal.reason());
-        let (reason, note) = (refusal.event_reason(), refusal.to_string());
-        tracing::warn!(%members, reason, "{note}");
-        let znode = refusal.path().map(|path| named("Znode", path));
-        events.tell(about(source, refusal.path()), znode, EventType::Warning, reason, note);
-    }
-    if now.is_empty() && !before.is_empty() {
-        tracing::info!(%members, "everything that was refused is published now");
+/// The warning about a refusal, on the Node or the Lease that it is about.
+pub(crate) fn warning(source: &MemberSource, refusal: &Refusal) -> Warning {
+    let related = refusal.path().map(|path| named("Znode", path));
+    Warning {
+        about: about(source, refusal.path()),
+        related,
+        reason: refusal.event_reason(),
+        note: refusal.to_string(),
     }
 }
 

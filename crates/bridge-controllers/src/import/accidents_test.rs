@@ -200,7 +200,7 @@ impl World {
                 self.planner.written(key, answers, done.err());
                 assert!(self.requests < before + 50_000, "it writes in a hot loop");
             }
-            self.warnings.extend(self.planner.warnings());
+            self.warnings.extend(self.planner.warnings().into_iter().flat_map(|(_, new, _)| new));
             for (key, problem) in self.planner.problems() {
                 self.problems.remove(&key);
                 self.problems.extend(problem.map(|problem| (key, problem)));

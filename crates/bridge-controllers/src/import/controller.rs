@@ -12,6 +12,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use zoobridge_core::guard::HoldKind;
 use zoobridge_core::import::Import;
+use zoobridge_core::model::ServiceKey;
 use zoobridge_core::queue::Deadlines;
 use zoobridge_io::zookeeper::{Ensemble, Pool};
 
@@ -26,7 +27,7 @@ use super::resolver::{Resolution, Resolver};
 use super::watch::{RegistryEvent, watch_registries};
 use super::write::{Written, write};
 use crate::driver::{Driver, Ended, Reconciler, leading, received};
-use crate::report::{Events, Holds, ReportMetrics};
+use crate::report::{Events, Holds, Lasting, ReportMetrics};
 
 /// The reverse direction: imports instances registered in ZooKeeper as Services.
 ///
@@ -113,6 +114,7 @@ struct Controller {
     deadlines: Deadlines<Timer>,
     /// `None` on standby.
     leader: Option<(Pool, Holds)>,
+    lasting: Lasting<ServiceKey>,
     /// Whether there are imports, or Services of former ones. Otherwise nothing is watched.
     is_active: bool,
     /// When the last relist was due.
@@ -224,7 +226,7 @@ impl Reconciler<'_> for Controller {
             driver.spawn(lookup.map(Box::new).map(Event::Resolved));
         }
         if let Some((pool, holds)) = &self.leader {
-            report::report(&mut self.planner, pool, holds, &self.importer.events, now);
+            report::report(&mut self.planner, pool, holds, &mut self.lasting, now);
         }
         if self.is_active {
             self.importer.instruments.set_status(self.planner.status());
@@ -241,6 +243,7 @@ impl Controller {
         let Importer { importing: Importing { imports, owner, .. }, metrics, instruments, .. } = &importer;
         let by = std::env::var("POD_NAME");
         Controller {
+            lasting: Lasting::new(&importer.events),
             planner: Planner::new(
                 owner.clone(),
                 imports.clone(),

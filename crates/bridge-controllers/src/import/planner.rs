@@ -316,9 +316,13 @@ impl Planner {
         self.queue.in_flight()
     }
 
-    /// The warnings since the last call, for Events.
-    pub(super) fn warnings(&mut self) -> Vec<Warning> {
-        self.refusals.take_warnings()
+    /// The Services whose warnings may have changed since the last call, each with its new ones and all current ones.
+    pub(super) fn warnings(&mut self) -> Vec<(ServiceKey, Vec<Warning>, Vec<Warning>)> {
+        let changed = self.refusals.take_warnings().into_iter().map(|(key, new)| {
+            let all = self.refusals.current(&key, self.cluster.state(&key).service.as_ref());
+            (key, new, all)
+        });
+        changed.collect()
     }
 
     /// The Services whose writes have started or stopped failing since the last call.
@@ -519,7 +523,7 @@ impl Planner {
                  instances, and is deleted after the import's keepFor ({:#})",
                 jiff::SignedDuration::try_from(import.keep_for).unwrap_or(jiff::SignedDuration::MAX)
             );
-            self.refusals.warn(warning(key, state.service.as_ref(), None, "Renamed", note));
+            self.refusals.warn(key, warning(key, state.service.as_ref(), None, "Renamed", note));
         }
     }
 }

@@ -13,7 +13,8 @@ use crate::report::{Warning, new_problems};
 
 pub(super) struct Refusals {
     gauge: GaugeBy<Obstacle>,
-    warnings: Vec<Warning>,
+    /// The new warnings of each Service whose warnings may have changed.
+    warnings: BTreeMap<ServiceKey, Vec<Warning>>,
     /// The refusals in the plan of each Service, and why its writes fail.
     planned: BTreeMap<ServiceKey, (BTreeSet<Refused>, Option<Problem>)>,
     /// Problems that have begun, changed or ended since they were last taken.
@@ -24,6 +25,8 @@ pub(super) struct Refusals {
     unlogged: Vec<(ZnodePath, String)>,
     /// Refusals of instances that are to be reported with the next plan of their Service.
     unreported: BTreeMap<ServiceKey, BTreeMap<Reason, Group>>,
+    /// The current refusals of instances of each Service, by reason, import and directory.
+    denied: BTreeMap<ServiceKey, BTreeMap<(Reason, usize, ZnodePath), Group>>,
     /// The number of refusals of each kind.
     counts: BTreeMap<Obstacle, usize>,
     /// The number of refused instances.
@@ -42,6 +45,24 @@ struct Group {
     more: usize,
 }
 
+impl Group {
+    /// The warning about these instances and `others`.
+    fn warning(
+        &self,
+        key: &ServiceKey,
+        there: Option<&ServiceThere>,
+        reason: Reason,
+        others: usize,
+    ) -> Warning {
+        let (Group { first, why, .. }, path) = (self, shortened(self.first.as_str()));
+        let note = match self.more + others {
+            0 => format!("{path} is not imported: {why}"),
+            more => format!("{path} is not imported: {why}; there are {more} more such instances"),
+        };
+        warning(key, there, Some(first), reason.name(), note)
+    }
+}
+
 /// How many refused instances of one read the log names.
 const NAMED: usize = 10;
 
@@ -51,7 +72,8 @@ impl Refusals {
         Obstacle::ALL.iter().for_each(|&reason| gauge.set(reason, 0));
         Refusals {
             gauge,
-            warnings: Vec::new(),
+            warnings: BTreeMap::new(),
+            denied: BTreeMap::new(),
             planned: BTreeMap::new(),
             problems: BTreeMap::new(),
             instances: BTreeMap::new(),
@@ -63,9 +85,22 @@ impl Refusals {
         }
     }
 
-    /// The warnings since the last call.
-    pub(super) fn take_warnings(&mut self) -> Vec<Warning> {
+    /// The Services whose warnings may have changed since the last call, each with its new ones.
+    pub(super) fn take_warnings(&mut self) -> BTreeMap<ServiceKey, Vec<Warning>> {
         std::mem::take(&mut self.warnings)
+    }
+
+    /// The warnings about everything that is refused or fails now, one for each reason.
+    pub(super) fn current(&self, key: &ServiceKey, there: Option<&ServiceThere>) -> Vec<Warning> {
+        let denied = Vec::from_iter(self.denied.get(key).into_iter().flatten());
+        let of_instances = denied.chunk_by(|(one, _), (other, _)| one.0 == other.0).map(|groups| {
+            let ((reason, ..), first) = groups[0];
+            first.warning(key, there, *reason, groups[1..].iter().map(|(_, group)| 1 + group.more).sum())
+        });
+        let planned = self.planned.get(key).into_iter();
+        let of_plan =
+            planned.flat_map(|(now, problem)| of_plan(key, there, &BTreeSet::new(), now, problem.as_ref()));
+        of_instances.chain(of_plan).collect()
     }
 
     /// The Services whose problem has changed since the last call.
@@ -112,16 +147,29 @@ impl Refusals {
         let place = (index, directory.clone());
         let before = self.instances.remove(&place).unwrap_or_default();
         let (mut now, mut new) = (Instances::new(), BTreeSet::new());
+        for (key, reason) in before.keys() {
+            let groups = self.denied.entry(key.clone()).or_default();
+            groups.remove(&(*reason, index, directory.clone()));
+            if groups.is_empty() {
+                self.denied.remove(key);
+            }
+            self.warnings.entry(key.clone()).or_default();
+        }
         for (name, Denied { service, reason, why }) in denied {
             let Ok(path) = directory.child(name) else { continue };
             let of = (import.service_of(service), *reason);
             if !before.get(&of).is_some_and(|names| names.contains(name)) {
                 self.unlogged.push((path.clone(), why.clone()));
             }
+            let group = || Group { first: path.clone(), why: why.clone(), more: 0 };
+            let groups = self.denied.entry(of.0.clone()).or_default();
+            groups
+                .entry((*reason, index, directory.clone()))
+                .and_modify(|it| it.more += 1)
+                .or_insert_with(group);
             if !before.contains_key(&of) {
                 let groups = self.unreported.entry(of.0.clone()).or_default();
-                let group = Group { first: path, why: why.clone(), more: 0 };
-                groups.entry(*reason).and_modify(|group| group.more += 1).or_insert(group);
+                groups.entry(*reason).and_modify(|it| it.more += 1).or_insert_with(group);
                 new.insert(of.0.clone());
             }
             now.entry(of).or_default().insert(name.to_owned());
@@ -166,27 +214,21 @@ impl Refusals {
         now: BTreeSet<Refused>,
         problem: Option<Problem>,
     ) {
-        for (reason, Group { first, why, more }) in self.unreported.remove(key).unwrap_or_default() {
-            let path = shortened(first.as_str());
-            let note = match more {
-                0 => format!("{path} is not imported: {why}"),
-                _ => format!("{path} is not imported: {why}; there are {more} more such instances"),
-            };
-            self.warnings.push(warning(key, there, Some(&first), reason.name(), note));
-        }
         let (before, former_problem) = self.planned.remove(key).unwrap_or_default();
-        for new in new_problems(&before, &now, Refused::reason) {
-            let (first, more) = (new[0], new.len() - 1);
-            let note = match more {
-                0 => first.to_string(),
-                _ => format!("{first}; there are {more} more such refusals"),
-            };
-            self.warn(warning(key, there, Some(&first.what().directory), first.reason().name(), note));
+        let unreported = self.unreported.remove(key).unwrap_or_default();
+        // The Service may also have been re-created.
+        if !(before.is_empty() && unreported.is_empty())
+            || former_problem.is_some()
+            || self.denied.contains_key(key)
+        {
+            let warnings = unreported.iter().map(|(reason, group)| group.warning(key, there, *reason, 0));
+            self.warnings.entry(key.clone()).or_default().extend(warnings);
         }
+        let new_problem = problem.as_ref().filter(|_| problem != former_problem);
+        of_plan(key, there, &before, &now, new_problem)
+            .into_iter()
+            .for_each(|warning| self.warn(key, warning));
         if problem != former_problem {
-            if let Some(Problem { kind, message }) = &problem {
-                self.warn(warning(key, there, None, kind.name(), message.clone()));
-            }
             self.problems.insert(key.clone(), problem.clone());
         }
         let obstacles = |refused: &BTreeSet<Refused>, problem: &Option<Problem>| {
@@ -206,14 +248,35 @@ impl Refusals {
     }
 
     /// Logs a warning, and queues it for an Event.
-    pub(super) fn warn(&mut self, warning: Warning) {
+    pub(super) fn warn(&mut self, key: &ServiceKey, warning: Warning) {
         if !self.is_quiet {
             warning.log();
         }
-        self.warnings.push(warning);
+        self.warnings.entry(key.clone()).or_default().push(warning);
     }
 
     fn show(&self, obstacle: Obstacle) {
         self.gauge.set(obstacle, self.counts.get(&obstacle).copied().unwrap_or(0));
     }
+}
+
+/// The warnings about the refusals of `now` that `before` lacks, and about a problem.
+fn of_plan(
+    key: &ServiceKey,
+    there: Option<&ServiceThere>,
+    before: &BTreeSet<Refused>,
+    now: &BTreeSet<Refused>,
+    problem: Option<&Problem>,
+) -> Vec<Warning> {
+    let refused = new_problems(before, now, Refused::reason).map(|new| {
+        let (first, more) = (new[0], new.len() - 1);
+        let note = match more {
+            0 => first.to_string(),
+            _ => format!("{first}; there are {more} more such refusals"),
+        };
+        warning(key, there, Some(&first.what().directory), first.reason().name(), note)
+    });
+    let problem =
+        problem.map(|Problem { kind, message }| warning(key, there, None, kind.name(), message.clone()));
+    refused.chain(problem).collect()
 }

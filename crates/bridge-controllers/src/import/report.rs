@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::runtime::events::EventType;
-use tracing::Instrument;
 use zoobridge_core::guard::{ActiveHold, Hold, HoldKind, ms_after, time_until};
 use zoobridge_core::import::{ImportHold, ProblemKind, ServiceThere};
 use zoobridge_core::model::{ServiceKey, ZnodePath};
@@ -12,7 +10,7 @@ use zoobridge_io::clock::now_ms;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
 use super::planner::Planner;
-use crate::report::{Events, Holds, Warning, named, reference};
+use crate::report::{Holds, Lasting, Warning, named, reference};
 
 /// Passes the holds of the previous leader to the planner of a new leader.
 pub(super) fn inherit(planner: &mut Planner, holds: &Holds) {
@@ -23,8 +21,14 @@ pub(super) fn inherit(planner: &mut Planner, holds: &Holds) {
 }
 
 /// Reports everything that has changed since the last call. `now` is the planner's time.
-pub(super) fn report(planner: &mut Planner, pool: &Pool, holds: &Holds, events: &Events, now: Duration) {
-    planner.warnings().into_iter().for_each(|warning| record_event(events, warning));
+pub(super) fn report(
+    planner: &mut Planner,
+    pool: &Pool,
+    holds: &Holds,
+    lasting: &mut Lasting<ServiceKey>,
+    now: Duration,
+) {
+    planner.warnings().into_iter().for_each(|(key, new, all)| lasting.set(key, new, all));
     for (key, problem) in planner.problems() {
         let answer = problem.map(|problem| format!("{}: {}", problem.kind.name(), problem.message));
         pool.failures().set(FailedWrite::Import, &key.to_string(), answer);
@@ -59,7 +63,17 @@ pub(super) fn warning(
     reason: &'static str,
     note: String,
 ) -> Warning {
-    Warning { about: about(key, there), related: znode.map(|path| named("Znode", path)), reason, note }
+    // The cause of a rejected write may be the namespace, which then rejects the Event too.
+    let namespace = (reason == ProblemKind::Rejected.name()).then(|| ObjectReference {
+        api_version: Some("v1".to_owned()),
+        ..named("Namespace", &key.namespace)
+    });
+    Warning {
+        about: about(key, there),
+        related: znode.map(|path| named("Znode", path)).or(namespace),
+        reason,
+        note,
+    }
 }
 
 /// A reference to a Service, which need not exist.
@@ -70,21 +84,4 @@ fn about(key: &ServiceKey, there: Option<&ServiceThere>) -> ObjectReference {
         None => return ObjectReference { uid: None, resource_version: None, ..reference(key, "", "") },
     };
     reference(key, &version.uid, &version.resource_version)
-}
-
-/// Writes the Event of a warning that the planner has logged.
-fn record_event(events: &Events, Warning { about, related, reason, note }: Warning) {
-    if reason != ProblemKind::Rejected.name() {
-        return events.tell(about, related, EventType::Warning, reason, note);
-    }
-    // A namespace that is missing or terminating accepts no Events. Those about a Namespace are stored elsewhere.
-    let namespace = named("Namespace", about.namespace.as_deref().unwrap_or_default());
-    let namespace = ObjectReference { api_version: Some("v1".to_owned()), ..namespace };
-    let events = events.clone();
-    let write = async move {
-        if events.write(about.clone(), namespace.clone(), reason, note.clone()).await.is_err() {
-            events.tell(namespace, Some(about), EventType::Warning, reason, note);
-        }
-    };
-    tokio::spawn(write.in_current_span());
 }

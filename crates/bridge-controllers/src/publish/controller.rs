@@ -327,7 +327,7 @@ impl<O> Leader<O> {
         let news = if waits { self.origins.get(&owner).cloned() } else { self.origins.remove(&owner) };
         self.instruments.apply.plans.inc();
         let Some(mut change) = change else {
-            return self.reporter.refusals(&owner, &mut self.planner, &self.store);
+            return self.reporter.planned(&owner, true, &mut self.planner, &self.store);
         };
         let (changes, roots) = (&change.changes, &self.planner.roots);
         let lost = std::mem::take(&mut change.lost);
@@ -364,8 +364,9 @@ impl<O> Leader<O> {
             (End::Again, Some(received)) => drop(self.received.insert(owner.clone(), received)),
             (_, None) => {}
         }
+        let is_written = outcome.end == End::Done;
         self.planner.written(owner, outcome, now, |session| self.pool.owns(session));
-        self.reporter.refusals(owner, &mut self.planner, &self.store);
+        self.reporter.planned(owner, is_written, &mut self.planner, &self.store);
         ControlFlow::Continue(())
     }
 

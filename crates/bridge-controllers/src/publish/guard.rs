@@ -299,13 +299,13 @@ impl Guard {
         Resolution::new(resolver, partition)
     }
 
-    /// Records what a plan publishes for a Service, which may no longer exist.
+    /// Records what a plan publishes for a Service, which may no longer exist. Returns whether its request is new.
     pub(super) fn planned(
         &mut self,
         key: &ServiceKey,
         found: Option<(&Service, &[&Slice], &Resolution)>,
         now: Duration,
-    ) {
+    ) -> bool {
         let last_good = found.map(|(_, _, resolution)| &resolution.last_good).filter(|it| !it.is_empty());
         match found.filter(|(_, _, resolution)| resolution.wanted().next().is_some()) {
             None => self.endpoints.forget(key),
@@ -318,13 +318,21 @@ impl Guard {
             }
         }
         let record = last_good.and_then(json);
-        if self.last_good.get(key) != record.as_ref() {
-            self.changed.insert(service_key(key), record.clone());
-            match record {
-                None => self.last_good.remove(key),
-                Some(record) => self.last_good.insert(key.clone(), record),
-            };
+        if self.last_good.get(key) == record.as_ref() {
+            return false;
         }
+        let is_new = last_good.is_none_or(|now| !self.last_good(key).has_same_request(now));
+        self.changed.insert(service_key(key), record.clone());
+        match record {
+            None => self.last_good.remove(key),
+            Some(record) => self.last_good.insert(key.clone(), record),
+        };
+        is_new
+    }
+
+    /// Whether any leader has stored records. Release 0.2 stores none.
+    pub(super) fn has_records(&self) -> bool {
+        self.applied.is_some()
     }
 
     /// The guard for endpoints.

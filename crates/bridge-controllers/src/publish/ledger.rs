@@ -123,6 +123,9 @@ struct OwnerState {
     planned: BTreeSet<Refusal>,
     written: BTreeSet<Refusal>,
     reported: BTreeSet<Refusal>,
+    /// The uid of the Service, and whether it has changed since the last report.
+    uid: Option<Arc<str>>,
+    is_recreated: bool,
 }
 
 /// A change to write for one Service.
@@ -708,11 +711,24 @@ impl Ledger {
         was_ours.then_some(drift)
     }
 
-    /// The refusals reported last and the current ones, if they differ.
+    /// Records the uid of a Service. Returns whether it had another one.
+    pub(super) fn replace_uid(&mut self, owner: Owner, uid: &Arc<str>) -> bool {
+        let state = self.owners.entry(owner).or_default();
+        let is_recreated = state.uid.replace(Arc::clone(uid)).is_some_and(|before| before != *uid);
+        state.is_recreated |= is_recreated;
+        is_recreated
+    }
+
+    /// Whether the last report of this owner had a refusal.
+    pub(super) fn is_refused(&self, owner: &Owner) -> bool {
+        self.owners.get(owner).is_some_and(|state| !state.reported.is_empty())
+    }
+
+    /// The refusals reported last and the current ones, if they differ or the Service was re-created.
     pub(super) fn report(&mut self, owner: &Owner) -> Option<(BTreeSet<Refusal>, BTreeSet<Refusal>)> {
         let state = self.owners.get_mut(owner)?;
         let now: BTreeSet<_> = state.planned.union(&state.written).cloned().collect();
-        if now == state.reported {
+        if !std::mem::take(&mut state.is_recreated) && now == state.reported {
             return None;
         }
         Some((std::mem::replace(&mut state.reported, now.clone()), now))

@@ -32,6 +32,7 @@ mod registrations;
 mod report;
 mod standby;
 mod status;
+mod warnings;
 mod watch;
 mod write;
 

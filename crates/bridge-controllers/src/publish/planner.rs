@@ -62,6 +62,19 @@ pub(super) struct Planner {
     alarms: Deadlines<Alarm>,
     pub(super) audit: Audit,
     is_synced: bool,
+    /// The Services with a new request that has no Event yet.
+    unannounced: HashMap<ServiceKey, Request>,
+    /// Whether the previous leader has left leaves without records, so that their requests only seem new.
+    is_upgraded: bool,
+}
+
+/// A new request of a Service.
+#[derive(Debug)]
+struct Request {
+    /// Its directories, for a message.
+    directories: String,
+    /// See [`Planned::waits`].
+    waits: bool,
 }
 
 /// An owner that was planned.
@@ -141,6 +154,8 @@ impl Planner {
             alarms,
             audit,
             is_synced: false,
+            unannounced: HashMap::new(),
+            is_upgraded: false,
         }
     }
 
@@ -194,6 +209,7 @@ impl Planner {
             return false;
         }
         self.is_synced = true;
+        self.is_upgraded = !self.guard.has_records() && self.ledger.hosts().next().is_some();
         let published = || self.ledger.hosts().filter_map(|host| host.ip()).collect();
         let recorded = self.guard.synced((store, &self.exports), (&self.rules, &self.roots), published, now);
         // This is the order of the writes that a dry run prints.
@@ -313,7 +329,12 @@ impl Planner {
             }
         };
         let found = service.map(|service| (service, self.resolve(store, service, &slices, now)));
-        self.guard.planned(key, found.as_ref().map(|(service, it)| (*service, &slices[..], it)), now);
+        let planned = found.as_ref().map(|(service, it)| (*service, &slices[..], it));
+        let is_recreated =
+            service.is_some_and(|it| self.ledger.replace_uid(Owner::Service(key.clone()), &it.uid));
+        if self.guard.planned(key, planned, now) || is_recreated {
+            self.requested(key, planned.map(|(.., resolution)| resolution));
+        }
         if self.guard.endpoints().is_sliceless(key) {
             return None;
         }
@@ -323,6 +344,9 @@ impl Planner {
         desired.wake = desired.wake.into_iter().chain(wake).min();
         self.compare(store, key, &slices, &mut desired, now);
         self.directories.planned(key, &desired);
+        if let Some(request) = self.unannounced.get_mut(key) {
+            request.waits = desired.waits;
+        }
         match desired.draining.is_empty() {
             true => drop(self.draining.remove(key)),
             false => drop(self.draining.insert(key.clone(), desired.draining.clone())),
@@ -332,6 +356,28 @@ impl Planner {
             false => drop(self.first_ready.insert(key.clone(), std::mem::take(&mut desired.first_ready))),
         }
         Some(desired)
+    }
+
+    /// Records the new request of a Service, which may no longer exist.
+    fn requested(&mut self, key: &ServiceKey, resolution: Option<&Resolution>) {
+        let wanted = resolution.into_iter().flat_map(Resolution::wanted);
+        let directories =
+            wanted.filter_map(|it| it.target.directory(self.roots.0.get(&it.viewed.format)?).ok());
+        let directories: BTreeSet<_> = directories.map(|directory| directory.to_string()).collect();
+        if directories.is_empty() || (self.is_upgraded && !self.ledger.all_planned()) {
+            self.unannounced.remove(key);
+        } else {
+            let directories = Vec::from_iter(directories).join(", ");
+            self.unannounced.insert(key.clone(), Request { directories, waits: true });
+        }
+    }
+
+    /// The directories of a new request, once a complete plan has had no refusal. Each request is returned once.
+    pub(super) fn take_published(&mut self, key: &ServiceKey) -> Option<String> {
+        if self.unannounced.get(key)?.waits || self.ledger.is_refused(&Owner::Service(key.clone())) {
+            return None;
+        }
+        self.unannounced.remove(key).map(|request| request.directories)
     }
 
     /// Adds a refusal if endpoints register something else than the bridge would publish for them.

@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::runtime::events::EventType;
 use zoobridge_core::guard::HoldKind;
-use zoobridge_core::model::{GatedPod, ServiceKey};
+use zoobridge_core::model::{GatedPod, Known, MemberSource, Members, Service, ServiceKey};
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::Refusal;
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
 use super::planner::Planner;
+use super::warnings::warnings;
 use crate::groups;
-use crate::report::{Events, Holds, reference};
+use crate::report::{Events, Holds, Lasting, Warning, reference};
 
 /// The reports of one leader.
 pub(super) struct Reporter {
@@ -23,8 +23,10 @@ pub(super) struct Reporter {
     holds: [Holds; 2],
     /// The pod of this process, for Events about the bridge itself.
     own_pod: ServiceKey,
-    /// The failing writes for which an Event has been emitted.
-    failing: BTreeSet<FailedWrite>,
+    refused: Lasting<Owner>,
+    failing: Lasting<FailedWrite>,
+    /// The Leases of groups that were last seen missing.
+    missing: BTreeSet<ServiceKey>,
 }
 
 impl Reporter {
@@ -32,22 +34,74 @@ impl Reporter {
     pub(super) fn new(events: Events, pool: Pool, namespace: &str) -> Self {
         let name = std::env::var("POD_NAME").unwrap_or_else(|_| "zoobridge".to_owned());
         let holds = [HoldKind::Rules, HoldKind::Endpoints].map(|kind| Holds::new(kind, &pool, &events));
-        Reporter { events, pool, holds, own_pod: ServiceKey::new(namespace, &name), failing: BTreeSet::new() }
+        let (refused, failing) = (Lasting::new(&events), Lasting::new(&events));
+        let own_pod = ServiceKey::new(namespace, &name);
+        Reporter { events, pool, holds, own_pod, refused, failing, missing: BTreeSet::new() }
     }
 
-    /// Writes Events if the refusals of an owner have changed. Forgets an owner that no longer exists.
-    pub(super) fn refusals(&self, owner: &Owner, planner: &mut Planner, store: &Store) {
-        let service = owner.service().and_then(|key| store.service(key));
-        if service.is_none() && !matches!(owner, Owner::Group(_)) {
-            self.rejected_znodes(owner, &BTreeSet::new());
-            return planner.ledger.forget(owner);
+    /// Reports an owner that was planned. `is_written` is whether nothing of that plan remains to be written. Forgets an
+    /// owner that no longer exists.
+    pub(super) fn planned(&mut self, owner: &Owner, is_written: bool, planner: &mut Planner, store: &Store) {
+        let changed = planner.ledger.report(owner);
+        if let Some((before, now)) = &changed {
+            now.difference(before).for_each(|refusal| self.events.metrics().refusals.inc(refusal.reason()));
+            self.rejected_znodes(owner, now);
         }
-        let Some((before, now)) = planner.ledger.report(owner) else { return };
-        self.rejected_znodes(owner, &now);
-        if let Some(service) = service {
-            self.events.changed(service, &before, &now);
-        } else if let Owner::Group(source) = owner {
-            groups::report(&self.events, source, &before, &now);
+        match (owner, owner.service().and_then(|key| store.service(key))) {
+            (Owner::Group(source), _) => {
+                self.missing_lease(source, store);
+                changed.into_iter().for_each(|(before, now)| self.group(source, &before, &now));
+            }
+            (_, Some(service)) => {
+                changed.into_iter().for_each(|(before, now)| self.service(service, &before, &now));
+                if is_written && let Some(directories) = planner.take_published(&service.key) {
+                    self.published(service, format!("ready endpoints are published in {directories}"));
+                }
+            }
+            (_, None) => {
+                self.rejected_znodes(owner, &BTreeSet::new());
+                self.refused.remove(owner);
+                planner.ledger.forget(owner);
+            }
+        }
+    }
+
+    /// Warns about the new refusals of a Service, and writes a single Event when the last one is gone.
+    fn service(&mut self, service: &Service, before: &BTreeSet<Refusal>, now: &BTreeSet<Refusal>) {
+        let new = warnings(service, before, now);
+        new.iter().for_each(Warning::log);
+        self.refused.set(Owner::Service(service.key.clone()), new, warnings(service, &BTreeSet::new(), now));
+        if now.is_empty() && !before.is_empty() {
+            tracing::info!(service = %service.key, "everything that was refused is published now");
+            self.published(service, "everything that was asked for is published".to_owned());
+        }
+    }
+
+    fn published(&self, service: &Service, note: String) {
+        self.events.inform(
+            reference(&service.key, &service.uid, &service.resource_version),
+            "Published",
+            note,
+        );
+    }
+
+    /// Warns about each new refusal of a group.
+    fn group(&mut self, source: &MemberSource, before: &BTreeSet<Refusal>, now: &BTreeSet<Refusal>) {
+        let (members, warning) = (source.key(), |refusal| groups::warning(source, refusal));
+        let new: Vec<_> = now.difference(before).map(warning).collect();
+        new.iter().for_each(|Warning { reason, note, .. }| tracing::warn!(%members, reason, "{note}"));
+        self.refused.set(Owner::Group(source.clone()), new, now.iter().map(warning).collect());
+        if now.is_empty() && !before.is_empty() {
+            tracing::info!(%members, "everything that was refused is published now");
+        }
+    }
+
+    fn missing_lease(&mut self, source: &MemberSource, store: &Store) {
+        let MemberSource::Lease(lease) = source else { return };
+        if !matches!(store.members(source), Known::Known(Members::Lease(None))) {
+            self.missing.remove(lease);
+        } else if self.missing.insert(lease.clone()) {
+            tracing::warn!(%lease, "there is no such Lease, so its groups have no member");
         }
     }
 
@@ -75,7 +129,7 @@ impl Reporter {
         }
     }
 
-    /// Writes an Event when writes of readiness gates, of the Secret or of the state begin to fail.
+    /// Warns while writes of readiness gates, of the Secret or of the state fail.
     pub(super) fn failing_writes(&mut self, gate: Option<&(GatedPod, String)>) {
         let failures = self.pool.failures();
         failures.set(FailedWrite::Pod, "", gate.map(|(_, answer)| answer.clone()));
@@ -84,13 +138,13 @@ impl Reporter {
                 self.failing.remove(&kind);
                 continue;
             };
-            if self.failing.insert(kind) {
-                let about = match gate.filter(|_| kind == FailedWrite::Pod) {
-                    Some((pod, _)) => pod_reference(&pod.key, Some(&pod.uid)),
-                    None => pod_reference(&self.own_pod, None),
-                };
-                self.events.tell(about, None, EventType::Warning, "WriteFailed", answer);
-            }
+            let about = match gate.filter(|_| kind == FailedWrite::Pod) {
+                Some((pod, _)) => pod_reference(&pod.key, Some(&pod.uid)),
+                None => pod_reference(&self.own_pod, None),
+            };
+            let all = vec![Warning { about, related: None, reason: "WriteFailed", note: answer }];
+            let new = if self.failing.contains(&kind) { Vec::new() } else { all.clone() };
+            self.failing.set(kind, new, all);
         }
     }
 }

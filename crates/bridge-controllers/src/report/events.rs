@@ -1,43 +1,52 @@
-//! Writes Events on Services when their refusals change. This is best effort: nothing waits for an Event.
+//! Writes Events. One that already exists becomes a series, whichever replica has created it.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::Client;
-use kube::runtime::events::{Event, EventType, Recorder, Reporter};
+use k8s_openapi::api::events::v1::Event;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
+use kube::{Api, Client, ResourceExt};
+use serde_json::json;
 use tokio::sync::Semaphore;
 use tracing::Instrument;
 use zoobridge_core::guard::fingerprint;
-use zoobridge_core::model::{ANNOTATION_PREFIX, EnsembleName, Service, ServiceKey, ZnodePath};
-use zoobridge_core::publish::{Reason, Refusal};
+use zoobridge_core::model::{EnsembleName, ServiceKey};
+use zoobridge_io::clock::now_ms;
 use zoobridge_io::kubernetes::api_error::said;
 
 use super::metrics::{EventOutcome, ReportMetrics};
-use super::problems::{Warning, new_problems};
+use super::problems::Warning;
 
 /// Writes Events for one ensemble.
 #[derive(Clone)]
-pub struct Events {
-    recorder: Recorder,
+pub struct Events(Arc<Shared>);
+
+struct Shared {
+    client: Client,
+    /// The name of this replica.
+    instance: String,
     /// Limits the number of Events that are queued or in flight. Further ones are dropped; the log still has their
     /// text.
     room: Arc<Semaphore>,
     /// Limits the number of Events that are written at the same time.
-    turn: Arc<Semaphore>,
-    pub(crate) metrics: ReportMetrics,
+    turn: Semaphore,
+    metrics: ReportMetrics,
     /// The prefix of all notes.
     ensemble: String,
 }
 
 /// Enough for ten thousand Services with two refusals each. An Event takes 1 kB.
 const MAX_PENDING: usize = 20_000;
-/// If one change of a Service would cause more Events with the same reason, it causes one.
-const MAX_PER_REASON: usize = 4;
 const MAX_CONCURRENT: usize = 16;
-const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// The API server's limit for a note in bytes, minus some room for an ellipsis.
 const NOTE_BYTES: usize = 1_000;
+const CONTROLLER: &str = "zoobridge";
+const NORMAL: &str = "Normal";
+const WARNING: &str = "Warning";
 
 impl Events {
     /// Events for the first ensemble do not mention its name.
@@ -46,129 +55,109 @@ impl Events {
             true => String::new(),
             false => format!("ensemble {ensemble}: "),
         };
-        let reporter =
-            Reporter { controller: "zoobridge".to_owned(), instance: std::env::var("POD_NAME").ok() };
-        let (room, turn) = (Arc::new(Semaphore::new(MAX_PENDING)), Arc::new(Semaphore::new(MAX_CONCURRENT)));
-        Events { recorder: Recorder::new(client, reporter), room, turn, metrics, ensemble }
+        let instance = std::env::var("POD_NAME").unwrap_or_else(|_| CONTROLLER.to_owned());
+        let (room, turn) = (Arc::new(Semaphore::new(MAX_PENDING)), Semaphore::new(MAX_CONCURRENT));
+        Events(Arc::new(Shared { client, instance, room, turn, metrics, ensemble }))
     }
 
-    /// Writes a warning for every new refusal, and a single Event when the last one is gone. Thousands of znodes, names
-    /// or annotations may be refused for the same reason, so they share one Event.
-    pub fn changed(&self, service: &Service, before: &BTreeSet<Refusal>, now: &BTreeSet<Refusal>) {
-        for refusals in new_problems(before, now, Refusal::event_reason) {
-            refusals.iter().for_each(|refusal| self.metrics.refusals.inc(refusal.reason()));
-            let (mut notes, mut by_directory) = (Vec::new(), BTreeMap::<ZnodePath, Vec<&Refusal>>::new());
-            for &refusal in &refusals {
-                match refusal.path().filter(|_| refusal.annotation().is_none()).and_then(ZnodePath::parent) {
-                    Some(directory) => by_directory.entry(directory).or_default().push(refusal),
-                    None => notes.push((refusal, None)),
-                }
-            }
-            notes.extend(
-                by_directory.iter().map(|(directory, all)| (all[0], Some((directory, all.len() - 1)))),
-            );
-            if notes.len() > MAX_PER_REASON {
-                let (first, more) = (refusals[0], refusals.len() - 1);
-                let note = format!(
-                    "at least {more} more refusals have this reason (see `zoobridge explain`); the first: {first}"
-                );
-                self.refused(service, first, note, first.path());
-                continue;
-            }
-            for (first, others) in notes {
-                match others.filter(|(_, more)| *more > 0) {
-                    None => self.refused(service, first, first.to_string(), first.path()),
-                    Some((directory, more)) => {
-                        let note = format!("{first}; the same is true of {more} more znodes in {directory}");
-                        self.refused(service, first, note, Some(directory));
-                    }
-                }
-            }
-        }
-        if now.is_empty() && !before.is_empty() {
-            tracing::info!(service = %service.key, "everything that was refused is published now");
-            let note = "everything that was asked for is published".to_owned();
-            let about = reference(&service.key, &service.uid, &service.resource_version);
-            self.tell(about, None, EventType::Normal, "Published", note);
-        }
+    pub(crate) fn metrics(&self) -> &ReportMetrics {
+        &self.0.metrics
     }
 
-    /// Warns about a refusal. The references name the annotation and the znode.
-    fn refused(&self, service: &Service, refusal: &Refusal, note: String, znode: Option<&ZnodePath>) {
-        let about = ObjectReference {
-            field_path: refusal
-                .annotation()
-                .map(|annotation| format!("metadata.annotations[{ANNOTATION_PREFIX}{annotation}]")),
-            ..reference(&service.key, &service.uid, &service.resource_version)
+    /// Writes a Normal Event in the background. It is not retried.
+    pub(crate) fn inform(&self, about: ObjectReference, reason: &'static str, note: String) {
+        self.spawn(NORMAL, Warning { about, related: None, reason, note }, || {});
+    }
+
+    /// Writes a warning in the background, and calls `on_failure` if that fails.
+    pub(super) fn warn(&self, warning: Warning, on_failure: impl FnOnce() + Send + 'static) {
+        self.spawn(WARNING, warning, on_failure);
+    }
+
+    /// Writes a warning, and waits for it. The error is the API server's response.
+    pub(crate) async fn write(&self, warning: &Warning) -> Result<(), String> {
+        self.publish(WARNING, warning).await
+    }
+
+    fn spawn(&self, type_: &'static str, content: Warning, on_failure: impl FnOnce() + Send + 'static) {
+        let Ok(permit) = Arc::clone(&self.0.room).try_acquire_owned() else {
+            self.0.metrics.events.inc(EventOutcome::Dropped);
+            return on_failure();
         };
-        // The recorder would count other differences as a repetition, and keep the first note.
-        let is_difference = refusal.reason() == Reason::RegistrationDiffers;
-        let difference = is_difference.then(|| named("Difference", fingerprint([&note])));
-        let related = znode.map(|path| named("Znode", path)).or(difference);
-        Warning { about, related, reason: refusal.event_reason(), note }.report(self);
-    }
-
-    /// Writes an Event about an object, and optionally about a second one.
-    pub fn tell(
-        &self,
-        about: ObjectReference,
-        secondary: Option<ObjectReference>,
-        type_: EventType,
-        reason: &str,
-        note: String,
-    ) {
-        let Ok(permit) = Arc::clone(&self.room).try_acquire_owned() else {
-            return self.metrics.events.inc(EventOutcome::Dropped);
-        };
-        let (events, event) = (self.clone(), self.event(secondary, type_, reason, note));
+        let events = self.clone();
         let publish = async move {
             let _permit = permit;
-            let _ = events.publish(event, about).await;
+            if let Err(answer) = events.publish(type_, &content).await {
+                tracing::warn!("cannot write an Event: {answer}");
+                on_failure();
+            }
         };
         tokio::spawn(publish.in_current_span());
     }
 
-    /// Writes a warning about an object, and waits for it. The error is the API server's response.
-    pub async fn write(
-        &self,
-        about: ObjectReference,
-        secondary: ObjectReference,
-        reason: &str,
-        note: String,
-    ) -> Result<(), String> {
-        self.publish(self.event(Some(secondary), EventType::Warning, reason, note), about).await
+    async fn publish(&self, type_: &str, content: &Warning) -> Result<(), String> {
+        let _turn = self.0.turn.acquire().await;
+        let record = async {
+            let recorded = self.record(self.event(type_, content)).await;
+            match content.swapped_for_namespace() {
+                Some(swapped) if recorded.is_err() => self.record(self.event(type_, &swapped)).await,
+                _ => recorded,
+            }
+        };
+        // The box keeps the tasks small that wait for their turn.
+        let result = match Box::pin(tokio::time::timeout(TIMEOUT, record)).await {
+            Ok(result) => result.map_err(|error| said(&error)),
+            Err(_) => Err(format!("timed out after {TIMEOUT:?}")),
+        };
+        self.0.metrics.events.inc(if result.is_ok() { EventOutcome::Written } else { EventOutcome::Failed });
+        result
     }
 
-    fn event(
-        &self,
-        secondary: Option<ObjectReference>,
-        type_: EventType,
-        reason: &str,
-        note: String,
-    ) -> Event {
-        let mut note = format!("{}{note}", self.ensemble);
+    /// Creates an Event, or counts another occurrence, which renews its TTL.
+    async fn record(&self, event: Event) -> kube::Result<()> {
+        let namespace = event.metadata.namespace.as_deref().unwrap_or("default");
+        let api: Api<Event> = Api::namespaced(self.0.client.clone(), namespace);
+        match api.create(&PostParams::default(), &event).await {
+            Err(kube::Error::Api(status)) if status.code == 409 => {}
+            created => return created.map(drop),
+        }
+        let (name, params) = (event.name_any(), PatchParams::default());
+        // The bridge has no permission to get Events. An empty patch returns one, and changes nothing.
+        let series = api.patch(&name, &params, &Patch::Merge(json!({}))).await?.series;
+        let count = series.map_or(1, |series| series.count).saturating_add(1);
+        let patch = json!({"series": {"count": count, "lastObservedTime": event.event_time}});
+        api.patch(&name, &params, &Patch::Merge(patch)).await.map(drop)
+    }
+
+    /// An Event whose name depends on its content, but not on the version of its object.
+    fn event(&self, type_: &str, Warning { about, related, reason, note }: &Warning) -> Event {
+        let mut note = format!("{}{note}", self.0.ensemble);
         if note.len() > NOTE_BYTES {
-            let end = (0..=NOTE_BYTES).rev().find(|&end| note.is_char_boundary(end)).unwrap_or(0);
-            note.truncate(end);
+            note.truncate(note.floor_char_boundary(NOTE_BYTES));
             note.push('…');
         }
-        Event { type_, reason: reason.to_owned(), note: Some(note), action: "Publish".to_owned(), secondary }
-    }
-
-    async fn publish(&self, event: Event, about: ObjectReference) -> Result<(), String> {
-        let _turn = self.turn.acquire().await;
-        let published = tokio::time::timeout(TIMEOUT, self.recorder.publish(&event, &about)).await;
-        self.metrics.events.inc(match published {
-            Ok(Ok(())) => EventOutcome::Written,
-            Ok(Err(_)) | Err(_) => EventOutcome::Failed,
-        });
-        let answer = match published {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(error)) => said(&error),
-            Err(_) => format!("timed out after {TIMEOUT:?}"),
-        };
-        tracing::warn!("cannot write an Event: {answer}");
-        Err(answer)
+        let references = std::iter::once(about).chain(related);
+        let identity = references.flat_map(|it| [&it.kind, &it.name, &it.uid, &it.field_path]).flatten();
+        let hash = fingerprint(identity.map(String::as_str).chain([*reason, &note]));
+        let object = format!("{:.200}", about.name.as_deref().unwrap_or(CONTROLLER));
+        let name = format!("{}.{hash}", object.trim_end_matches(['.', '-']));
+        Event {
+            metadata: ObjectMeta {
+                name: Some(name),
+                namespace: about.namespace.clone(),
+                ..ObjectMeta::default()
+            },
+            event_time: Timestamp::from_millisecond(now_ms()).ok().map(MicroTime),
+            type_: Some(type_.to_owned()),
+            reason: Some((*reason).to_owned()),
+            action: Some("Publish".to_owned()),
+            note: Some(note),
+            regarding: Some(about.clone()),
+            related: related.clone(),
+            reporting_controller: Some(CONTROLLER.to_owned()),
+            reporting_instance: Some(self.0.instance.clone()),
+            ..Event::default()
+        }
     }
 }
 

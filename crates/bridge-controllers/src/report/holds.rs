@@ -7,13 +7,16 @@
 //! | confirm | [`Holds::confirmed`], [`Holds::changes`] | the controller applies the deletions |
 //! | expire, release | [`Holds::retain`], [`Holds::release`] | the record and its confirmation are deleted |
 
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
 use futures::{Stream, StreamExt};
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::runtime::events::EventType;
 use zoobridge_core::guard::{ActiveHold, Hold, HoldKind};
 use zoobridge_io::zookeeper::Pool;
 
 use super::events::{Events, named};
+use super::lasting::Lasting;
+use super::problems::Warning;
 use crate::driver::changes;
 
 /// A leader's holds of one kind.
@@ -21,12 +24,13 @@ use crate::driver::changes;
 pub(crate) struct Holds {
     pub(crate) kind: HoldKind,
     pool: Pool,
-    events: Events,
+    /// The Events of each subject.
+    lasting: Arc<Mutex<Lasting<String>>>,
 }
 
 impl Holds {
     pub(crate) fn new(kind: HoldKind, pool: &Pool, events: &Events) -> Self {
-        Holds { kind, pool: pool.clone(), events: events.clone() }
+        Holds { kind, pool: pool.clone(), lasting: Arc::new(Mutex::new(Lasting::new(events))) }
     }
 
     /// The current holds. Those of a new leader are inherited.
@@ -43,25 +47,31 @@ impl Holds {
         changes(self.pool.holds().subscribe()).map(drop)
     }
 
-    /// Begins or updates a hold. If it is new, each of the objects gets the warning `DeletionsHeld`.
+    /// Begins or updates a hold. Each of the objects has the warning `DeletionsHeld` as long as it lasts.
     pub(crate) fn set(&self, hold: &Hold, objects: impl IntoIterator<Item = ObjectReference>) {
-        if self.pool.holds().set(hold.clone()) {
-            let related = ObjectReference { uid: Some(hold.fingerprint.clone()), ..named("Hold", hold.id()) };
-            for about in objects {
-                let related = Some(related.clone());
-                self.events.tell(about, related, EventType::Warning, "DeletionsHeld", hold.note());
-            }
-        }
+        let related =
+            Some(ObjectReference { uid: Some(hold.fingerprint.clone()), ..named("Hold", hold.id()) });
+        let warning =
+            |about| Warning { about, related: related.clone(), reason: "DeletionsHeld", note: hold.note() };
+        let (all, mut lasting) = (Vec::from_iter(objects.into_iter().map(warning)), self.lasting());
+        // The Events of an inherited hold may be about to expire.
+        let is_new = self.pool.holds().set(hold.clone()) || !lasting.contains(&hold.subject);
+        lasting.set(hold.subject.clone(), if is_new { all.clone() } else { Vec::new() }, all);
     }
 
     /// Ends the hold of a subject, if there is one.
     pub(crate) fn release(&self, subject: &str) {
         self.pool.holds().release(self.kind, subject);
+        self.lasting().remove(&subject.to_owned());
     }
 
     /// Ends the holds of all subjects that `keep` rejects, such as a binding that is no longer configured.
     pub(crate) fn retain(&self, keep: impl Fn(&str) -> bool) {
         let ended = self.active().filter(|active| !keep(&active.hold.subject));
         ended.for_each(|active| self.release(&active.hold.subject));
+    }
+
+    fn lasting(&self) -> MutexGuard<'_, Lasting<String>> {
+        self.lasting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

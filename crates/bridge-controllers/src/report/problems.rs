@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::runtime::events::EventType;
 
 use super::events::Events;
 
-/// A warning about an object. The recorder counts Events that differ only in their notes as one, so the references
-/// must tell problems apart.
+/// A warning about an object.
+#[derive(Clone)]
 pub(crate) struct Warning {
     pub(crate) about: ObjectReference,
     pub(crate) related: Option<ObjectReference>,
@@ -40,9 +39,16 @@ impl Warning {
         tracing::warn!(service, reason = self.reason, "{}", self.note);
     }
 
-    /// Logs the warning, and writes its Event in the background.
+    /// Logs the warning about something that has happened once, and writes its Event in the background.
     pub(crate) fn report(self, events: &Events) {
         self.log();
-        events.tell(self.about, self.related, EventType::Warning, self.reason, self.note);
+        events.warn(self, || {});
+    }
+
+    /// The same warning about its related Namespace, if it has one. A namespace that is missing or terminating accepts
+    /// no Events, but those about a Namespace are stored in `default`.
+    pub(super) fn swapped_for_namespace(&self) -> Option<Warning> {
+        let about = self.related.clone().filter(|related| related.kind.as_deref() == Some("Namespace"))?;
+        Some(Warning { about, related: Some(self.about.clone()), ..self.clone() })
     }
 }

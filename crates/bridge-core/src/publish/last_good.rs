@@ -90,6 +90,14 @@ impl LastGood {
         self.0.is_empty()
     }
 
+    /// Whether both records have the same annotations of the Service, whatever its pods export.
+    pub fn has_same_request(&self, other: &LastGood) -> bool {
+        let annotations = |record: &LastGood| -> BTreeSet<_> {
+            record.0.values().flatten().map(|request| request.annotations.clone()).collect()
+        };
+        self.0.keys().eq(other.0.keys()) && annotations(self) == annotations(other)
+    }
+
     /// The source of exports with which the Service was published.
     pub(crate) fn source(&self) -> Source {
         let mut recorded = self.0.values().flatten().filter_map(|it| it.annotations.get(exports::ANNOTATION));
