@@ -11,6 +11,7 @@ use zoobridge::config::Config;
 use zoobridge::dev::local::{Local, RunningBridge};
 use zoobridge_io::zookeeper::CredentialStore;
 
+use crate::operators::Files;
 use crate::world::{World, config, eventually, session};
 
 async fn world() -> (World, Config) {
@@ -115,4 +116,21 @@ async fn a_foreign_member_stays_and_the_node_gets_an_event() {
     })
     .await;
     world.local.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_missing_lease_is_named_by_the_log_and_the_tools() {
+    let sides = crate::sides::Sides::new().await;
+    let files = Files::with(
+        &sides.kube,
+        sides.zookeeper(),
+        "rules: []\ngroups: [{path: /holder, lease: default/typo}]\n",
+    );
+    let bridge = files.bridge();
+    eventually(async || files.log().contains("there is no such Lease")).await;
+    for command in [&["explain", "lease/default/typo"][..], &["doctor"]] {
+        let (_, text) = files.run(command).await;
+        assert!(text.contains("there is no Lease default/typo"), "{text}");
+    }
+    bridge.stop().await;
 }

@@ -73,6 +73,21 @@ pub(super) fn explain_members(
     }
     let refusals = observed.dry_run_result.refusals.get(&key);
     let refusals = refusals.into_iter().flatten().map(Refused::from);
-    let refusals = refusals.chain(super::explain::failing_writes(&key, false, observed)).collect();
+    let refusals = refusals.chain(super::explain::failing_writes(&key, false, observed));
+    let refusals = refusals.chain(missing_holder(source, &observed.store)).collect();
     Ok(Explanation { service: key.to_string(), imported: false, publications, refusals, import: None }.into())
+}
+
+/// Why the groups of a Lease are empty, if it does not exist or has no holder.
+pub(super) fn missing_holder(source: &MemberSource, store: &Store) -> Option<Refused> {
+    let (MemberSource::Lease(key), Known::Known(Members::Lease(lease))) = (source, store.members(source))
+    else {
+        return None;
+    };
+    let message = match lease {
+        None => format!("there is no Lease {key}"),
+        Some(lease) if lease.holder.is_none() => format!("the Lease {key} has no holder"),
+        Some(_) => return None,
+    };
+    Some(Refused { reason: "Missing", message })
 }

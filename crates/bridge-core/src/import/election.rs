@@ -44,6 +44,11 @@ pub(super) fn leader(leaves: &BTreeMap<String, Leaf>) -> Option<(&String, &Leaf)
     first.or_else(unmarked)
 }
 
+/// Whether a znode with this name can lead.
+pub(super) fn is_participant(name: &str) -> bool {
+    sequence(name).is_some() || ends_in_digits(name)
+}
+
 /// The sequence number after a marker, as text.
 fn sequence(name: &str) -> Option<&str> {
     let after_marker = |marker: &&str| name.rfind(marker).map(|at| &name[at + marker.len()..]);

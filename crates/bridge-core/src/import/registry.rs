@@ -9,7 +9,7 @@ use zk_wire::stat::Stat;
 
 use super::Reason;
 use super::config::Import;
-use super::election::leader;
+use super::election::{is_participant, leader};
 use super::resolved::{Lookup, Resolved, Unresolved};
 use crate::format::{Format, MAX_RECORD_BYTES, Overrides, Registered, Unreadable, former_dubbo_service};
 use crate::model::{Host, HostName, Known, ZnodePath};
@@ -143,6 +143,10 @@ impl Leaf {
                 reason: Reason::Unreadable,
                 why: unreadable.to_string(),
             })),
+            Ok(Registered { service, .. }) if import.election && !is_static && !is_participant(name) => {
+                let why = "it has no sequence number, so it takes no part in the election; import it without `election`";
+                Some(Err(Denied { service, reason: Reason::Unreadable, why: why.to_owned() }))
+            }
             Ok(registered) => {
                 let protocols = import.format.protocols(name, data);
                 let service = registered.service.clone();

@@ -498,6 +498,14 @@ fn elects(addresses: &[&str]) -> Registry {
     registry
 }
 
+#[test]
+fn an_ephemeral_without_a_sequence_number_is_refused_in_an_election() {
+    let (registry, stat) = (elects(&[]), Stat { ephemeral_owner: SessionId(1), ..Stat::default() });
+    let read = |name| Leaf::read(registry.import(), "orders", name, &stat, b"10.0.0.1:80");
+    assert!(read("master").refusal().unwrap().why.contains("no sequence number"));
+    assert_eq!(read("n_0000000001").refusal(), None);
+}
+
 /// Invariant (imports): The Service of an election never has two endpoints.
 #[test]
 fn a_service_of_an_election_never_has_two_endpoints() {

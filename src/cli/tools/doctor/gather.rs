@@ -28,6 +28,7 @@ use zoobridge_io::zookeeper::{Access, read_failures, read_holds, stored_holds};
 use super::super::bindings;
 use super::super::diff::op_and_path;
 use super::super::history::last_expiry;
+use super::super::members::missing_holder;
 use super::super::observed::{ObservedState, leader_name, session};
 use super::facts::{Cluster, Directory, Ensemble, Granted, Known, Needs, Published, Server, Session};
 use super::voters::voters;
@@ -204,7 +205,11 @@ async fn published(config: &Config, client: &Client, namespace: &str) -> anyhow:
         let still = waiting(&ObservedState::read(config, client, namespace).await?);
         first.retain(|write| still.contains(write));
     }
+    let empty_groups = config.groups_here().0.into_iter().filter_map(|group| {
+        Some((group.path.to_string(), missing_holder(&group.source(), &observed.store)?.message))
+    });
     let mut published = Published {
+        empty_groups: empty_groups.collect(),
         sessions: observed.ours.len(),
         waiting: first,
         refused: observed.dry_run_result.refusals.keys().map(ToString::to_string).collect(),

@@ -369,11 +369,12 @@ fn connections(servers: &[Server], sessions: Option<usize>, needs: &Needs) -> Ch
 
 fn publishing(published: &Known<Published>) -> Vec<Check> {
     let endpoints = "endpoints";
-    let Published { services: count, waiting, refused, refused_bindings, rootless_imports, .. } =
-        match published {
-            Ok(published) => published,
-            Err(why) => return vec![Check::new(endpoints, Verdict::CannotTell, why)],
-        };
+    let Published {
+        services: count, waiting, refused, refused_bindings, rootless_imports, empty_groups, ..
+    } = match published {
+        Ok(published) => published,
+        Err(why) => return vec![Check::new(endpoints, Verdict::CannotTell, why)],
+    };
     let mut checks = vec![match waiting.is_empty() {
         true => Check::ok(endpoints, format!("{count} Services are published and in sync")),
         false => {
@@ -392,6 +393,10 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
         let remedy = format!("`zoobridge explain {first}` shows what is refused, and why");
         checks.push(Check::new(name, Verdict::Warning, found).remedy(remedy));
     }
+    checks.extend(empty_groups.iter().map(|(path, found)| {
+        Check::new(format!("group {path}"), Verdict::Warning, found)
+            .remedy("check `lease` in the configuration, and that the application runs")
+    }));
     checks.extend(rootless_imports.iter().map(|import| {
         let found = "its root does not exist or is not readable, so its endpoints are not updated";
         Check::new(format!("import {import}"), Verdict::Warning, found).remedy(
