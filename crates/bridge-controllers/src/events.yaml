@@ -146,6 +146,9 @@ bindings:
   - reason: ChangeReplaced
     meaning: Both sides changed a key, and one change overwrote the other.
     remedy: Run the command in the Event. If the overwritten value was right, set it again.
+  - reason: ChangeUndone
+    meaning: A write set a key back to its value from before the other side's last change, as `helm upgrade` may.
+    remedy: If the undone value was right, put it into the manifest. The command in the Event shows it.
   - reason: Undecided
     meaning: Both sides changed a key and `wins` is `nobody`, or they differ since one side was re-created or restored.
     remedy: Make both sides equal.

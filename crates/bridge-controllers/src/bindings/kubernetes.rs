@@ -9,15 +9,17 @@ use bytes::Bytes;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use serde_json::{Map, Value, json};
-use zoobridge_core::bindings::{Binding, Digest, Object, ObjectWrite};
+use zoobridge_core::bindings::{Binding, Digest, Metadata, Object, ObjectWrite};
 use zoobridge_core::model::ANNOTATION_PREFIX;
 use zoobridge_io::kubernetes::api_error::said;
 
+use super::ownership::Ownership;
+
 /// The annotation with the mark of the last revision that was written.
 const MARK: &str = "binding";
-const FIELD_MANAGER: &str = "zoobridge";
+pub(super) const FIELD_MANAGER: &str = "zoobridge";
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum length of our own marks. A revision stores the mark, so a longer one is replaced by its hash.
 const MAX_MARK: usize = 128;
@@ -44,15 +46,15 @@ pub(super) fn secrets(client: &Client, binding: &Binding) -> Api<Secret> {
     Api::namespaced(client.clone(), &binding.namespace)
 }
 
-fn annotation() -> String {
+pub(super) fn annotation() -> String {
     format!("{ANNOTATION_PREFIX}{MARK}")
 }
 
-/// Reads the object as it is now, with the last field manager other than the bridge; `None` if it does not exist.
+/// Reads the object as it is now, with its managers; `None` if it does not exist.
 pub(super) async fn read(
     client: &Client,
     binding: &Binding,
-) -> Result<Option<(Object, Option<String>)>, KubernetesError> {
+) -> Result<Option<(Object, Ownership)>, KubernetesError> {
     let name = binding.object_name();
     let reading = async {
         Ok(if binding.is_secret() {
@@ -70,10 +72,8 @@ fn object(
     metadata: ObjectMeta,
     text: Option<BTreeMap<String, String>>,
     binary: Option<BTreeMap<String, ByteString>>,
-) -> (Object, Option<String>) {
-    let managers = metadata.managed_fields.into_iter().flatten();
-    let others = managers.filter(|entry| entry.manager.as_deref() != Some(FIELD_MANAGER));
-    let manager = others.max_by_key(|entry| entry.time.clone()).and_then(|entry| entry.manager);
+) -> (Object, Ownership) {
+    let ownership = Ownership::of(&metadata);
     let mark = metadata.annotations.and_then(|mut all| all.remove(&annotation()));
     let is_plain = |mark: &str| mark.len() <= MAX_MARK && mark.bytes().all(|byte| byte.is_ascii_graphic());
     let binary = binary.unwrap_or_default();
@@ -87,16 +87,18 @@ fn object(
         binary: binary_keys,
         mark: mark.map(|mark| if is_plain(&mark) { mark } else { Digest::of(mark.as_bytes()).to_string() }),
     };
-    (object, manager)
+    (object, ownership)
 }
 
-/// Writes some keys of an object, if it still has the version that was read; `there` is `None` if there was none. With
-/// `dry_run` the API server only validates the write. Only the bridge itself passes a `mark`.
+/// Writes some keys of an object, if it still has the version that was read; `there` is `None` if there was none, and
+/// the new one gets `metadata`. With `dry_run` the API server only validates the write.
+/// Only the bridge itself passes a `mark`.
 pub(super) async fn write(
     client: &Client,
     binding: &Binding,
     there: Option<&Object>,
     write: &ObjectWrite,
+    metadata: Option<&Metadata>,
     mark: Option<&str>,
     dry_run: bool,
 ) -> Result<(), KubernetesError> {
@@ -109,7 +111,10 @@ pub(super) async fn write(
         } else if there.is_some() {
             config_maps(client, binding).patch(name, &patch, &Patch::Merge(&body)).await.map(drop)
         } else {
-            let new = serde_json::from_value(body).map_err(kube::Error::SerdeError)?;
+            let mut new: ConfigMap = serde_json::from_value(body).map_err(kube::Error::SerdeError)?;
+            let Metadata { labels, annotations, .. } = metadata.cloned().unwrap_or_default();
+            new.labels_mut().extend(labels);
+            new.annotations_mut().extend(annotations);
             config_maps(client, binding).create(&PostParams { field_manager, dry_run }, &new).await.map(drop)
         }
     };
@@ -123,6 +128,33 @@ pub(super) async fn write(
         }
         _ => failure(&error, said(&error)),
     })
+}
+
+/// Gives up the ownership of the fields that the bridge has written, unless the object has changed since it was read.
+/// A failure is only logged, since it affects no value.
+pub(super) async fn release(client: &Client, binding: &Binding, there: &Object, ownership: &Ownership) {
+    let Some(entries) = &ownership.released else { return };
+    let body = Patch::Merge(
+        json!({"metadata": {"resourceVersion": there.resource_version, "managedFields": entries}}),
+    );
+    let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+    let writing = async {
+        match binding.is_secret() {
+            true => secrets(client, binding).patch(binding.object_name(), &params, &body).await.map(drop),
+            false => {
+                config_maps(client, binding).patch(binding.object_name(), &params, &body).await.map(drop)
+            }
+        }
+    };
+    let answer = match in_time(writing).await {
+        Ok(Ok(())) => return,
+        Ok(Err(kube::Error::Api(status))) if matches!(status.code, 404 | 409) => return,
+        // The message may quote a value of a Secret.
+        Ok(Err(kube::Error::Api(status))) => format!("{} ({})", status.reason, status.code),
+        Ok(Err(error)) => said(&error),
+        Err(error) => error.to_string(),
+    };
+    tracing::warn!("cannot update managedFields, so a server-side apply may report a conflict: {answer}");
 }
 
 async fn in_time<T>(

@@ -16,6 +16,7 @@ mod controller;
 mod failures;
 mod history;
 mod kubernetes;
+mod ownership;
 mod prune;
 mod read;
 mod report;

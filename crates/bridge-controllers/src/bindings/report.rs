@@ -86,6 +86,26 @@ impl Reporter {
         self.warning(None, Some(number), reason, text).report(&self.events);
     }
 
+    /// Writes the Event about the changes of a revision that undo the other side's last change. `manager` is the last
+    /// writer of the object.
+    pub(super) fn undone(&self, number: u64, undoing: &[Change], manager: Option<&str>) {
+        let Some(Change { key, from, .. }) = undoing.first() else { return };
+        let (object, path) = (self.binding.object(), &self.binding.path);
+        let what = match from {
+            Some(Side::Kubernetes) => {
+                let manager = manager.map(|name| format!(" by field manager {name}")).unwrap_or_default();
+                format!("a write to the {object}{manager} has undone the last change in {path}")
+            }
+            _ => format!("a write in {path} has undone the last change in the {object}"),
+        };
+        let text = format!(
+            "key {key}: {what}; {}{}",
+            self.remedy(number),
+            more(undoing.len() - 1, "the revision has")
+        );
+        self.warning(Some(key), Some(number), "ChangeUndone", &text).report(&self.events);
+    }
+
     fn warning(&self, key: Option<&str>, revision: Option<u64>, reason: &'static str, text: &str) -> Warning {
         let name = &self.binding.name;
         let related = revision.map(|number| named("Revision", format!("{name}/{number}")));

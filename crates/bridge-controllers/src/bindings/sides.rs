@@ -17,6 +17,7 @@ use zoobridge_io::zookeeper::Ensemble;
 
 use super::history::{History, Recorded};
 use super::kubernetes::{self, KubernetesError};
+use super::ownership::Ownership;
 use super::read::{self, ReadError, Tree};
 use super::znodes;
 
@@ -25,8 +26,7 @@ pub struct Sides {
     pub(super) terms: Terms,
     pub(super) object: Option<Object>,
     pub(super) znodes: Option<Znodes>,
-    /// The last field manager of the object, other than the bridge.
-    pub(super) manager: Option<String>,
+    pub(super) ownership: Ownership,
     path_czxid: Option<i64>,
     /// See [`Observed::exposed`].
     exposed: BTreeMap<String, String>,
@@ -105,12 +105,12 @@ impl Sides {
             reason: matches!(error, KubernetesError::Refused(_)).then_some(Reason::Missing),
             text: format!("cannot read the {}: {error}", binding.object()),
         })?;
-        let (object, manager) = object.unzip();
+        let (object, ownership) = object.unzip();
         let (znodes, path_czxid, exposed) = match tree {
             Some(Tree { znodes, czxid, exposed }) => (Some(znodes), Some(czxid), exposed),
             None => (None, None, BTreeMap::new()),
         };
-        Ok(Sides { terms, object, znodes, manager: manager.flatten(), path_czxid, exposed })
+        Ok(Sides { terms, object, znodes, ownership: ownership.unwrap_or_default(), path_czxid, exposed })
     }
 
     /// The values in Kubernetes, by key.
@@ -229,7 +229,10 @@ impl Sides {
         wanted.retain(|key, value| there.get(key) != Some(value));
         if !wanted.is_empty() || !remove.is_empty() {
             let write = ObjectWrite { set: wanted, remove };
-            kubernetes::write(client, binding, self.object.as_ref(), &write, None, false).await?;
+            kubernetes::write(client, binding, self.object.as_ref(), &write, None, None, false).await?;
+            if let Ok(Some((object, ownership))) = kubernetes::read(client, binding).await {
+                kubernetes::release(client, binding, &object, &ownership).await;
+            }
         }
         self.restore_znodes(session, Agreed::new(), deleted, shared).await
     }

@@ -11,7 +11,7 @@ use zoobridge_core::bindings::{
     Binding, Cause, Checkpoint, Decision, Digest, Memory, Observed, Plan, Reason, Revision, Side, Subject,
     Verdict, Wins, Written, reconcile,
 };
-use zoobridge_core::rules::Rules;
+use zoobridge_core::rules::{self, Rules};
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::zookeeper::{Pool, WriteError};
 
@@ -157,7 +157,7 @@ impl BindingState {
             .ok()
             .flatten()
             .ok_or(RoundError::Detached)?;
-        let Binder { ensemble, client, policy, .. } = &*self.binder;
+        let Binder { ensemble, client, policy, .. } = &*Arc::clone(&self.binder);
         let sides = Sides::read_as(ensemble, client, &session, &self.binding, *policy).await?;
         let mut history = History::read(&session, self.pool.own(), &self.binding.name).await?;
         if sides.object.is_none() && history.last.is_some() && !progress.has_waited {
@@ -173,7 +173,12 @@ impl BindingState {
         let confirmed = self.holds.confirmed().find(|it| it.hold.subject == self.binding.name);
         let confirmed = confirmed.map(|it| it.hold.fingerprint);
         let observed = Observed { confirmed: confirmed.as_deref(), ..sides.observed(&history, written) };
-        let decision = reconcile(observed, &mut self.memory);
+        let mut decision = reconcile(observed, &mut self.memory);
+        let written_object =
+            sides.object.as_ref().filter(|_| self.binding.direction != rules::Direction::ToZookeeper);
+        if written_object.is_some() && !self.binding.is_secret() {
+            decision.checkpoint.metadata = Some(sides.ownership.metadata.clone());
+        }
         if progress.is_audit && (!decision.plan.znodes.is_empty() || decision.plan.object.is_some()) {
             self.binder.metrics.audit_found(Direction::Bindings);
             tracing::warn!(path = %self.binding.path, "the audit found a change that no watch had reported");
@@ -183,6 +188,10 @@ impl BindingState {
         }
         let Decision { plan: Plan { mut problems, .. }, checkpoint, verdict, .. } = decision;
         history.update(&self.pool, checkpoint, false).await?;
+        if let Some(object) = written_object.filter(|_| sides.ownership.released.is_some()) {
+            self.pool.leads().await;
+            kubernetes::release(client, &self.binding, object, &sides.ownership).await;
+        }
         match verdict {
             Verdict::Wait(milliseconds) => return Ok(Next::Wait(Duration::from_millis(milliseconds))),
             Verdict::Hold(held) => self.holds.set(&held.hold(&self.binding), [self.reporter.reference(None)]),
@@ -221,12 +230,12 @@ impl BindingState {
 
     async fn execute(
         &mut self,
-        Decision { plan, checkpoint, accident, .. }: Decision,
+        Decision { plan, checkpoint, accident, undoing, .. }: Decision,
         sides: &Sides,
         history: &mut History,
         session: &Session,
     ) -> Result<Next, RoundError> {
-        let there = sides.object.as_ref();
+        let (there, metadata) = (sides.object.as_ref(), checkpoint.metadata.clone());
         let Plan { znodes: writes, object, revision: Some(revision), texts, .. } = plan else {
             return Ok(Next::Again);
         };
@@ -237,7 +246,17 @@ impl BindingState {
             // The fence does not protect Kubernetes, so first make sure that we lead.
             self.pool.leads().await;
             // Dry run: a write that Kubernetes would reject must not be recorded as agreed.
-            match kubernetes::write(&self.binder.client, &self.binding, there, write, None, true).await {
+            match kubernetes::write(
+                &self.binder.client,
+                &self.binding,
+                there,
+                write,
+                metadata.as_ref(),
+                None,
+                true,
+            )
+            .await
+            {
                 Ok(()) => {}
                 Err(KubernetesError::Changed) => return Ok(changed()),
                 // A webhook that is down causes a 500 or a timeout. That must not block the other direction.
@@ -282,13 +301,22 @@ impl BindingState {
         if let Some(accident) = accident {
             self.reporter.accident(accident.reason(), number, &accident.describe(&sides.terms));
         }
+        self.reporter.undone(number, &undoing, sides.ownership.manager.as_deref());
         let mut next = Next::Again;
         let mut written = Written::Yes;
         if let Some(write) = &object {
             self.pool.leads().await;
             let mark = recorded.revision.new_mark(&self.binding.name, number);
-            match kubernetes::write(&self.binder.client, &self.binding, there, write, Some(&mark), false)
-                .await
+            match kubernetes::write(
+                &self.binder.client,
+                &self.binding,
+                there,
+                write,
+                metadata.as_ref(),
+                Some(&mark),
+                false,
+            )
+            .await
             {
                 Ok(()) => self
                     .binder
@@ -347,7 +375,7 @@ impl BindingState {
             return;
         }
         let other = match self.binding.wins() {
-            Wins::Zookeeper => sides.manager.as_ref().map(|name| format!("field manager {name}")),
+            Wins::Zookeeper => sides.ownership.manager.as_ref().map(|name| format!("field manager {name}")),
             _ => writers::others(session, self.pool.own(), &self.binding.path).await,
         };
         let other = other.unwrap_or_else(|| "unknown".to_owned());

@@ -531,3 +531,34 @@ fn the_bridge_stops_writing_a_key_that_another_writer_keeps_reverting() {
     world.set(Side::Kubernetes, "k0", "new");
     assert_eq!((reasons(&world.settle()), &world.values(Side::Zookeeper)["k0"][..]), (vec![], &b"new"[..]));
 }
+
+#[test]
+fn a_change_that_undoes_the_other_sides_last_change_is_detected() {
+    let (k, z) = (Side::Kubernetes, Side::Zookeeper);
+    let mut world = World::new(Direction::Both, Wins::Kubernetes, numbered(2));
+    world.round(false);
+    for (step, (side, key, value, undoes)) in [
+        (z, "k0", Some("a"), false),
+        (z, "k0", Some("b"), false),
+        (k, "k1", Some("a"), false),
+        (k, "k0", Some("v0"), true),
+        (z, "k0", Some("b"), true),
+        (z, "k0", Some("v0"), false),
+        (k, "k0", Some("c"), false),
+        (z, "new", Some("a"), false),
+        (k, "new", None, true),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        match value {
+            Some(value) => world.set(side, key, value),
+            None => world.delete(side, key),
+        }
+        // Without a leader's memory, and so without its wait for further deletions.
+        world.memory = Memory::default();
+        assert_eq!(world.round(false).undoing.len(), usize::from(undoes), "step {step}");
+    }
+    world.edit(z, |values| values.extend(numbered(1_000)));
+    assert_eq!(world.round(false).checkpoint.edits.len(), 64);
+}

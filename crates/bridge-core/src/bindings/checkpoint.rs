@@ -1,9 +1,12 @@
 //! The state that is stored beside the last revision. Unlike a revision it can be updated in place.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::guard::Removal;
 use super::revision::{Revision, Written};
+use super::undo::Edit;
 
 /// The state that the next leader needs in addition to the agreed values. Release 0.2 stores none, and ignores it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +22,21 @@ pub struct Checkpoint {
     pub removal: Option<Removal>,
     /// A revision that replaced changes and has no Event yet, and whether it reached the object.
     pub unreported: Option<(u64, Written)>,
+    /// What a re-created ConfigMap gets.
+    pub metadata: Option<Metadata>,
+    /// With both directions: the last changes of the most recently changed keys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub edits: Vec<Edit>,
+}
+
+/// The labels and annotations of a ConfigMap.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Metadata {
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+    /// Its annotations.
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// The last revision of a binding.

@@ -32,6 +32,7 @@ mod state;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod undo;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +47,7 @@ pub use revision::{Agreed, Change, Lost, Revision, Written};
 pub use state::{Object, Refusals, Znode, Znodes};
 pub use terms::Terms;
 
-pub use checkpoint::{Checkpoint, Last};
+pub use checkpoint::{Checkpoint, Last, Metadata};
 pub use guard::{Held, Verdict};
 pub use problem::Cause;
 pub use readers::Readers;

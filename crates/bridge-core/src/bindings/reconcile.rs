@@ -8,10 +8,10 @@ use super::contention::Contention;
 use super::guard::{Debounce, Pending, Verdict};
 use super::planner::{Limits, plan_within};
 use super::problem::{Cause, Subject};
-use super::revision::{Agreed, Revision};
+use super::revision::{Agreed, Change, Revision};
 use super::state::{Object, Refusals, Znodes};
 use super::terms::Terms;
-use super::{Fate, Plan};
+use super::{Fate, Plan, undo};
 use crate::rules::Direction;
 
 /// Both sides and the history, as they were read.
@@ -60,6 +60,8 @@ pub struct Decision {
     pub verdict: Verdict,
     /// An accident that deserves an Event once the revision is recorded.
     pub accident: Option<Accident>,
+    /// The changes that undo the other side's last change. They deserve an Event too.
+    pub undoing: Vec<Change>,
 }
 
 impl Memory {
@@ -152,7 +154,7 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     let deleted = changes.filter(|change| change.from.is_some() && change.now.is_none()).count();
     // The evidence of an accident must stay until a revision has dealt with it.
     let is_current = plan.revision.is_some() || (accidents.is_empty() && observed.last_in_scope().is_some());
-    let checkpoint = match is_current {
+    let mut checkpoint = match is_current {
         false => stored,
         true => Checkpoint {
             uid: object.map(|it| it.uid.clone()),
@@ -163,13 +165,21 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
             path_czxid: observed.path_czxid,
             removal: pending.after(&verdict, removal, agreed.len(), deleted, now_ms),
             unreported: stored.unreported,
+            metadata: observed.last_in_scope().and(stored.metadata),
+            edits: observed.last_in_scope().map_or_else(Vec::new, |_| stored.edits),
         },
     };
+    // The first revision, and one after an accident, only copy what a side lacks.
+    let has_edits = terms.binding.direction == Direction::Both
+        && observed.last_in_scope().is_some()
+        && accidents.is_empty();
+    let edited = plan.revision.as_ref().filter(|_| has_edits);
+    let undoing = edited.map(|revision| undo::record(&mut checkpoint.edits, revision)).unwrap_or_default();
     let is_edit = |accident: &Accident| {
         terms.binding.direction == Direction::ToZookeeper && *accident == Accident::ObjectRecreated
     };
     let differs =
         !plan.problems.is_empty() || plan.fates.values().any(|fate| matches!(fate, Fate::Copied { .. }));
     let accident = accidents.into_iter().find(|accident| differs && !is_edit(accident));
-    Decision { plan, checkpoint, verdict, accident }
+    Decision { plan, checkpoint, verdict, accident, undoing }
 }
