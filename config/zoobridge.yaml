@@ -123,8 +123,8 @@ deletionGuard:
 coalesceFor: 1s
 
 # Who may publish what. What no rule grants is not published, and the Service gets an Event. (must be set)
-# Patterns are shell globs: * ? [a-z]. The bridge reloads the rules when the file changes; all other keys
-# need a restart.
+# Patterns are shell globs: * ? [a-z]. The bridge reloads the rules and the bindings when the file changes; all
+# other keys need a restart.
 rules:
   # Services of the shop may ask, by annotation, for any format under any name.
   - namespaces: ["shop", "shop-*"]
@@ -169,8 +169,10 @@ rules:
     ensembles: [legacy]
     formats: []
     bindings:
-      # Each with everything below it. Patterns are shell globs. (must be set)
+      # Each with everything below it. Patterns are shell globs, with {namespace} and {name}. (must be set)
       paths: [/config]
+      # Only these children of exactly these paths, so that bindings can share a path. By default all.
+      # keys: ["{namespace}.*"]
       # to-zookeeper, to-kubernetes or both; both grants the other two as well.
       directions: [both]
       # The Secrets that may be bound, by their exact names.
@@ -265,12 +267,20 @@ bindings:
     # The znode that the others are below. (must be set)
     path: /config/orders
     # documents: each key is a child of the path. properties: a.b is a/b or a.b, as Spring Cloud reads it.
+    # tree: a_x2F_b is a/b.
     form: documents
+    # With properties and to-zookeeper: expands application.yml and application.properties.
+    expand: false
+    # Patterns for the children of the path that are bound. By default all that are granted.
+    # keys: ["orders.*"]
     # Which side the bridge writes: to-zookeeper, to-kubernetes or both. (must be set)
     direction: both
     # Whose value wins if both sides have changed: kubernetes, zookeeper or nobody. By default nobody; with one
     # direction, the side that is not written.
     wins: nobody
+
+# Whether ConfigMaps with the label zoobridge.io/bind may ask for bindings (docs/guides/configmaps.md).
+bindByLabel: false
 
 # Additional ensembles. Each has its own znodes, sessions, fence and Secret, so that a failure at one does not block the
 # others. Rules and imports say what goes where (docs/guides/multiple-ensembles.md). None by default.

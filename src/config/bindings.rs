@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use zoobridge_core::bindings::Binding;
+use zoobridge_core::bindings::{Binding, Placement, Spec};
 use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::rules::Direction;
@@ -15,6 +15,35 @@ impl Config {
         self.bindings.iter().filter(|binding| binding.ensemble == self.ensemble)
     }
 
+    /// The bindings of all ensembles, with their options and grants.
+    fn specs(&self) -> Vec<Spec> {
+        let specs = self.rules.bindings(&self.ensemble, &self.bindings);
+        specs.into_iter().map(|spec| spec.granted_by(&self.rules)).collect()
+    }
+
+    /// Decides what this ensemble does with the binding that a ConfigMap asks for. Call it on a result of
+    /// [`Config::each`]. The first ensemble refuses those of an ensemble for which there is no rule.
+    pub(crate) fn place(&self, binding: &Binding) -> Placement {
+        let Binding { ensemble, path, .. } = binding;
+        if *ensemble != self.ensemble {
+            let is_known =
+                ensemble.is_default() || self.rules.list.iter().any(|it| it.ensembles.contains(ensemble));
+            return match is_known || !self.ensemble.is_default() {
+                true => Placement::Elsewhere,
+                false => Placement::Invalid(format!(
+                    "no rule names the ensemble {ensemble}; correct zoobridge.io/ensemble"
+                )),
+            };
+        }
+        let mut roots = self.paths.all();
+        let of_root = roots
+            .find_map(|(key, root)| Some(format!("overlaps {key}{}", root_conflict(&key, &root, binding)?)));
+        match of_root.or_else(|| self.misplaced(binding)) {
+            Some(reason) => Placement::Invalid(format!("the path {path} {reason}")),
+            None => Placement::Here,
+        }
+    }
+
     /// Checks the bindings: their names, that no two write the same target, and that none writes where the bridge
     /// registers.
     pub(super) fn check_bindings(&self) -> Vec<ConfigError> {
@@ -22,12 +51,27 @@ impl Config {
         let mut value = |key: String, value: &str, reason: String| {
             invalid.push(ConfigError::Value { key, value: value.to_owned(), reason });
         };
-        for (index, binding) in self.bindings.iter().enumerate() {
+        let further = self.ensembles.iter().map(|it| (&it.name, &it.zookeeper));
+        for (index, (name, zookeeper)) in
+            [(&self.ensemble, &self.zookeeper)].into_iter().chain(further).enumerate()
+        {
+            let is_granted =
+                self.rules.list.iter().any(|it| it.bindings.is_some() && it.ensembles.contains(name));
+            if self.rules.binds_by_label() && is_granted && !zookeeper.has_identity() {
+                value(
+                    "bindByLabel".to_owned(),
+                    "true",
+                    needs_identity(&Config::key_of(index, "zookeeper.digestFile")),
+                );
+            }
+        }
+        let specs = self.specs();
+        for (index, spec @ Spec { binding, .. }) in specs.iter().enumerate() {
             let key = |name: &str| format!("bindings[{index}].{name}");
-            if let Err((name, text, reason)) = binding.check() {
+            if let Err((name, text, reason)) = binding.check().and_then(|()| spec.check()) {
                 value(key(name), &text, reason.to_owned());
             }
-            for other in &self.bindings[..index] {
+            for earlier @ Spec { binding: other, .. } in &specs[..index] {
                 if other.name == binding.name {
                     value(key("name"), &binding.name, "is a duplicate name".to_owned());
                 } else if binding.is_secret() != other.is_secret() && overlap(binding, other) {
@@ -36,7 +80,7 @@ impl Config {
                         other.name
                     );
                     value(key("path"), binding.path.as_str(), reason);
-                } else if let Some((name, text)) = both_write(binding, other) {
+                } else if let Some((name, text)) = both_write(spec, earlier) {
                     value(
                         key(name),
                         &text,
@@ -60,11 +104,11 @@ impl Config {
                 value(key("path"), binding.path.as_str(), format!("overlaps {of}{reason}"));
             }
             if !zookeeper.has_identity() {
-                let reason = format!(
-                    "requires ZooKeeper authentication, so that other clients cannot read the binding's state; set {}",
-                    of("zookeeper.digestFile")
+                value(
+                    key("ensemble"),
+                    binding.ensemble.as_str(),
+                    needs_identity(&of("zookeeper.digestFile")),
                 );
-                value(key("ensemble"), binding.ensemble.as_str(), reason);
             }
             if let (Some(secret), None) = (&binding.secret, &zookeeper.tls) {
                 let reason = format!("would be sent unencrypted; set {}", of("zookeeper.tls"));
@@ -76,9 +120,9 @@ impl Config {
 
     /// Warnings about bindings that do nothing, or not what was intended. Release 0.2 starts with all of them.
     pub(super) fn idle_bindings(&self) -> impl Iterator<Item = ConfigError> {
-        let feeds =
-            |one| (0..self.bindings.len()).filter(|&other| feeds(one, &self.bindings[other])).collect();
-        let feeds: Vec<Vec<usize>> = self.bindings.iter().map(feeds).collect();
+        let specs = self.specs();
+        let feeds = |one| (0..specs.len()).filter(|&other| feeds(one, &specs[other])).collect();
+        let feeds: Vec<Vec<usize>> = specs.iter().map(feeds).collect();
         self.bindings.iter().enumerate().filter_map(move |(index, binding)| {
             let ungranted = binding.missing_rule(&self.rules).map(|rule| format!("is not granted by any rule: {rule}"));
             let find_loop = || {
@@ -115,6 +159,12 @@ impl Config {
     }
 }
 
+fn needs_identity(key: &str) -> String {
+    format!(
+        "requires ZooKeeper authentication, so that other clients cannot read the binding's state; set {key}"
+    )
+}
+
 fn paths_overlap(one: &ZnodePath, other: &ZnodePath) -> bool {
     one == other || one.is_below(other) || other.is_below(one)
 }
@@ -124,12 +174,12 @@ fn overlap(one: &Binding, other: &Binding) -> bool {
 }
 
 /// Whether one binding writes what another one reads.
-fn feeds(one: &Binding, other: &Binding) -> bool {
+fn feeds(first @ Spec { binding: one, .. }: &Spec, second @ Spec { binding: other, .. }: &Spec) -> bool {
     let by_znodes = one.direction != Direction::ToKubernetes && other.direction != Direction::ToZookeeper;
     let by_object = one.direction != Direction::ToZookeeper && other.direction != Direction::ToKubernetes;
     let is_same_object = (&one.namespace, &one.config_map, &one.secret)
         == (&other.namespace, &other.config_map, &other.secret);
-    one.name != other.name && (by_znodes && overlap(one, other) || by_object && is_same_object)
+    one.name != other.name && (by_znodes && first.shares_znodes(second) || by_object && is_same_object)
 }
 
 /// An earlier binding through which the writes of this one return to it. So each loop is reported once.
@@ -145,12 +195,13 @@ fn find_loop(feeds: &[Vec<usize>], start: usize) -> Option<usize> {
 }
 
 /// The target that both bindings write, if any.
-fn both_write(one: &Binding, other: &Binding) -> Option<(&'static str, String)> {
+fn both_write(first: &Spec, second: &Spec) -> Option<(&'static str, String)> {
+    let (one, other) = (&first.binding, &second.binding);
     let writes = |binding: &Binding, direction| [direction, Direction::Both].contains(&binding.direction);
     let both = |direction| writes(one, direction) && writes(other, direction);
     if both(Direction::ToKubernetes) && one.object() == other.object() {
         Some((if one.is_secret() { "secret" } else { "configMap" }, one.object_name().to_owned()))
-    } else if both(Direction::ToZookeeper) && overlap(one, other) {
+    } else if both(Direction::ToZookeeper) && first.shares_znodes(second) {
         Some(("path", one.path.to_string()))
     } else {
         None
@@ -163,11 +214,18 @@ fn root_conflict(key: &str, root: &ZnodePath, Binding { path, .. }: &Binding) ->
     let is_dubbo = key == format!("paths.{}", Format::Dubbo);
     match is_at {
         false => None,
-        // Dubbo's config centre is below the root of its registry.
+        // Dubbo's config centre is below the root of its registry, also with a namespace such as `dubbo/dev`.
         true if is_dubbo => {
-            let config = root.child("config").ok()?;
-            let is_config = *path == config || path.is_below(&config);
-            (!is_config).then_some("; only its child znode config may be bound")
+            let below = path.as_str().get(root.as_str().len()..).filter(|_| path.is_below(root));
+            let names: Vec<_> =
+                below.unwrap_or_default().split('/').filter(|name| !name.is_empty()).collect();
+            let is_config = match names[..] {
+                ["metadata" | "mapping", ..] => false,
+                ["config", ..] | [_, "config", ..] => true,
+                _ => false,
+            };
+            (!is_config)
+                .then_some("; only its child znode config, or config in one of its children, may be bound")
         }
         true => Some(""),
     }
@@ -203,11 +261,35 @@ mod tests {
             (&[("a", "/zookeeper", "both")], Some("is reserved")),
             (&[("a", "/zookeeper", from), ("b", "/zookeepers", to)], None),
             (&[("a", "/config/*", "both")], Some("not as a pattern")),
+            (&[("a", "/solr/conf", "both"), ("b", "/solr/conf/lang", "both")], None),
+            (&[("a", "/dubbo/dev/config/dubbo", "both")], None),
         ] {
             Config::parse(&yaml(bindings)).unwrap();
             let warning = Config::check_bytes(yaml(bindings).as_bytes()).err().map(|error| error.to_string());
             assert_eq!(warning.is_some(), expected.is_some(), "{bindings:?}: {warning:?}");
             assert!(warning.unwrap_or_default().contains(expected.unwrap_or_default()), "{bindings:?}");
+        }
+    }
+
+    #[test]
+    fn bindings_share_a_path_if_their_keys_differ() {
+        let good = "{zookeeper: {connect: zk, digestFile: /d}, bindByLabel: true, \
+            rules: [{formats: [], bindings: {paths: [/shared], keys: ['{namespace}.*']}}], bindings: [\
+            {name: a, namespace: shop, configMap: a, path: /shared, keys: ['*.x'], direction: both},\
+            {name: b, namespace: shop, configMap: b, path: /shared, keys: ['*.y'], direction: both},\
+            {name: c, namespace: pay, configMap: c, path: /shared, form: tree, direction: both}]}";
+        Config::check_bytes(good.as_bytes()).unwrap();
+        for (right, invalid, expected) in [
+            ("'*.y'", "'shop.a*'", "also written by binding a"),
+            ("namespace: pay", "namespace: shop", "also written by binding a"),
+            ("'*.y'", "a/b", "contains '/'"),
+            ("'{namespace}.*'", "a/b", "contains '/'"),
+            ("{namespace}.*", "{namespce}.*", "unknown placeholder"),
+            ("form: tree", "expand: true", "requires the form properties"),
+            (", digestFile: /d", "", "bindByLabel"),
+        ] {
+            let error = Config::check_bytes(good.replace(right, invalid).as_bytes()).unwrap_err().to_string();
+            assert!(error.contains(expected), "{invalid}: {error}");
         }
     }
 

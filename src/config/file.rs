@@ -4,7 +4,7 @@
 //! in one of its parts.
 
 use serde::Deserialize;
-use zoobridge_core::bindings::Binding;
+use zoobridge_core::bindings::Spec;
 use zoobridge_core::format::CustomFormat;
 use zoobridge_core::groups::Group;
 use zoobridge_core::import::Import;
@@ -72,7 +72,11 @@ pub(super) struct File {
     imports: Vec<Import>,
     /// ConfigMaps and Secrets to sync with znodes.
     #[serde(default)]
-    bindings: Vec<Binding>,
+    bindings: Vec<Spec>,
+    /// Whether ConfigMaps with the label `zoobridge.io/bind` may ask for bindings, which rules must grant. The bridge
+    /// then needs RBAC permissions for the ConfigMaps of all namespaces.
+    #[serde(default)]
+    bind_by_label: bool,
     /// Additional ZooKeeper ensembles.
     #[serde(default)]
     ensembles: Vec<FurtherEnsemble>,
@@ -91,13 +95,14 @@ impl From<File> for Config {
             readiness_gates: file.readiness_gates,
             http: file.http,
             policy: file.policy,
+            bindings: file.bindings.iter().map(|spec| spec.binding.clone()).collect(),
             rules: Rules::from(file.rules)
+                .with_bindings(file.bindings, file.bind_by_label)
                 .holding_for(file.deletion_guard.hold_for)
                 .coalescing_for(file.coalesce_for)
                 .with_pod_annotations(file.pod_annotations),
             groups: file.groups,
             imports: file.imports,
-            bindings: file.bindings,
             ensembles: file.ensembles,
         }
         .with_formats(&file.formats)

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use zoobridge_core::bindings::Binding;
 use zoobridge_core::import::Import;
 use zoobridge_core::rules::Direction;
 use zoobridge_io::kubernetes::Extra;
@@ -76,7 +77,14 @@ impl Config {
         if election.enabled {
             keeps(LEASES, election.namespace.as_ref(), &election.lease);
         }
-        for binding in &self.bindings {
+        let by_label = self.rules.binds_by_label();
+        if by_label {
+            permissions.push(permission((CORE, "configmaps"), &["get", "list", "watch", "patch"]));
+            if self.bindings.iter().any(Binding::creates_object) {
+                permissions.push(permission((CORE, "configmaps"), &["create"]));
+            }
+        }
+        for binding in self.bindings.iter().filter(|binding| !by_label || binding.is_secret()) {
             let of = Some(binding.namespace.clone());
             let is_written = binding.direction != Direction::ToZookeeper;
             let verbs: &[&str] =

@@ -1,8 +1,8 @@
 //! Applies changes of the configuration while the bridge runs.
 //!
 //! The file is read every few seconds. File watches do not reliably notice a changed ConfigMap, since its files are
-//! links to directories that are replaced. Changed rules take effect at once. Other changes need a restart, so the log
-//! names them. An invalid file changes nothing.
+//! links to directories that are replaced. Changed rules and bindings take effect at once. Other changes need a
+//! restart, so the log names them. An invalid file changes nothing.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -98,7 +98,12 @@ impl Reload {
         };
         log_warnings(&self.path, warnings);
         let mut waiting = self.started.differences(&document);
-        waiting.retain(|key| key != "rules");
+        // Bindings were validated against these keys: a Secret must not be sent before `tls` has taken effect.
+        let affects_bindings = |key: &String| {
+            ["zookeeper", "paths", "formats", "ensembles"].iter().any(|section| key.starts_with(section))
+        };
+        let replaces_bindings = !waiting.iter().any(affects_bindings);
+        waiting.retain(|key| key != "rules" && (key != "bindings" || !replaces_bindings));
         if !self.had_nodes && config.rules.grant_any(AddressKind::Node) {
             waiting.push("rules (addresses: [node], for which nodes must be watched)".to_owned());
         }
@@ -114,7 +119,8 @@ impl Reload {
         }
         self.rules.send_if_modified(|rules| {
             // Like the roots, the definitions of formats stay until a restart.
-            let new = config.rules.with_custom_formats(rules.custom_formats());
+            let new =
+                config.rules.with_custom_formats(rules.custom_formats()).replacing(rules, replaces_bindings);
             let is_new = *rules != new;
             *rules = new;
             is_new
@@ -211,5 +217,30 @@ mod tests {
         write("", "[{formats: [dubbo], addresses: [node]}]");
         reload.look();
         assert_eq!((rules.has_changed().unwrap(), gauges()), (true, (0, 1)));
+    }
+
+    #[test]
+    fn bindings_are_reloaded_unless_their_connection_needs_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("zoobridge.yaml");
+        let write = |more: &str, name: &str| {
+            let binding =
+                format!("{{name: {name}, namespace: shop, configMap: a, path: /a, direction: both}}");
+            let yaml = format!(
+                "{{zookeeper: {{connect: zk, digestFile: /d{more}}}, rules: [], bindings: [{binding}]}}"
+            );
+            std::fs::write(&path, yaml).unwrap();
+        };
+        write("", "first");
+        let metrics = ReloadMetrics::default();
+        let (config, mut reload) = Reload::start(&path, metrics.clone()).unwrap();
+        for (more, name, expected) in
+            [("", "second", ("second", 0)), (", tls: {caFile: /ca}", "third", ("second", 1))]
+        {
+            write(more, name);
+            reload.look();
+            let bindings = reload.rules().borrow().bindings(&config.ensemble, &config.bindings);
+            assert_eq!((&*bindings[0].binding.name, metrics.restart_needed.get()), expected);
+        }
     }
 }

@@ -33,6 +33,7 @@ impl Config {
         let mut warnings: Vec<_> = self.check_annotations(true).collect();
         for (index, rule) in self.rules.list.iter().enumerate() {
             warnings.extend(patterns(rule, &format!("rules[{index}]")));
+            warnings.extend(binding_placeholders(rule, &format!("rules[{index}]")));
             warnings.extend(shell_placeholders(rule, &format!("rules[{index}]")));
         }
         for (index, import) in self.imports.iter().enumerate() {
@@ -79,6 +80,19 @@ fn patterns(rule: &Rule, of: &str) -> Vec<ConfigError> {
         }
     }
     warnings
+}
+
+/// Patterns for bindings with placeholders that are not replaced.
+fn binding_placeholders(rule: &Rule, of: &str) -> Option<ConfigError> {
+    let is_unknown = |text: &&str| {
+        text.contains("${") || text.replace("{namespace}", "").replace("{name}", "").contains('{')
+    };
+    let text = rule.bindings.iter().flat_map(|grant| &grant.paths).map(Pattern::text).find(is_unknown)?;
+    Some(ConfigError::Value {
+        key: format!("{of}.bindings"),
+        value: text.replace("//", "/"),
+        reason: "has an unknown placeholder; valid placeholders: {namespace}, {name}".to_owned(),
+    })
 }
 
 /// Placeholders in the syntax of shells and Helm, which are not replaced here.

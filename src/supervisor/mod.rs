@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{Instrument, Span};
-use zoobridge_controllers::bindings::{Binder, BindingPanicked};
+use zoobridge_controllers::bindings::{Binder, BindingPanicked, Place};
 use zoobridge_controllers::import::{ImportError, ImportInstruments, Importer};
 use zoobridge_controllers::publish::{Bridge, BridgeError, Instruments, Registered};
 use zoobridge_core::publish::Roots;
@@ -289,7 +289,10 @@ impl Ensemble {
             ended
         };
         let configuration = async {
-            let ended = binder.run(bound_pool, stop.clone()).await;
+            let config = self.config.clone();
+            let place: Place = Box::new(move |binding| config.place(binding));
+            let place = self.config.rules.binds_by_label().then_some(place);
+            let ended = binder.run_in(self.config.ensemble.clone(), place, bound_pool, stop.clone()).await;
             stop.cancel();
             ended
         };

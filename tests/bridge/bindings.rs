@@ -3,6 +3,7 @@
 mod accidents;
 mod failures;
 mod feedback;
+mod labels;
 mod rotation;
 
 use std::collections::BTreeMap;

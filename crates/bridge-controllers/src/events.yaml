@@ -175,12 +175,25 @@ bindings:
   - reason: NotGranted
     meaning: No rule grants the binding.
     remedy: Add the path to `bindings.paths` of a rule, and the name of a Secret to `bindings.secrets`.
+  - reason: KeyNotGranted
+    meaning: The rules grant the path, but not this key.
+    remedy: Rename or delete the key, or add it to `bindings.keys` of a rule.
+  - reason: BadAnnotation
+    meaning: The label or an annotation of the ConfigMap is invalid or unknown, or its path is reserved.
+    remedy: Correct the [annotation](annotations.md#configmaps).
+  - reason: Overlap
+    meaning: Another binding may write the same znodes, or already binds this ConfigMap.
+    remedy: Use another path, or limit both bindings with `zoobridge.io/keys`.
+  - reason: Superseded
+    meaning: A newer ConfigMap with the same `zoobridge.io/binding-name` has taken over. It is a warning if that one is gone.
+    remedy: To return to this ConfigMap, re-create it, or edit it once the newer one is gone.
+    type: Normal
   - reason: Missing
     meaning: One side does not exist, or the bridge may not read it.
     remedy: Follow the Event.
   - reason: KeyNotBound
-    meaning: One side cannot represent this key.
-    remedy: Rename the key.
+    meaning: The binding leaves out a key or a znode, or a file that it expands is invalid.
+    remedy: Correct the file, rename the key, or change the binding's `form`, `keys` or `expand`.
   - reason: TooLong
     meaning: >-
       A value exceeds 1,000,000 bytes, the ConfigMap would exceed 1 MiB, or the binding exceeds a

@@ -138,6 +138,14 @@ impl<K: Ord + Hash + Clone> WorkQueue<K> {
         self.pop_if(|_| true)
     }
 
+    /// Takes the next urgent key that is not in flight.
+    pub fn pop_urgent(&mut self) -> Option<K> {
+        let index = self.urgent.iter().position(|key| !self.in_flight.contains(key))?;
+        let key = self.urgent.remove(index)?;
+        self.queued.remove(&key);
+        Some(key)
+    }
+
     /// Takes the next key that is not in flight and that `may` accepts.
     pub fn pop_if(&mut self, may: impl Fn(&K) -> bool) -> Option<K> {
         for (queue, urgent) in [(&mut self.urgent, true), (&mut self.normal, false)] {

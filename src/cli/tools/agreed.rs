@@ -13,13 +13,13 @@ use kube::Client;
 use serde::Serialize;
 use serde_json::{Value, json};
 use zk_client::Session;
-use zk_wire::acl::Acl;
 use zoobridge_controllers::bindings::{History, Recorded, Sides};
-use zoobridge_core::bindings::{Binding, Change, Digest, Side};
+use zoobridge_core::bindings::{Cause, Change, Digest, Side, Spec};
 use zoobridge_core::format::printable;
 use zoobridge_core::rules::Policy;
+use zoobridge_io::zookeeper::Ensemble;
 
-use super::bindings::{Bound, history};
+use super::bindings::{self, Bound, history};
 use super::exit;
 use super::observed::session;
 use super::output::{Output, json as print_json};
@@ -35,16 +35,15 @@ pub(in crate::cli) struct BindingArgs {
     /// The output format.
     #[arg(short, long, value_enum, default_value = "human")]
     output: Output,
-    /// The name of the binding.
+    /// The name of the binding. For a labelled ConfigMap it is `NAMESPACE.NAME`.
     binding: String,
 }
 
 /// A binding of the configuration, and its history.
 struct Opened {
     policy: Policy,
-    /// The ACL of the bridge's directories.
-    acl: Vec<Acl>,
-    binding: Binding,
+    ensemble: Ensemble,
+    spec: Spec,
     session: Session,
     history: History,
 }
@@ -73,32 +72,66 @@ impl BindingArgs {
     async fn open(&self) -> anyhow::Result<Opened> {
         let config = Config::load(&self.file.config)?;
         let each = config.each();
-        let found = each.iter().find_map(|one| Some((one, one.bound().find(|it| it.name == self.binding)?)));
-        let Some((config, binding)) = found else {
-            let names: Vec<_> = config.bindings.iter().map(|binding| &*binding.name).collect();
-            bail!("there is no binding {}; there are: {}", self.binding, names.join(", "));
+        let mut names = Vec::new();
+        for config in &each {
+            // The history of a binding in the file can be read without Kubernetes.
+            let specs = match self.binding.contains('.') {
+                true => bindings::specs(config, &config.rules, &kubernetes().await?.0).await?,
+                false => {
+                    let specs = config.rules.bindings(&config.ensemble, config.bound());
+                    specs.into_iter().map(|spec| spec.granted_by(&config.rules)).collect()
+                }
+            };
+            for spec in specs.into_iter().filter(|spec| !bindings::is_superseded(spec)) {
+                if spec.binding.name == self.binding {
+                    return Opened::new(config, spec).await;
+                }
+                names.push(spec.binding.name);
+            }
+        }
+        for config in &each {
+            let Some(mut spec) = Spec::labelled(&self.binding) else { break };
+            spec.refuse(Cause::Invalid, "no labelled ConfigMap asks for it any more".to_owned());
+            let opened = Opened::new(config, spec).await?;
+            if opened.history.last.is_some() {
+                return Ok(opened);
+            }
+        }
+        names.truncate(MAX_NAMES);
+        let labelled = if config.rules.binds_by_label() {
+            "; that of a labelled ConfigMap is NAMESPACE.NAME"
+        } else {
+            ""
         };
-        Opened::new(config, binding).await
+        bail!("there is no binding {}{labelled}; there are: {}", self.binding, names.join(", "))
     }
 }
 
+/// How many bindings an error lists.
+const MAX_NAMES: usize = 50;
+
 impl Opened {
-    async fn new(config: &Config, binding: &Binding) -> anyhow::Result<Opened> {
+    async fn new(config: &Config, spec: Spec) -> anyhow::Result<Opened> {
         let session = session(config).await?;
-        let history = history(config, &session, binding).await?;
-        let acl = config.zookeeper.ensemble()?.acls.parents;
-        Ok(Opened { policy: config.policy, acl, binding: binding.clone(), session, history })
+        let history = history(config, &session, &spec.binding).await?;
+        Ok(Opened { policy: config.policy, ensemble: config.zookeeper.ensemble()?, spec, session, history })
     }
 
     async fn revision(&self, number: u64) -> anyhow::Result<Recorded> {
         let found = self.history.revision(&self.session, number).await?;
         found.with_context(|| {
-            format!("there is no revision {number}; `zoobridge config log {}` lists them", self.binding.name)
+            format!(
+                "there is no revision {number}; `zoobridge config log {}` lists them",
+                self.spec.binding.name
+            )
         })
     }
 
     async fn sides(&self, client: &Client) -> anyhow::Result<Sides> {
-        Ok(Sides::read(client, &self.session, &self.binding, self.policy).await?)
+        if let (true, Some((_, why))) = (self.spec.binding.is_requested(), &self.spec.refusal) {
+            bail!("binding {} is refused: {why}", self.spec.binding.name);
+        }
+        Ok(Sides::read_as(&self.ensemble, client, &self.session, &self.spec, self.policy).await?)
     }
 
     /// A value from the history, formatted by [`Opened::shown`].
@@ -115,7 +148,7 @@ impl Opened {
     fn shown(&self, value: Option<&Bytes>) -> Value {
         match value.map(|bytes| (std::str::from_utf8(bytes), bytes)) {
             None => Value::Null,
-            Some(_) if self.binding.is_secret() => json!({"hidden": "secret"}),
+            Some(_) if self.spec.binding.is_secret() => json!({"hidden": "secret"}),
             Some((Ok(text), _)) => text.into(),
             Some((Err(_), bytes)) => json!({"base64": BASE64_STANDARD.encode(bytes)}),
         }
@@ -180,7 +213,9 @@ async fn now(opened: &Opened, client: &Client) -> anyhow::Result<Vec<Difference>
     let sides = opened.sides(client).await?;
     let (agreed, values, znodes) = (sides.agreed(&opened.history), sides.kubernetes(), sides.zookeeper());
     let mut differences = Vec::new();
-    for key in Bound::new(&opened.binding, &opened.history, &sides).different() {
+    // An invalid file has no properties to compare.
+    let is_valid = sides.left_out().keys().all(|subject| subject.key.is_some());
+    for key in Bound::new(&opened.spec, &opened.history, &sides).different().filter(|_| is_valid) {
         let values = [
             ("agreed", opened.kept(agreed.get(key).copied()).await?),
             ("kubernetes", opened.shown(values.get(key))),
@@ -188,18 +223,27 @@ async fn now(opened: &Opened, client: &Client) -> anyhow::Result<Vec<Difference>
         ];
         differences.push(Difference { key: key.clone(), values: values.into() });
     }
+    for (subject, why) in sides.left_out() {
+        let key = subject.key.clone().unwrap_or_else(|| "*".to_owned());
+        differences.push(Difference { key, values: [("leftOut", why.as_str().into())].into() });
+    }
     Ok(differences)
 }
 
 /// Writes the values of an earlier revision to the binding's source side. The bridge then writes the other side.
 pub(in crate::cli) async fn rollback(args: BindingArgs, number: u64, yes: bool) -> anyhow::Result<ExitCode> {
     let opened = args.open().await?;
-    if opened.binding.is_secret() {
+    if opened.spec.binding.is_secret() {
         bail!("cannot roll a Secret back: the bridge keeps none of its values");
+    }
+    if opened.spec.expands {
+        bail!(
+            "cannot roll back expanded files: the history has only their properties; apply the earlier ConfigMap"
+        );
     }
     let (mut values, mut undecided) = (BTreeMap::new(), Vec::new());
     for (key, digest) in opened.revision(number).await?.revision.values {
-        if !digest.is_of_value() {
+        if !digest.is_of_value() || !opened.spec.covers(&key) {
             undecided.push(key);
             continue;
         }
@@ -214,8 +258,9 @@ pub(in crate::cli) async fn rollback(args: BindingArgs, number: u64, yes: bool) 
     undecided.iter().for_each(|key| _ = agreed.remove(key));
     let changed = sides.unlike(&agreed, &values);
     if yes && !changed.is_empty() {
-        let restored = sides.restore(&client, &opened.session, &agreed, values, &opened.acl).await;
-        restored.with_context(|| format!("cannot roll binding {} back", opened.binding.name))?;
+        let restored =
+            sides.restore(&client, &opened.session, &agreed, values, &opened.ensemble.acls.parents).await;
+        restored.with_context(|| format!("cannot roll binding {} back", opened.spec.binding.name))?;
     }
     if args.output == Output::Json {
         print_json(&json!({"changed": changed, "written": yes}))?;
@@ -257,6 +302,7 @@ fn print(output: Output, differences: &[Difference], nothing: &str) -> anyhow::R
             let name = match *name {
                 "replacedInKubernetes" => "replaced in Kubernetes",
                 "replacedInZookeeper" => "replaced in ZooKeeper",
+                "leftOut" => "left out",
                 name => name,
             };
             match value {

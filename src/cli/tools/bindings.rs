@@ -8,8 +8,8 @@ use anyhow::Context;
 use kube::Client;
 use serde::Serialize;
 use zk_client::Session;
-use zoobridge_controllers::bindings::{History, Sides, stored_refusals};
-use zoobridge_core::bindings::{Binding, Fate, Reason, Side, new_znode};
+use zoobridge_controllers::bindings::{History, Requests, Sides, read_claims, stored_refusals};
+use zoobridge_core::bindings::{Binding, Cause, Claims, Fate, Side, Spec, resolve};
 use zoobridge_core::format::printable;
 use zoobridge_core::model::ServiceKey;
 use zoobridge_core::publish::Refused;
@@ -67,6 +67,26 @@ pub(super) fn key_of(binding: &Binding) -> ServiceKey {
     ServiceKey::new("", &name)
 }
 
+/// The bindings of an ensemble under these rules: those of the file, and those that ConfigMaps ask for now.
+pub(super) async fn specs(config: &Config, rules: &Rules, client: &Client) -> anyhow::Result<Vec<Spec>> {
+    let (mut requests, mut claims) = (Requests::default(), Claims::default());
+    if config.rules.binds_by_label() {
+        requests = Requests::list(client).await.context("cannot list the labelled ConfigMaps")?;
+        // Each caller reads ZooKeeper too, and reports if it is unavailable.
+        if let Ok(session) = session(config).await {
+            claims = read_claims(&session, &config.own()?).await.unwrap_or_default();
+            let _ = session.close().await;
+        }
+    }
+    let configured = rules.bindings(&config.ensemble, config.bound());
+    Ok(resolve(configured, requests.iter(), &claims, rules, |it| config.place(it)))
+}
+
+/// Whether a newer ConfigMap has taken over. That is no problem unless the user asks about this one.
+pub(super) fn is_superseded(spec: &Spec) -> bool {
+    spec.refusal.as_ref().is_some_and(|(subject, _)| subject.cause == Some(Cause::Superseded))
+}
+
 /// Reads the selected bindings of an ensemble. An unreadable binding is reported as a problem and does not affect
 /// others.
 pub(super) async fn read(
@@ -75,7 +95,14 @@ pub(super) async fn read(
     is_about: impl Fn(&ServiceKey) -> bool,
 ) -> ToolResult<Vec<Bound>> {
     let mut result = ToolResult::from(Vec::new());
-    let selected: Vec<_> = config.bound().filter(|binding| is_about(&key_of(binding))).collect();
+    let mut selected = specs(config, &config.rules, client).await.unwrap_or_else(|error| {
+        result.problems.push(with_causes(error.as_ref()));
+        Vec::new()
+    });
+    selected.retain(|spec| is_about(&key_of(&spec.binding)));
+    if selected.len() > 1 {
+        selected.retain(|spec| !is_superseded(spec));
+    }
     if selected.is_empty() {
         return result;
     }
@@ -88,13 +115,13 @@ pub(super) async fn read(
         result.problems.push(format!("cannot read the writes that keep failing: {error:#}"));
         Answers::new()
     });
-    for binding in selected {
-        match Bound::read(config, &config.rules, client, &session, binding).await {
+    for spec in &selected {
+        match Bound::read(config, client, &session, spec).await {
             Ok(mut bound) => {
                 bound.add_failures(&failures);
                 result.what.push(bound);
             }
-            Err(error) => result.problems.push(format!("binding {}: {error:#}", binding.name)),
+            Err(error) => result.problems.push(format!("binding {}: {error:#}", spec.binding.name)),
         }
     }
     let _ = session.close().await;
@@ -113,22 +140,21 @@ pub(super) async fn history(
 }
 
 impl Bound {
-    /// Reads both sides, if a rule grants that.
+    /// Reads both sides, unless the binding is refused.
     pub(super) async fn read(
         config: &Config,
-        rules: &Rules,
         client: &Client,
         session: &Session,
-        binding: &Binding,
+        spec: &Spec,
     ) -> anyhow::Result<Bound> {
-        let history = history(config, session, binding).await?;
-        if let Some(message) = binding.missing_rule(rules) {
-            let refusals = vec![Refused { reason: Reason::NotGranted.name(), message }];
-            return Ok(Bound { refusals, ..Bound::empty(binding, &history) });
+        let history = history(config, session, &spec.binding).await?;
+        if let Some((subject, message)) = spec.refusal.clone() {
+            let refusals = vec![Refused { reason: subject.name(), message }];
+            return Ok(Bound { refusals, ..Bound::empty(&spec.binding, &history) });
         }
         let sides =
-            Sides::read_as(&config.zookeeper.ensemble()?, client, session, binding, config.policy).await?;
-        Ok(Bound::new(binding, &history, &sides))
+            Sides::read_as(&config.zookeeper.ensemble()?, client, session, spec, config.policy).await?;
+        Ok(Bound::new(spec, &history, &sides))
     }
 
     /// Adds failures that only the leader knows, such as the error responses to its writes.
@@ -148,11 +174,11 @@ impl Bound {
         }
     }
 
-    pub(super) fn new(binding: &Binding, history: &History, sides: &Sides) -> Bound {
-        let plan = sides.preview(history);
+    pub(super) fn new(spec: &Spec, history: &History, sides: &Sides) -> Bound {
+        let (binding, plan) = (&spec.binding, sides.preview(history));
         let (values, znodes) = (sides.kubernetes(), sides.zookeeper());
         let describe = |key: &String| {
-            let below = znodes.get(key).map(|(path, _)| path.clone()).or_else(|| new_znode(key));
+            let below = znodes.get(key).map(|(path, _)| path.clone()).or_else(|| spec.new_znode(key));
             let znode = below.map(|below| format!("{}/{below}", binding.path));
             let (has_value, has_znode) = (values.contains_key(key), znodes.contains_key(key));
             let fate = plan.fates.get(key).copied();

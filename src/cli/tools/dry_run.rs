@@ -17,7 +17,7 @@ use zoobridge_core::rules::Rules;
 use zoobridge_io::kubernetes::watch::observations_with;
 use zoobridge_io::kubernetes::{Store, WatchMetrics};
 
-use super::bindings::Bound;
+use super::bindings::{self, Bound};
 use super::diff::op_and_path;
 use super::observed::{now_ms, session, there};
 use crate::cli::asked_to_stop;
@@ -100,16 +100,20 @@ async fn dry_run_bindings(config: &Config, rules: watch::Receiver<Rules>, client
     loop {
         let rules = rules.borrow().clone();
         let mut lines = BTreeSet::new();
-        for binding in config.bound() {
+        let specs = bindings::specs(config, &rules, client).await.unwrap_or_else(|error| {
+            lines.insert((String::new(), format!("would write nothing: {error:#}")));
+            Vec::new()
+        });
+        for spec in specs.iter().filter(|spec| !bindings::is_superseded(spec)) {
             let reading = async {
                 let session =
                     match open.take().filter(|it: &zk_client::Session| it.lost().now_or_never().is_none()) {
                         Some(session) => session,
                         None => session(config).await?,
                     };
-                Bound::read(config, &rules, client, open.insert(session), binding).await
+                Bound::read(config, client, open.insert(session), spec).await
             };
-            let mut line = |text: String| lines.extend([(&binding.name, text)]);
+            let mut line = |text: String| lines.extend([(spec.binding.name.clone(), text)]);
             match reading.await {
                 Ok(bound) => {
                     bound.writes().for_each(|write| line(format!("would {} {}", write.op, write.path)));

@@ -59,8 +59,21 @@ pub(in crate::cli) async fn run(args: OneArgs) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
     let (client, namespace) = kubernetes().await?;
     if bindings::is_object(&args.service) {
-        if !meant.iter().flat_map(Config::bound).any(|binding| bindings::key_of(binding) == args.service) {
-            bail!("no binding has {}; see `bindings` in the configuration", args.service.name);
+        let mut is_bound = false;
+        for config in &meant {
+            let specs = bindings::specs(config, &config.rules, &client).await?;
+            is_bound |= specs.iter().any(|spec| bindings::key_of(&spec.binding) == args.service);
+        }
+        if !is_bound {
+            bail!(
+                "no binding has {}; {}",
+                args.service.name,
+                match meant.iter().any(|config| config.rules.binds_by_label()) {
+                    true =>
+                        "check that it exists and has the label (not the annotation) zoobridge.io/bind=true",
+                    false => "add it to `bindings` in the configuration, or set `bindByLabel` and label it",
+                }
+            );
         }
         let of =
             async |config: &Config| Ok(bindings::read(config, &client, |key| *key == args.service).await);

@@ -1,9 +1,6 @@
-//! The reconciler of all bindings of an ensemble: when each is attempted, how it backs off, and what is reported.
-//!
-//! An attempt is a task that takes the state of its binding and returns it with the outcome, so a slow binding delays
-//! no other.
+//! The reconciler of all bindings of an ensemble. It decides which bindings run, and gives them their watches.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,25 +9,25 @@ use futures::{FutureExt, StreamExt};
 use kube::Client;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use tracing::{Instrument, Span};
-use zk_client::Session;
-use zoobridge_core::bindings::{Binding, Reason, Subject};
+use zk_client::RequestError;
+use zoobridge_core::bindings::{Binding, Cause, Claims, Placement, Spec, resolve};
 use zoobridge_core::guard::HoldKind;
-use zoobridge_core::queue::{Backoff, WorkQueue};
+use zoobridge_core::model::{EnsembleName, ZnodePath};
+use zoobridge_core::queue::Deadlines;
 use zoobridge_core::rules::{Policy, Rules};
-use zoobridge_io::zookeeper::watcher::with_jitter;
-use zoobridge_io::zookeeper::{Ensemble, Pool, WriteError, WrittenTree};
+use zoobridge_io::zookeeper::{Ensemble, Pool, WrittenTree};
 
-use super::sides::Unreadable;
+use super::requests::{self, Observation, Requests};
+use super::slots::Slots;
 use super::watch::{watch_objects, watch_znodes};
-use super::write::{BindingState, Next, RoundError};
+use super::write::{BindingState, Next, RoundError, Shared};
 use super::{writers, znodes};
 use crate::driver::{Driver, Ended, Reconciler, changes, leading, received};
 use crate::report::{Events, Holds, ReportMetrics};
 
 /// The bindings of one ensemble.
 pub struct Binder {
-    /// The bindings.
+    /// The bindings of the configuration file.
     pub bindings: Vec<Binding>,
     /// The ensemble.
     pub ensemble: Ensemble,
@@ -56,7 +53,7 @@ pub struct Binder {
 pub struct BindingPanicked;
 
 impl Binder {
-    /// Stays on standby until the pool has started, then reconciles all bindings until stopped.
+    /// Stays on standby until the pool has started, then reconciles the bindings of the file until stopped.
     ///
     /// # Errors
     /// See [`BindingPanicked`].
@@ -65,73 +62,89 @@ impl Binder {
         pool: watch::Receiver<Option<Pool>>,
         stop: CancellationToken,
     ) -> Result<(), BindingPanicked> {
+        let name = self.bindings.first().map(|it| it.ensemble.clone()).unwrap_or_default();
+        self.run_in(name, None, pool, stop).await
+    }
+
+    /// Like [`Binder::run`], in the ensemble with this name. With `place`, labelled ConfigMaps are bound too.
+    ///
+    /// # Errors
+    /// See [`BindingPanicked`].
+    pub async fn run_in(
+        self,
+        name: EnsembleName,
+        place: Option<Place>,
+        pool: watch::Receiver<Option<Pool>>,
+        stop: CancellationToken,
+    ) -> Result<(), BindingPanicked> {
         // Without a pool the bridge has ended, and reports the reason itself.
         let Some(Some(pool)) = stop.run_until_cancelled(leading(pool)).await else { return Ok(()) };
+        let mut driver = Driver::new();
+        let mut controller = Controller::start(self, name, place, pool, &mut driver);
         // The next leader can safely retry an interrupted write, since each names the version that it replaces.
-        match Driver::new().run(&mut Controller::new(self, pool), &stop).await {
+        match driver.run(&mut controller, &stop).await {
             Ended::Stopped => Ok(()),
             Ended::Exited(()) | Ended::Panicked => Err(BindingPanicked),
         }
     }
 }
 
+/// Decides what an ensemble does with the binding that a ConfigMap asks for.
+pub type Place = Box<dyn Fn(&Binding) -> Placement + Send + Sync>;
+
 struct Controller {
-    binder: Arc<Binder>,
-    pool: Pool,
-    holds: Holds,
-    /// The trees whose ACLs must follow `digestFile`, and when the next attempt at that is due.
-    trees: Arc<[WrittenTree]>,
-    rotation: Option<Duration>,
-    /// One for each binding, after the first attempt to rotate the ACLs.
-    slots: Vec<Slot>,
-    /// Bindings by their position.
-    queue: WorkQueue<usize>,
+    shared: Arc<Shared>,
+    ensemble: EnsembleName,
+    place: Option<Place>,
+    requests: Requests,
+    /// `None` until those of the previous leader are read. Labelled ConfigMaps wait for that.
+    claims: Option<Claims>,
+    /// The bindings of the file, whose objects are watched one by one.
+    configured: Vec<Binding>,
+    slots: Slots,
+    /// The paths to watch.
+    paths: watch::Sender<BTreeSet<ZnodePath>>,
+    chores: Deadlines<Chore>,
+    /// Bindings wait for the first attempt to rotate the ACLs, since a retired identity would count as a reader of a
+    /// Secret.
+    is_started: bool,
+    /// Whether all bindings that existed at the start are known.
+    is_resolved: bool,
 }
 
-/// The schedule of one binding.
-#[derive(Default)]
-struct Slot {
-    /// `None` while a task has it.
-    state: Option<Box<BindingState>>,
-    /// Whether either side has changed since the last attempt began.
-    is_changed: bool,
-    /// Whether the deadline is that of an audit.
-    is_idle: bool,
-    /// How long a change waits for further ones.
-    batch_delay: Duration,
-    /// The number of consecutive attempts that ended with an error.
-    errors: u32,
-    /// The token of the last confirmation that caused an attempt.
-    confirmation: Option<String>,
+/// Work for all bindings. Chores that are due together run in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Chore {
+    ReadClaims,
+    Resolve,
+    RotateAcls,
+    Announce,
 }
 
-/// An event of the controller. A binding is identified by its position.
+/// An event of the controller. A binding is identified by its name.
 pub(super) enum Event {
     /// An attempt to rotate the ACLs has ended, with whether it succeeded.
     Rotated(bool),
     /// The session that reads is attached and has its watches.
-    Connected(Arc<Session>),
-    /// A side of a binding may have changed.
-    Changed(usize),
+    Connected,
+    /// These znodes may have changed; `None` if any may have.
+    Znodes(Option<BTreeSet<String>>),
+    /// The object of a binding in the file may have changed.
+    Object(String),
+    Request(Box<Observation>),
+    Claims(Result<Claims, RequestError>),
     RulesChanged,
     HoldsChanged,
-    Attempted(usize, Box<BindingState>, Result<Next, RoundError>),
+    Attempted(String, Box<BindingState>, Result<Next, RoundError>),
     Announced,
     WatchEnded,
 }
 
-const MIN_BACKOFF: Duration = Duration::from_millis(200);
-const BACKOFF: Backoff = Backoff::new(MIN_BACKOFF, Duration::from_secs(60));
-/// After this many failed attempts in a row, the failure is reported.
-const FAILING: u32 = 4;
-/// Changes within this long of the first one are batched with it.
-const BATCH_DELAY: Duration = Duration::from_millis(20);
-/// The same while the binding backs off: a change may be the remedy, but must not defeat the backoff.
-const MAX_BATCH_DELAY: Duration = Duration::from_secs(1);
-/// How long a ConfigMap is missing before it is re-created. `kubectl replace --force` deletes and creates it.
-const MISSING: Duration = Duration::from_secs(5);
-/// The delay before a failed ACL update is retried.
-const ROTATION_RETRY: Duration = Duration::from_secs(10);
+/// The delay before a failed chore is retried, and how long the first ACL update waits for the labelled ConfigMaps.
+const RETRY: Duration = Duration::from_secs(10);
+/// Changes of requests within this long are resolved together, and changes of bindings are announced together.
+const RESOLVE_DELAY: Duration = Duration::from_millis(100);
+const ANNOUNCE_DELAY: Duration = Duration::from_secs(1);
 /// The capacity of the watcher's channel.
 const CHANGES: usize = 64;
 
@@ -143,32 +156,40 @@ impl Reconciler<'_> for Controller {
         let now = driver.now();
         match event {
             Event::Rotated(is_rotated) => {
-                self.rotation = (!is_rotated).then_some(now + ROTATION_RETRY);
-                if self.slots.is_empty() {
-                    self.start(driver);
+                self.is_started = true;
+                if !is_rotated {
+                    self.chores.no_later_than(Chore::RotateAcls, now + RETRY);
                 }
             }
-            Event::Connected(session) => {
-                (0..self.slots.len()).for_each(|index| self.changed(index, now));
-                let announce = writers::announce(self.pool.clone(), &self.binder.bindings, session);
-                driver.spawn(announce.map(|()| Event::Announced));
+            Event::Connected => {
+                self.slots.all_changed(now);
+                self.chores.no_later_than(Chore::ReadClaims, now);
+                self.chores.no_later_than(Chore::Announce, now);
             }
-            Event::Changed(index) => self.changed(index, now),
-            Event::RulesChanged => (0..self.slots.len()).for_each(|index| self.queue.push(index, false)),
+            Event::Znodes(None) => self.slots.all_changed(now),
+            Event::Znodes(Some(paths)) => {
+                let paths = paths.iter().flat_map(|path| ZnodePath::new(path));
+                paths.for_each(|path| self.slots.znode_changed(&path, now));
+            }
+            Event::Object(name) => self.slots.changed(&name, true, now),
+            Event::Request(observation) => self.observe(*observation, now),
+            Event::Claims(Ok(claims)) => {
+                self.claims.get_or_insert(claims);
+                self.chores.no_later_than(Chore::Resolve, now);
+            }
+            Event::Claims(Err(error)) => {
+                tracing::warn!("cannot read the paths of the previous leader's bindings; retrying: {error}");
+                self.chores.no_later_than(Chore::ReadClaims, now + RETRY);
+            }
+            Event::RulesChanged => self.chores.no_later_than(Chore::Resolve, now),
             Event::HoldsChanged => {
-                for active in self.holds.confirmed() {
-                    let index = self.binder.bindings.iter().position(|it| it.name == active.hold.subject);
-                    if let Some(index) = index
-                        && self.slots[index].confirmation.replace(active.token()) != Some(active.token())
-                    {
-                        self.queue.push(index, false);
-                    }
-                }
+                self.shared
+                    .holds
+                    .confirmed()
+                    .for_each(|it| self.slots.confirmed(&it.hold.subject, it.token()));
             }
-            Event::Attempted(index, mut state, outcome) => {
-                let delay = state.span.clone().in_scope(|| self.attempted(index, &mut state, outcome));
-                self.queue.deadlines().set(index, Some(now + delay));
-                self.slots[index].state = Some(state);
+            Event::Attempted(name, state, outcome) => {
+                self.slots.attempted(name, state, outcome, [now, self.shared.binder.audit]);
             }
             Event::Announced => {}
             Event::WatchEnded => return ControlFlow::Break(()),
@@ -177,140 +198,150 @@ impl Reconciler<'_> for Controller {
     }
 
     fn reconcile(&mut self, driver: &mut Driver<'_, Event>) {
-        let now = driver.now();
-        if self.rotation.take_if(|due| *due <= now).is_some() {
-            driver.spawn(rotate_acls(self.pool.clone(), Arc::clone(&self.trees)).map(Event::Rotated));
+        while let Some(chore) = self.chores.pop_due(driver.now()) {
+            match chore {
+                Chore::Resolve => self.resolve(driver),
+                Chore::RotateAcls => driver.spawn(self.rotate_acls().map(Event::Rotated)),
+                // Without a session, the next one causes these.
+                Chore::ReadClaims | Chore::Announce => {
+                    let Some(session) = self.shared.attached.borrow().clone() else { continue };
+                    let pool = self.shared.pool.clone();
+                    match (chore, &self.claims) {
+                        (Chore::ReadClaims, None) => driver.spawn(async move {
+                            Event::Claims(writers::read_claims(&session, pool.own()).await)
+                        }),
+                        (Chore::Announce, Some(claims)) if self.is_resolved => {
+                            driver.spawn(writers::announce(pool, claims, session).map(|()| Event::Announced));
+                        }
+                        _ => {}
+                    }
+                }
+            }
         }
-        while let Some(index) = self.queue.pop() {
-            self.attempt(index, false, driver);
-        }
-        while let Some(index) = self.queue.deadlines().pop_due(now) {
-            self.attempt(index, self.slots[index].is_idle && !self.slots[index].is_changed, driver);
+        if self.is_started {
+            self.slots.attempt(&self.shared, driver);
         }
     }
 
     fn deadline(&self) -> Option<Duration> {
-        self.queue.deadline().into_iter().chain(self.rotation).min()
+        self.slots.deadline().filter(|_| self.is_started).into_iter().chain(self.chores.next()).min()
     }
 }
 
 impl Controller {
-    /// A controller that rotates the ACLs first, since a retired identity would count as a reader of a Secret.
-    fn new(binder: Binder, pool: Pool) -> Self {
-        let tree = |binding: &Binding| WrittenTree {
-            root: binding.path.clone(),
-            depth: binding.form.depth(),
-            template: znodes::acl(binding, pool.shared_acl()),
-        };
-        let granted = binder.bindings.iter().filter(|it| it.missing_rule(&binder.rules.borrow()).is_none());
-        Controller {
-            trees: granted.map(tree).collect(),
-            rotation: Some(Duration::ZERO),
-            holds: Holds::new(HoldKind::Binding, &pool, &binder.events),
-            slots: Vec::new(),
-            queue: WorkQueue::default(),
-            binder: Arc::new(binder),
-            pool,
-        }
-    }
-
-    /// Starts the watches, and queues every binding.
-    fn start(&mut self, driver: &mut Driver<'_, Event>) {
-        let Binder { bindings, ensemble, client, rules, .. } = &*self.binder;
-        self.holds.retain(|name| bindings.iter().any(|binding| binding.name == name));
-        if bindings.is_empty() {
-            return;
-        }
+    /// Starts the watches.
+    fn start(
+        binder: Binder,
+        ensemble: EnsembleName,
+        place: Option<Place>,
+        pool: Pool,
+        driver: &mut Driver<'_, Event>,
+    ) -> Self {
         let ((sender, receiver), (session, attached)) = (mpsc::channel(CHANGES), watch::channel(None));
-        let mut objects = Vec::<(&Binding, Span)>::new();
-        for (index, binding) in bindings.iter().enumerate() {
-            let state = BindingState::new(binding, &self.binder, &self.pool, &self.holds, attached.clone());
-            objects.push((binding, state.span.clone()));
-            self.slots.push(Slot { state: Some(Box::new(state)), ..Slot::default() });
-            self.queue.push(index, false);
-        }
-        let paths = bindings.iter().map(|binding| binding.path.clone()).collect();
-        driver.spawn(watch_znodes(ensemble.clone(), paths, session, sender).map(|()| Event::WatchEnded));
+        let (paths, holds) = (watch::Sender::default(), Holds::new(HoldKind::Binding, &pool, &binder.events));
+        let znodes =
+            watch_znodes(binder.ensemble.clone(), place.is_some(), paths.subscribe(), session, sender);
+        driver.spawn(znodes.map(|()| Event::WatchEnded));
         driver.watch("znodes", received(receiver));
-        driver.watch("objects", watch_objects(client, objects).map(Event::Changed));
-        driver.watch("rules", changes(rules.clone()).map(|_| Event::RulesChanged));
-        driver.watch("holds", self.holds.changes().map(|()| Event::HoldsChanged));
-    }
-
-    /// Schedules a binding after its batching delay. If an attempt is in progress, that happens when it ends.
-    fn changed(&mut self, index: usize, now: Duration) {
-        let slot = &mut self.slots[index];
-        let is_first = !std::mem::replace(&mut slot.is_changed, true);
-        if is_first && slot.state.as_ref().is_some_and(|state| !state.is_suspended()) {
-            self.queue.deadlines().set(index, Some(now + slot.batch_delay));
+        driver.watch("rules", changes(binder.rules.clone()).map(|_| Event::RulesChanged));
+        driver.watch("holds", holds.changes().map(|()| Event::HoldsChanged));
+        if place.is_some() {
+            driver.watch("requests", requests::watch(&binder.client).map(|it| Event::Request(Box::new(it))));
+        }
+        let mut chores = Deadlines::default();
+        chores.set(Chore::Resolve, Some(Duration::ZERO));
+        chores.set(Chore::RotateAcls, Some(RETRY));
+        Controller {
+            shared: Arc::new(Shared { binder, pool, holds, attached }),
+            ensemble,
+            claims: place.is_none().then(Claims::default),
+            place,
+            requests: Requests::default(),
+            configured: Vec::new(),
+            slots: Slots::default(),
+            paths,
+            chores,
+            is_started: false,
+            is_resolved: false,
         }
     }
 
-    /// Starts an attempt, or resumes a suspended one.
-    fn attempt(&mut self, index: usize, is_audit: bool, driver: &mut Driver<'_, Event>) {
-        let slot = &mut self.slots[index];
-        let Some(mut state) = slot.state.take() else { return };
-        slot.is_changed &= state.is_suspended();
-        self.queue.start(index);
-        self.queue.deadlines().set(index, None);
-        let span = state.span.clone();
-        let attempt = async move {
-            let outcome = state.attempt(is_audit).await;
-            Event::Attempted(index, state, outcome)
-        };
-        driver.spawn(attempt.instrument(span));
+    fn observe(&mut self, observation: Observation, now: Duration) {
+        let was_listed = self.requests.is_listed;
+        let changes = self.requests.observe(observation);
+        if self.requests.is_listed && !was_listed {
+            self.chores.no_later_than(Chore::Resolve, now);
+        } else if changes.has_requests {
+            self.chores.no_later_than(Chore::Resolve, now + RESOLVE_DELAY);
+        }
+        changes.bindings.iter().for_each(|name| self.slots.changed(name, true, now));
     }
 
-    /// Reports the outcome of an attempt, and returns the delay before the next one.
-    fn attempted(
-        &mut self,
-        index: usize,
-        state: &mut BindingState,
-        outcome: Result<Next, RoundError>,
-    ) -> Duration {
-        // No watch reports a corrected ACL, RBAC rule or quota.
-        let needs_retry = |subject: &Subject| matches!(subject.reason, Reason::Rejected | Reason::Exposed);
-        let (wait, backs_off) = match &outcome {
-            // The binding stays in flight.
-            Ok(Next::Suspended) => return MISSING,
-            Ok(Next::Rest(problems)) => (None, problems.keys().any(needs_retry)),
-            Ok(Next::Wait(wait)) => (Some(*wait), false),
-            Ok(Next::Again | Next::Conflict(_)) => (Some(MIN_BACKOFF), false),
-            Err(_) => (None, true),
-        };
-        self.queue.finish(&index);
-        if !backs_off {
-            self.queue.succeeded(&index);
+    /// Starts, changes and ends bindings, as the file, the requests and the rules say now.
+    fn resolve(&mut self, driver: &mut Driver<'_, Event>) {
+        let Shared { binder, holds, .. } = &*self.shared;
+        let rules = binder.rules.borrow().clone();
+        let configured = rules.bindings(&self.ensemble, &binder.bindings);
+        if !configured.iter().map(|spec| &spec.binding).eq(&self.configured) {
+            self.configured = configured.iter().map(|spec| spec.binding.clone()).collect();
+            driver.watch("objects", watch_objects(&binder.client, &self.configured).map(Event::Object));
         }
-        let pause = backs_off.then(|| BACKOFF.delay(self.queue.failed(index)));
-        let slot = &mut self.slots[index];
-        slot.errors = if outcome.is_err() { slot.errors + 1 } else { 0 };
-        match outcome {
-            Ok(Next::Rest(problems)) => state.reporter.problems(problems, true),
-            Ok(_) => {}
-            Err(RoundError::Read(why @ Unreadable { reason: Some(reason), .. })) => {
-                state.reporter.problems(BTreeMap::from([(Subject::all(reason), why.to_string())]), false);
+        let place =
+            |binding: &Binding| self.place.as_ref().map_or(Placement::Elsewhere, |place| place(binding));
+        let (now, is_listed) = (driver.now(), self.place.is_none() || self.requests.is_listed);
+        let mut claims = self.claims.as_mut().filter(|_| is_listed);
+        let specs = match &mut claims {
+            Some(claims) => {
+                claims.expire(now);
+                resolve(configured, self.requests.iter(), claims, &rules, place)
             }
-            Err(error) => {
-                tracing::warn!(pause = ?pause.unwrap_or_default(), "reconcile failed, retrying: {error}");
-                if slot.errors >= FAILING && !matches!(error, RoundError::Write(WriteError::Fenced)) {
-                    state.reporter.failing(&error);
-                }
-            }
+            None => resolve(configured, [], &Claims::default(), &rules, place),
+        };
+        let (superseded, specs): (Vec<_>, Vec<_>) = specs.into_iter().partition(|spec| {
+            spec.refusal.as_ref().is_some_and(|(it, _)| it.cause == Some(Cause::Superseded))
+        });
+        // kustomize leaves predecessors behind, so they are no lasting problem.
+        let was_bound =
+            |spec: &Spec| self.slots.spec(&spec.binding.name).is_some_and(|it| it.request == spec.request);
+        superseded
+            .iter()
+            .filter(|spec| was_bound(spec))
+            .for_each(|spec| super::report::superseded(spec, &binder.events));
+        let is_complete = claims.is_some();
+        if let Some(expiry) = claims.and_then(|claims| claims.update(&specs, now)) {
+            self.chores.no_later_than(Chore::Resolve, expiry);
         }
-        slot.is_idle = wait.or(pause).is_none();
-        slot.batch_delay = pause.map_or(BATCH_DELAY, |pause| pause.min(MAX_BATCH_DELAY));
-        match slot.is_changed {
-            true => slot.batch_delay,
-            false => wait.or(pause).unwrap_or_else(|| with_jitter(self.binder.audit)) + BATCH_DELAY,
+        self.slots.replace(specs, !self.is_resolved);
+        if is_complete && !std::mem::replace(&mut self.is_resolved, true) {
+            self.chores.no_later_than(Chore::RotateAcls, now);
+        }
+        holds.retain(|name| !is_complete || self.slots.spec(name).is_some());
+        self.paths.send_replace(self.slots.paths());
+        self.chores.no_later_than(Chore::Announce, now + ANNOUNCE_DELAY);
+    }
+
+    /// The bindings that are not refused.
+    fn running(&self) -> Vec<Arc<Spec>> {
+        self.slots.specs().filter(|spec| spec.refusal.is_none()).collect()
+    }
+
+    /// Makes the ACLs of the bindings' znodes follow `digestFile`. Returns whether they are up to date.
+    fn rotate_acls(&self) -> impl Future<Output = bool> + use<> {
+        let pool = self.shared.pool.clone();
+        let tree = |spec: Arc<Spec>| WrittenTree {
+            root: spec.binding.path.clone(),
+            depth: spec.depth(),
+            template: znodes::acl(&spec.binding, pool.shared_acl()),
+        };
+        let mut trees: Vec<_> = self.running().into_iter().map(tree).collect();
+        // Thousands of bindings may share one.
+        trees.sort_by(|one, other| (&one.root, one.depth).cmp(&(&other.root, other.depth)));
+        trees.dedup_by(|a, b| (&a.root, a.depth, &a.template) == (&b.root, b.depth, &b.template));
+        async move {
+            let rotated = pool.rotate_acls(&trees).await;
+            rotated
+                .inspect_err(|error| tracing::warn!("cannot update ACLs for digestFile; retrying: {error}"))
+                .is_ok()
         }
     }
-}
-
-/// Returns whether the ACLs are up to date.
-async fn rotate_acls(pool: Pool, trees: Arc<[WrittenTree]>) -> bool {
-    let rotated = pool.rotate_acls(&trees).await;
-    rotated
-        .inspect_err(|error| tracing::warn!("cannot update ACLs for digestFile; retrying: {error}"))
-        .is_ok()
 }

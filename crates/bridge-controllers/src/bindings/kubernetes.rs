@@ -11,14 +11,12 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Map, Value, json};
-use zoobridge_core::bindings::{Binding, Digest, Metadata, Object, ObjectWrite};
+use zoobridge_core::bindings::{Binding, Digest, MARK, Metadata, Object, ObjectWrite, Request};
 use zoobridge_core::model::ANNOTATION_PREFIX;
 use zoobridge_io::kubernetes::api_error::said;
 
 use super::ownership::Ownership;
 
-/// The annotation with the mark of the last revision that was written.
-const MARK: &str = "binding";
 pub(super) const FIELD_MANAGER: &str = "zoobridge";
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum length of our own marks. A revision stores the mark, so a longer one is replaced by its hash.
@@ -50,11 +48,16 @@ pub(super) fn annotation() -> String {
     format!("{ANNOTATION_PREFIX}{MARK}")
 }
 
-/// Reads the object as it is now, with its managers; `None` if it does not exist.
-pub(super) async fn read(
-    client: &Client,
-    binding: &Binding,
-) -> Result<Option<(Object, Ownership)>, KubernetesError> {
+/// An object as it was read.
+pub(super) struct Found {
+    pub(super) object: Object,
+    pub(super) ownership: Ownership,
+    /// What it asks for, if it has the label.
+    pub(super) request: Option<Request>,
+}
+
+/// Reads the object as it is now; `None` if it does not exist.
+pub(super) async fn read(client: &Client, binding: &Binding) -> Result<Option<Found>, KubernetesError> {
     let name = binding.object_name();
     let reading = async {
         Ok(if binding.is_secret() {
@@ -72,7 +75,8 @@ fn object(
     metadata: ObjectMeta,
     text: Option<BTreeMap<String, String>>,
     binary: Option<BTreeMap<String, ByteString>>,
-) -> (Object, Ownership) {
+) -> Found {
+    let request = super::requests::request(&metadata);
     let ownership = Ownership::of(&metadata);
     let mark = metadata.annotations.and_then(|mut all| all.remove(&annotation()));
     let is_plain = |mark: &str| mark.len() <= MAX_MARK && mark.bytes().all(|byte| byte.is_ascii_graphic());
@@ -87,7 +91,7 @@ fn object(
         binary: binary_keys,
         mark: mark.map(|mark| if is_plain(&mark) { mark } else { Digest::of(mark.as_bytes()).to_string() }),
     };
-    (object, ownership)
+    Found { object, ownership, request }
 }
 
 /// Writes some keys of an object, if it still has the version that was read; `there` is `None` if there was none, and

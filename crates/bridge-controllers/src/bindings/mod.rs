@@ -20,13 +20,17 @@ mod ownership;
 mod prune;
 mod read;
 mod report;
+mod requests;
 mod sides;
+mod slots;
 mod watch;
 mod write;
 mod writers;
 mod znodes;
 
-pub use controller::{Binder, BindingPanicked};
+pub use controller::{Binder, BindingPanicked, Place};
 pub use failures::stored_refusals;
 pub use history::{History, HistoryError, Recorded};
+pub use requests::Requests;
 pub use sides::{Sides, Unreadable};
+pub use writers::read_claims;

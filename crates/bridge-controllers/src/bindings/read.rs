@@ -9,7 +9,7 @@ use zk_wire::acl::Acl;
 use zk_wire::codes::ErrorCode;
 use zk_wire::reply::Response;
 use zk_wire::request::{PathRequest, Request};
-use zoobridge_core::bindings::{Binding, MAX_KEYS, Readers, Znode, Znodes, is_for_everybody};
+use zoobridge_core::bindings::{Binding, MAX_KEYS, Readers, Spec, Znode, Znodes, is_for_everybody};
 use zoobridge_core::model::ZnodePath;
 
 /// Why the znodes of a binding cannot be read.
@@ -51,26 +51,30 @@ struct Found {
 
 /// The maximum total size of the data below a binding's path. The same limit applies separately to the paths.
 const MAX_BYTES: usize = 16_000_000;
+/// The maximum number of children of a path that bindings share.
+const MAX_SHARED: usize = 100_000;
 const READS: usize = 64;
 
 /// Reads the znodes of a binding, after a `sync`. `None` if its path does not exist. `readers` are the identities that
 /// may read a Secret, if that is to be checked.
 pub(super) async fn read(
     session: &Session,
-    binding: &Binding,
+    spec: &Spec,
     readers: Option<&Readers>,
 ) -> Result<Option<Tree>, ReadError> {
-    let root = &binding.path;
+    let (binding, root) = (&spec.binding, &spec.binding.path);
     session.sync(root.as_str()).await?;
     let Some(stat) = session.exists(root.as_str()).await? else { return Ok(None) };
-    let names = children(session, binding, root.as_str(), stat.num_children).await?;
+    let limit = if spec.keys.is_all() { MAX_KEYS } else { MAX_SHARED };
+    let mut names = children(session, binding, root.as_str(), stat.num_children, limit).await?;
+    names.retain(|name| spec.keys.has(name));
     read_acl(session, binding, root.as_str()).await?;
     let (mut znodes, mut exposed) = (BTreeMap::new(), BTreeMap::new());
     let (mut count, mut bytes, mut path_bytes) =
         (names.len(), 0, names.iter().map(String::len).sum::<usize>());
     let (mut level, mut depth) = (names, 1);
     while !level.is_empty() {
-        let descends = binding.form.depth().is_none_or(|max_depth| depth < max_depth);
+        let descends = spec.depth().is_none_or(|max_depth| depth < max_depth);
         let reads = level.into_iter().map(|path| read_one(session, binding, path, descends));
         let mut reads = futures::stream::iter(reads).buffer_unordered(READS);
         (level, depth) = (Vec::new(), depth + 1);
@@ -107,7 +111,7 @@ async fn read_one(
     let Some(acl) = read_acl(session, binding, &absolute).await? else { return Ok(None) };
     let has_children = stat.num_children > 0;
     let children = match with_children && has_children {
-        true => children(session, binding, &absolute, stat.num_children).await?,
+        true => children(session, binding, &absolute, stat.num_children, MAX_KEYS).await?,
         false => Vec::new(),
     };
     let is_ephemeral = stat.ephemeral_owner != zk_wire::ids::SessionId::NONE;
@@ -116,14 +120,15 @@ async fn read_one(
     Ok(Some(Found { path, znode, children, acl }))
 }
 
-/// Lists a znode that has `count` children, unless they are too many.
+/// Lists a znode that has `count` children, unless that exceeds the limit.
 async fn children(
     session: &Session,
     binding: &Binding,
     path: &str,
     count: i32,
+    limit: usize,
 ) -> Result<Vec<String>, ReadError> {
-    if usize::try_from(count).is_ok_and(|count| count > MAX_KEYS) {
+    if usize::try_from(count).is_ok_and(|count| count > limit) {
         return Err(ReadError::TooMuch(binding.path.clone()));
     }
     Ok(session.children(path).await?.unwrap_or_default().0)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::ObjectReference;
-use zoobridge_core::bindings::{Binding, Cause, Change, Object, Revision, Side, Subject, Written};
+use zoobridge_core::bindings::{Binding, Cause, Change, Object, Revision, Side, Spec, Subject, Written};
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
 use super::failures;
@@ -177,6 +177,19 @@ impl Reporter {
             field_path: key.map(|key| format!("data[{key:.253}]")),
         }
     }
+}
+
+/// Writes the Event on a ConfigMap whose successor has just taken over.
+pub(super) fn superseded(Spec { binding, request, refusal, .. }: &Spec, events: &Events) {
+    let (Some(request), Some((subject, why))) = (request, refusal) else { return };
+    let about = ObjectReference {
+        api_version: Some("v1".to_owned()),
+        namespace: Some(request.namespace.clone()),
+        uid: Some(request.uid.clone()),
+        ..named("ConfigMap", &request.name)
+    };
+    let note = format!("binding {}: {why}", binding.name);
+    events.inform(about, subject.name(), note);
 }
 
 /// The suffix of a note that counts further keys.

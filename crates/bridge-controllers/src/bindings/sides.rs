@@ -8,8 +8,8 @@ use zk_client::{RequestError, Session};
 use zk_wire::acl::Acl;
 use zk_wire::codes::ErrorCode;
 use zoobridge_core::bindings::{
-    Agreed, Binding, Hasher, Last, Memory, Object, ObjectWrite, Observed, Plan, Readers, Reason, Refusals,
-    Terms, Wins, Written, Znodes, plan, reconcile, values,
+    Agreed, Binding, Hasher, Last, LeftOut, Memory, Object, ObjectWrite, Observed, Plan, Readers, Reason,
+    Refusals, Spec, Terms, Wins, Written, Znodes, plan, reconcile, values,
 };
 use zoobridge_core::rules::{Direction, Policy};
 use zoobridge_io::clock::now_ms;
@@ -23,7 +23,11 @@ use super::znodes;
 
 /// The state of both sides. A side that does not exist is `None`.
 pub struct Sides {
+    spec: Spec,
     pub(super) terms: Terms,
+    left_out: LeftOut,
+    /// Whether a labelled ConfigMap no longer asks for this binding.
+    pub(super) is_outdated: bool,
     pub(super) object: Option<Object>,
     pub(super) znodes: Option<Znodes>,
     pub(super) ownership: Ownership,
@@ -55,7 +59,7 @@ impl Sides {
         binding: &Binding,
         policy: Policy,
     ) -> Result<Sides, Unreadable> {
-        Sides::read_for(None, client, session, binding, policy).await
+        Sides::read_for(None, client, session, &binding.clone().into(), policy).await
     }
 
     /// Reads both sides, and finds out which identities other than this ensemble's bridge can read a Secret's znodes.
@@ -63,10 +67,10 @@ impl Sides {
         ensemble: &Ensemble,
         client: &Client,
         session: &Session,
-        binding: &Binding,
+        spec: &Spec,
         policy: Policy,
     ) -> Result<Sides, Unreadable> {
-        let mut readers = None;
+        let (binding, mut readers) = (&spec.binding, None);
         if binding.is_secret() && binding.direction != Direction::ToKubernetes {
             let ours = ensemble.ids(session).await.map_err(|error| Unreadable {
                 reason: None,
@@ -74,19 +78,19 @@ impl Sides {
             })?;
             readers = Some(Readers::new(binding, ours));
         }
-        Sides::read_for(readers.as_ref(), client, session, binding, policy).await
+        Sides::read_for(readers.as_ref(), client, session, spec, policy).await
     }
 
     async fn read_for(
         readers: Option<&Readers>,
         client: &Client,
         session: &Session,
-        binding: &Binding,
+        spec: &Spec,
         policy: Policy,
     ) -> Result<Sides, Unreadable> {
-        let terms = Terms { binding: binding.clone(), policy, hasher: hasher(binding).await? };
-        let path = &binding.path;
-        let tree = read::read(session, binding, readers).await.map_err(|error| {
+        let (binding, path) = (&spec.binding, &spec.binding.path);
+        let terms = Terms::of(spec, policy, hasher(binding).await?);
+        let tree = read::read(session, spec, readers).await.map_err(|error| {
             let (reason, text) = match error {
                 ReadError::Request(RequestError::Refused(ErrorCode::NoAuth)) => (
                     Some(Reason::Missing),
@@ -101,16 +105,23 @@ impl Sides {
             };
             Unreadable { reason, text }
         })?;
-        let object = kubernetes::read(client, binding).await.map_err(|error| Unreadable {
+        let found = kubernetes::read(client, binding).await.map_err(|error| Unreadable {
             reason: matches!(error, KubernetesError::Refused(_)).then_some(Reason::Missing),
             text: format!("cannot read the {}: {error}", binding.object()),
         })?;
-        let (object, ownership) = object.unzip();
+        let is_outdated = spec
+            .request
+            .as_deref()
+            .is_some_and(|request| found.as_ref().and_then(|found| found.request.as_ref()) != Some(request));
+        let (mut object, ownership) = found.map(|found| (found.object, found.ownership)).unzip();
         let (znodes, path_czxid, exposed) = match tree {
             Some(Tree { znodes, czxid, exposed }) => (Some(znodes), Some(czxid), exposed),
             None => (None, None, BTreeMap::new()),
         };
-        Ok(Sides { terms, object, znodes, ownership: ownership.unwrap_or_default(), path_czxid, exposed })
+        let mut left_out = object.as_mut().map(|object| spec.project(object)).unwrap_or_default();
+        left_out.extend(znodes.iter().flat_map(|znodes| spec.left_out(znodes)));
+        let (spec, ownership) = (spec.clone(), ownership.unwrap_or_default());
+        Ok(Sides { spec, terms, left_out, is_outdated, object, znodes, ownership, path_czxid, exposed })
     }
 
     /// The values in Kubernetes, by key.
@@ -123,6 +134,11 @@ impl Sides {
     #[must_use]
     pub fn zookeeper(&self) -> BTreeMap<String, (String, Bytes)> {
         self.znodes.as_ref().map(|znodes| values(&self.terms.binding, znodes)).unwrap_or_default()
+    }
+
+    /// What the binding leaves out of both sides.
+    pub fn left_out(&self) -> &LeftOut {
+        &self.left_out
     }
 
     /// The last agreed state, as a new leader would find it.
@@ -151,6 +167,8 @@ impl Sides {
         });
         Observed {
             terms: &self.terms,
+            spec: &self.spec,
+            left_out: &self.left_out,
             object: self.object.as_ref(),
             znodes: self.znodes.as_ref(),
             path_czxid: self.path_czxid,
@@ -230,7 +248,9 @@ impl Sides {
         if !wanted.is_empty() || !remove.is_empty() {
             let write = ObjectWrite { set: wanted, remove };
             kubernetes::write(client, binding, self.object.as_ref(), &write, None, None, false).await?;
-            if let Ok(Some((object, ownership))) = kubernetes::read(client, binding).await {
+            if let Ok(Some(kubernetes::Found { object, ownership, .. })) =
+                kubernetes::read(client, binding).await
+            {
                 kubernetes::release(client, binding, &object, &ownership).await;
             }
         }
@@ -245,19 +265,19 @@ impl Sides {
         values: BTreeMap<String, Bytes>,
         shared: &[Acl],
     ) -> anyhow::Result<()> {
-        let Sides { terms, mut znodes, .. } = self;
+        let Sides { spec, terms, mut znodes, .. } = self;
         let binding =
             Binding { direction: Direction::ToZookeeper, wins: Some(Wins::Kubernetes), ..terms.binding };
         let (terms, object) =
             (Terms { binding, policy: Policy::Sync, ..terms }, Object { values, ..Object::default() });
         let (binding, acl) = (&terms.binding, znodes::acl(&terms.binding, shared));
         for _ in 0..MAX_TRANSACTIONS {
-            let plan = plan(&terms, &agreed, Some(&object), znodes.as_ref(), &Refusals::default());
+            let plan = spec.plan(&terms, &agreed, &object, znodes.as_ref());
             let Some(revision) = plan.revision else { return Ok(()) };
             agreed = revision.values;
             if !plan.znodes.is_empty() {
                 session.multi(znodes::ops(binding, &plan.znodes, &acl)).await?;
-                znodes = read::read(session, binding, None).await?.map(|tree| tree.znodes);
+                znodes = read::read(session, &spec, None).await?.map(|tree| tree.znodes);
             }
         }
         anyhow::bail!("another writer keeps changing the znodes below {}", binding.path)

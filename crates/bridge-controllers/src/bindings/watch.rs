@@ -1,5 +1,6 @@
 //! The watches of both sides. They only say which bindings may have changed.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -11,8 +12,8 @@ use kube::runtime::watcher;
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, watch};
-use tracing::Span;
-use zk_client::Session;
+use zk_client::{RequestError, Session};
+use zk_wire::codes::AddWatchMode;
 use zoobridge_core::bindings::Binding;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::kubernetes::watch::watch_with_relists;
@@ -26,19 +27,22 @@ use super::kubernetes::{config_maps, secrets};
 pub(super) type Attached = watch::Receiver<Option<Arc<Session>>>;
 
 /// How often the watch of an object restarts with a relist.
-const RELIST: Duration = Duration::from_secs(60);
+pub(super) const RELIST: Duration = Duration::from_secs(60);
 
-/// Keeps a session attached that watches the path of each binding, until the receiver is dropped. Each connection has
-/// a new session, which has seen no zxid, so a restored ensemble accepts it.
+/// Keeps a session attached that watches these paths, from the first one or `at_once`, until the receiver is dropped. Each connection
+/// has a new session, which has seen no zxid, so a restored ensemble accepts it.
 pub(super) async fn watch_znodes(
     ensemble: Ensemble,
-    paths: Vec<ZnodePath>,
+    at_once: bool,
+    mut paths: watch::Receiver<BTreeSet<ZnodePath>>,
     attached: watch::Sender<Option<Arc<Session>>>,
     sender: mpsc::Sender<Event>,
 ) {
-    let mut watcher = TreeWatcher::new(ensemble, paths.iter().cloned().collect(), WatchOptions::default());
+    // The driver drops the channels only when it aborts this task.
+    let _ = paths.wait_for(|paths| at_once || !paths.is_empty()).await;
+    let mut watcher = TreeWatcher::new(ensemble, BTreeSet::new(), WatchOptions::default());
     while !sender.is_closed() {
-        let Err(error) = follow(&mut watcher, &paths, &attached, &sender).await;
+        let Err(error) = follow(&mut watcher, &mut paths, &attached, &sender).await;
         attached.send_replace(None);
         let pause = watcher.failed();
         tracing::warn!(?pause, "cannot read the znodes of bindings; nothing is changed: {error}");
@@ -48,38 +52,61 @@ pub(super) async fn watch_znodes(
 /// Connects, and reports changes until the connection is lost.
 async fn follow(
     watcher: &mut TreeWatcher,
-    paths: &[ZnodePath],
+    paths: &mut watch::Receiver<BTreeSet<ZnodePath>>,
     attached: &watch::Sender<Option<Arc<Session>>>,
     sender: &mpsc::Sender<Event>,
 ) -> Result<Infallible, WatchError> {
-    let mut watch = watcher.connect().await?;
-    // A refused watch must not stop the other bindings.
-    for (path, error) in watch.add_watches().await? {
-        tracing::warn!(%path, "cannot watch a binding's path, so only the audit finds changes there: {error}");
-    }
+    let (mut watch, mut watched) = (watcher.connect().await?, BTreeSet::new());
+    update_watches(&watch.session, &mut watched, paths).await?;
     attached.send_replace(Some(Arc::clone(&watch.session)));
-    // The driver drops the receiver only when it aborts this task.
-    let _ = sender.send(Event::Connected(Arc::clone(&watch.session))).await;
+    let _ = sender.send(Event::Connected).await;
     loop {
-        let event = watch.next().await?;
-        for (index, root) in paths.iter().map(ZnodePath::as_str).enumerate() {
-            let is_within = |path: &String| {
-                path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-            };
-            if !matches!(&event, TreeEvent::Changed(changed, _) if !changed.iter().any(is_within)) {
-                let _ = sender.send(Event::Changed(index)).await;
-            }
-        }
+        let event = tokio::select! {
+            biased;
+            Ok(()) = paths.changed() => None,
+            event = watch.next() => Some(event?),
+        };
+        let changed = match event {
+            // A binding may have read its path before that had a watch.
+            None => Some(update_watches(&watch.session, &mut watched, paths).await?),
+            Some(TreeEvent::Changed(paths, _)) => Some(paths),
+            Some(TreeEvent::Gap | TreeEvent::Audit) => None,
+        };
+        let _ = sender.send(Event::Znodes(changed)).await;
     }
 }
 
-/// Yields the position of a binding whenever its object may have changed. Each watch logs in the span of its binding.
-pub(super) fn watch_objects(
-    client: &Client,
-    bindings: Vec<(&Binding, Span)>,
-) -> impl Stream<Item = usize> + use<> {
-    select_all(bindings.into_iter().enumerate().map(|(index, (binding, span))| {
-        let mut changes = changes(client, binding).map(move |()| index);
+/// Adds and removes watches until they are on these paths. Returns the new paths.
+async fn update_watches(
+    session: &Session,
+    watched: &mut BTreeSet<ZnodePath>,
+    paths: &mut watch::Receiver<BTreeSet<ZnodePath>>,
+) -> Result<BTreeSet<String>, WatchError> {
+    let wanted = paths.borrow_and_update().clone();
+    for path in watched.symmetric_difference(&wanted) {
+        let updated = match wanted.contains(path) {
+            true => session.add_watch(path.as_str(), AddWatchMode::PersistentRecursive).await,
+            false => session.remove_watch(path.as_str(), AddWatchMode::PersistentRecursive).await,
+        };
+        match updated {
+            // A refused watch must not stop the other bindings.
+            Err(error @ RequestError::Refused(_)) if wanted.contains(path) => {
+                tracing::warn!(%path, "cannot watch a binding's path, so only the audit finds changes there: {error}");
+            }
+            Err(RequestError::Refused(_)) => {}
+            updated => updated?,
+        }
+    }
+    let added = wanted.difference(watched).map(ZnodePath::to_string).collect();
+    *watched = wanted;
+    Ok(added)
+}
+
+/// Yields the name of a binding whenever its object may have changed. Each watch logs in the span of its binding.
+pub(super) fn watch_objects(client: &Client, bindings: &[Binding]) -> impl Stream<Item = String> + use<> {
+    select_all(bindings.iter().map(|binding| {
+        let (name, span) = (binding.name.clone(), tracing::info_span!("binding", name = %binding.name));
+        let mut changes = changes(client, binding).map(move |()| name.clone());
         poll_fn(move |context| span.in_scope(|| changes.poll_next_unpin(context)))
     }))
 }

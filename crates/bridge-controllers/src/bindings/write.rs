@@ -8,10 +8,10 @@ use tokio::sync::watch;
 use tracing::Span;
 use zk_client::Session;
 use zoobridge_core::bindings::{
-    Binding, Cause, Checkpoint, Decision, Digest, Memory, Observed, Plan, Reason, Revision, Side, Subject,
+    Cause, Checkpoint, Decision, Digest, Memory, Object, Observed, Plan, Revision, Side, Spec, Subject,
     Verdict, Wins, Written, reconcile,
 };
-use zoobridge_core::rules::{self, Rules};
+use zoobridge_core::rules;
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::zookeeper::{Pool, WriteError};
 
@@ -25,14 +25,20 @@ use super::watch::Attached;
 use super::{writers, znodes};
 use crate::report::{Direction, Holds, Written as Wrote};
 
+/// What all bindings of a leader use.
+pub(super) struct Shared {
+    pub(super) binder: Binder,
+    pub(super) pool: Pool,
+    pub(super) holds: Holds,
+    pub(super) attached: Attached,
+}
+
 /// The state of one binding. It caches neither side, nor the history.
 pub(super) struct BindingState {
-    binding: Binding,
-    binder: Arc<Binder>,
-    pool: Pool,
-    holds: Holds,
-    rules: watch::Receiver<Rules>,
-    attached: Attached,
+    spec: Arc<Spec>,
+    /// Its current definition; `None` if it has ended.
+    current: watch::Receiver<Option<Arc<Spec>>>,
+    shared: Arc<Shared>,
     pub(super) reporter: Reporter,
     pub(super) span: Span,
     memory: Memory,
@@ -88,32 +94,50 @@ pub(super) enum RoundError {
 /// The maximum number of rounds of an attempt, and of consecutive ones that end in a conflict.
 const MAX_ROUNDS: usize = 50;
 const MAX_CONFLICTS: usize = 10;
+/// The delay before a binding is attempted again whose ConfigMap now asks for something else.
+const OUTDATED: Duration = Duration::from_secs(5);
 /// How long a round waits for the session that reads.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl BindingState {
     pub(super) fn new(
-        binding: &Binding,
-        binder: &Arc<Binder>,
-        pool: &Pool,
-        holds: &Holds,
-        attached: Attached,
+        spec: Arc<Spec>,
+        shared: &Arc<Shared>,
+        current: watch::Receiver<Option<Arc<Spec>>>,
     ) -> Self {
+        let (Shared { binder, pool, .. }, binding) = (&**shared, &spec.binding);
         let (events, metrics) = (binder.events.clone(), binder.metrics.bindings.clone());
+        let mut reporter = Reporter::new(binding.clone(), pool.clone(), events, metrics);
+        // `kubectl describe` finds Events by the uid, and a refused binding never reads its object.
+        if let Some(request) = &spec.request {
+            reporter.observed(Some(&Object { uid: request.uid.clone(), ..Object::default() }));
+        }
         BindingState {
-            binding: binding.clone(),
-            binder: Arc::clone(binder),
-            pool: pool.clone(),
-            holds: holds.clone(),
-            rules: binder.rules.clone(),
-            attached,
-            reporter: Reporter::new(binding.clone(), pool.clone(), events, metrics),
+            current,
+            shared: Arc::clone(shared),
+            reporter,
             span: tracing::info_span!("binding", name = %binding.name),
             memory: Memory::of_leader(),
             written: None,
             growth: Growth::default(),
             suspended: None,
+            spec,
         }
+    }
+
+    /// Whether it can continue with this definition: only grants and refusals differ.
+    pub(super) fn is_for(&self, spec: &Spec) -> bool {
+        (&self.spec.binding, &self.spec.request) == (&spec.binding, &spec.request)
+    }
+
+    /// Whether its definition is still that of the last attempt.
+    pub(super) fn is_current(&self) -> bool {
+        self.current.borrow().as_ref().is_some_and(|current| Arc::ptr_eq(current, &self.spec))
+    }
+
+    /// Ends the hold of its deletions. The checkpoint keeps it for later.
+    pub(super) fn release_hold(&self) {
+        self.shared.holds.release(&self.spec.binding.name);
     }
 
     /// Whether the next attempt continues the last one.
@@ -121,15 +145,17 @@ impl BindingState {
         self.suspended.is_some()
     }
 
-    /// Runs rounds until there is nothing more to write, or the rules have changed.
+    /// Runs rounds until there is nothing more to write, or its definition has changed.
     pub(super) async fn attempt(&mut self, is_audit: bool) -> Result<Next, RoundError> {
+        let current = self.current.borrow().clone().filter(|spec| self.is_for(spec));
+        let Some(spec) = current else { return Ok(Next::Again) };
+        self.spec = spec;
+        if let Some(refusal) = self.spec.refusal.clone() {
+            self.release_hold();
+            self.suspended = None;
+            return Ok(Next::Rest([refusal].into()));
+        }
         if !self.is_suspended() {
-            if let Some(missing) = self.binding.missing_rule(&self.rules.borrow_and_update()) {
-                // Nothing is deleted without a grant, and the checkpoint keeps the hold for later.
-                self.holds.release(&self.binding.name);
-                let why = format!("no rule grants it in this direction: {missing}");
-                return Ok(Next::Rest([(Subject::all(Reason::NotGranted), why)].into()));
-            }
             self.memory.retry();
         }
         let mut progress = self.suspended.take().unwrap_or(Progress { is_audit, ..Progress::default() });
@@ -143,7 +169,7 @@ impl BindingState {
                 next => return Ok(next),
             };
             progress = Progress { rounds: progress.rounds + 1, conflicts, ..Progress::default() };
-            if progress.rounds == MAX_ROUNDS || self.rules.has_changed().unwrap_or(false) {
+            if progress.rounds == MAX_ROUNDS || !self.is_current() {
                 return Ok(Next::Again);
             }
         }
@@ -151,15 +177,19 @@ impl BindingState {
 
     /// Reads both sides, and applies the plan: one ZooKeeper transaction, and a write to the object.
     async fn round(&mut self, progress: Progress) -> Result<Next, RoundError> {
-        let attached = async { self.attached.wait_for(Option::is_some).await.ok()?.clone() };
+        let attached = async { self.shared.attached.clone().wait_for(Option::is_some).await.ok()?.clone() };
         let session = tokio::time::timeout(ATTACH_TIMEOUT, attached)
             .await
             .ok()
             .flatten()
             .ok_or(RoundError::Detached)?;
-        let Binder { ensemble, client, policy, .. } = &*Arc::clone(&self.binder);
-        let sides = Sides::read_as(ensemble, client, &session, &self.binding, *policy).await?;
-        let mut history = History::read(&session, self.pool.own(), &self.binding.name).await?;
+        let Binder { ensemble, client, policy, .. } = &Arc::clone(&self.shared).binder;
+        let sides = Sides::read_as(ensemble, client, &session, &self.spec, *policy).await?;
+        // The data that was read may be meant for another path. The watch will report the new request.
+        if sides.is_outdated || !self.is_current() {
+            return Ok(Next::Wait(OUTDATED));
+        }
+        let mut history = History::read(&session, self.shared.pool.own(), &self.spec.binding.name).await?;
         if sides.object.is_none() && history.last.is_some() && !progress.has_waited {
             self.suspended = Some(Progress { has_waited: true, ..progress });
             return Ok(Next::Suspended);
@@ -170,32 +200,34 @@ impl BindingState {
             known.map_or_else(|| sides.written(last), |(_, written)| written)
         });
         let unreported = self.finish_last(&mut history, &session, written).await?;
-        let confirmed = self.holds.confirmed().find(|it| it.hold.subject == self.binding.name);
+        let confirmed = self.shared.holds.confirmed().find(|it| it.hold.subject == self.spec.binding.name);
         let confirmed = confirmed.map(|it| it.hold.fingerprint);
         let observed = Observed { confirmed: confirmed.as_deref(), ..sides.observed(&history, written) };
         let mut decision = reconcile(observed, &mut self.memory);
         let written_object =
-            sides.object.as_ref().filter(|_| self.binding.direction != rules::Direction::ToZookeeper);
-        if written_object.is_some() && !self.binding.is_secret() {
+            sides.object.as_ref().filter(|_| self.spec.binding.direction != rules::Direction::ToZookeeper);
+        if written_object.is_some() && !self.spec.binding.is_secret() {
             decision.checkpoint.metadata = Some(sides.ownership.metadata.clone());
         }
         if progress.is_audit && (!decision.plan.znodes.is_empty() || decision.plan.object.is_some()) {
-            self.binder.metrics.audit_found(Direction::Bindings);
-            tracing::warn!(path = %self.binding.path, "the audit found a change that no watch had reported");
+            self.shared.binder.metrics.audit_found(Direction::Bindings);
+            tracing::warn!(path = %self.spec.binding.path, "the audit found a change that no watch had reported");
         }
         if decision.plan.revision.is_some() {
             return self.execute(decision, &sides, &mut history, &session).await;
         }
         let Decision { plan: Plan { mut problems, .. }, checkpoint, verdict, .. } = decision;
-        history.update(&self.pool, checkpoint, false).await?;
+        history.update(&self.shared.pool, checkpoint, false).await?;
         if let Some(object) = written_object.filter(|_| sides.ownership.released.is_some()) {
-            self.pool.leads().await;
-            kubernetes::release(client, &self.binding, object, &sides.ownership).await;
+            self.shared.pool.leads().await;
+            kubernetes::release(client, &self.spec.binding, object, &sides.ownership).await;
         }
         match verdict {
             Verdict::Wait(milliseconds) => return Ok(Next::Wait(Duration::from_millis(milliseconds))),
-            Verdict::Hold(held) => self.holds.set(&held.hold(&self.binding), [self.reporter.reference(None)]),
-            Verdict::Pass | Verdict::Confirmed => self.holds.release(&self.binding.name),
+            Verdict::Hold(held) => {
+                self.shared.holds.set(&held.hold(&self.spec.binding), [self.reporter.reference(None)])
+            }
+            Verdict::Pass | Verdict::Confirmed => self.shared.holds.release(&self.spec.binding.name),
         }
         self.name_other_writer(&mut problems, &sides, &session).await;
         problems.extend(unreported);
@@ -224,7 +256,7 @@ impl BindingState {
                 problem = Some((Subject::caused(Cause::Unreported, None), why));
             }
         }
-        history.update(&self.pool, checkpoint, written == Written::Yes).await?;
+        history.update(&self.shared.pool, checkpoint, written == Written::Yes).await?;
         Ok(problem)
     }
 
@@ -244,11 +276,11 @@ impl BindingState {
             || Next::Conflict(format!("the {} has changed since it was read", sides.terms.binding.kind()));
         if let Some(write) = &object {
             // The fence does not protect Kubernetes, so first make sure that we lead.
-            self.pool.leads().await;
+            self.shared.pool.leads().await;
             // Dry run: a write that Kubernetes would reject must not be recorded as agreed.
             match kubernetes::write(
-                &self.binder.client,
-                &self.binding,
+                &self.shared.binder.client,
+                &self.spec.binding,
                 there,
                 write,
                 metadata.as_ref(),
@@ -265,36 +297,38 @@ impl BindingState {
                 }
             }
         }
-        let acl = znodes::acl(&self.binding, self.pool.shared_acl());
+        let acl = znodes::acl(&self.spec.binding, self.shared.pool.shared_acl());
         if sides.znodes.is_none()
             && !writes.is_empty()
-            && let Some(parent) = self.binding.path.parent()
+            && let Some(parent) = self.spec.binding.path.parent()
         {
-            self.pool.make_directory(&parent, self.pool.shared_acl()).await?;
+            self.shared.pool.make_directory(&parent, self.shared.pool.shared_acl()).await?;
         }
-        let (number, revision) = (history.next(), Revision { by: self.binder.by.clone(), ..revision });
+        let (number, revision) = (history.next(), Revision { by: self.shared.binder.by.clone(), ..revision });
         let unreported =
             revision.losses().next().map(|_| (number, Written::Unknown)).or(checkpoint.unreported);
         let checkpoint = Checkpoint { unreported, ..checkpoint };
-        let (record, recorded) =
-            history.prepare(session, &self.pool, revision, texts, checkpoint, &mut self.growth).await?;
-        let mut ops = znodes::ops(&self.binding, &writes, &acl);
+        let (record, recorded) = history
+            .prepare(session, &self.shared.pool, revision, texts, checkpoint, &mut self.growth)
+            .await?;
+        let mut ops = znodes::ops(&self.spec.binding, &writes, &acl);
         ops.push(record);
-        match self.pool.commit(ops).await {
+        match self.shared.pool.commit(ops).await {
             Err(WriteError::Culprit { index, code }) if index < writes.len() => {
                 // The texts of this revision are stored, and possibly no revision will ever reference them.
                 self.prune_if_due(history, session).await;
                 if znodes::is_conflict(code) {
-                    let path = znodes::absolute(&self.binding, writes[index].path());
+                    let path = znodes::absolute(&self.spec.binding, writes[index].path());
                     return Ok(Next::Conflict(format!("ZooKeeper returned {code} for {path}")));
                 }
-                let refused = znodes::refused(session, &self.binding, &writes, &acl, (index, code)).await;
+                let refused =
+                    znodes::refused(session, &self.spec.binding, &writes, &acl, (index, code)).await;
                 self.memory.refusals.znodes.extend(refused);
                 return Ok(Next::Again);
             }
             committed => committed?,
         }
-        self.binder.metrics.bindings.wrote(Wrote::Zookeeper, writes.len());
+        self.shared.binder.metrics.bindings.wrote(Wrote::Zookeeper, writes.len());
         self.growth.revisions += 1;
         self.reporter.changed();
         log(number, &recorded.revision);
@@ -305,11 +339,11 @@ impl BindingState {
         let mut next = Next::Again;
         let mut written = Written::Yes;
         if let Some(write) = &object {
-            self.pool.leads().await;
-            let mark = recorded.revision.new_mark(&self.binding.name, number);
+            self.shared.pool.leads().await;
+            let mark = recorded.revision.new_mark(&self.spec.binding.name, number);
             match kubernetes::write(
-                &self.binder.client,
-                &self.binding,
+                &self.shared.binder.client,
+                &self.spec.binding,
                 there,
                 write,
                 metadata.as_ref(),
@@ -319,6 +353,7 @@ impl BindingState {
             .await
             {
                 Ok(()) => self
+                    .shared
                     .binder
                     .metrics
                     .bindings
@@ -357,7 +392,7 @@ impl BindingState {
         if !self.growth.is_due(history) {
             return;
         }
-        match prune(history, session, &self.pool, now_ms()).await {
+        match prune(history, session, &self.shared.pool, now_ms()).await {
             Ok(()) => self.growth = Growth::default(),
             Err(error) => tracing::warn!("cannot prune old revisions: {error}"),
         }
@@ -374,9 +409,9 @@ impl BindingState {
         if !problems.keys().any(is_contested) {
             return;
         }
-        let other = match self.binding.wins() {
+        let other = match self.spec.binding.wins() {
             Wins::Zookeeper => sides.ownership.manager.as_ref().map(|name| format!("field manager {name}")),
-            _ => writers::others(session, self.pool.own(), &self.binding.path).await,
+            _ => writers::others(session, self.shared.pool.own(), &self.spec.binding.path).await,
         };
         let other = other.unwrap_or_else(|| "unknown".to_owned());
         for (_, text) in problems.iter_mut().filter(|(subject, _)| is_contested(subject)) {

@@ -1,27 +1,20 @@
-//! Which clusters write which paths. Each bridge lists its bindings in the data of its own directory, so that a
-//! bridge whose writes are reverted can name the other writer. The list decides nothing.
+//! Which clusters write which paths. Each bridge lists the claims of its bindings in the data of its own directory: for
+//! its next leader, and so that a bridge whose writes are reverted can name the other writer.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use zk_client::Session;
+use zk_client::{RequestError, Session};
 use zk_wire::multi::WriteOp;
 use zk_wire::request::SetDataRequest;
-use zoobridge_core::bindings::Binding;
+use zoobridge_core::bindings::{Claim, Claims};
 use zoobridge_core::format::printable;
 use zoobridge_core::model::ZnodePath;
-use zoobridge_core::rules::Direction;
 use zoobridge_io::zookeeper::{Own, Pool, WriteError};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Writes {
-    bindings: Vec<Written>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Written {
-    name: String,
-    path: String,
+    bindings: Vec<Claim>,
 }
 
 /// How many other clusters are read, and how many are named.
@@ -30,14 +23,23 @@ const NAMED: usize = 3;
 /// The maximum size of the published list.
 const MAX_BYTES: usize = 900_000;
 
-/// Publishes the paths that these bindings write.
+/// Reads the claims that a leader has stored. If they are lost, the oldest of overlapping ConfigMaps is bound.
+///
+/// # Errors
+/// ZooKeeper rejects the request, or does not respond.
+pub async fn read_claims(session: &Session, own: &Own) -> Result<Claims, RequestError> {
+    session.sync("/").await?;
+    let data = session.get(own.root.as_str()).await?.map(|(data, _)| data).unwrap_or_default();
+    Ok(serde_json::from_slice::<Writes>(&data).unwrap_or_default().bindings.into_iter().collect())
+}
+
+/// Stores the claims.
 pub(super) fn announce(
     pool: Pool,
-    bindings: &[Binding],
+    claims: &Claims,
     session: Arc<Session>,
 ) -> impl Future<Output = ()> + use<> {
-    let writers = bindings.iter().filter(|binding| binding.direction != Direction::ToKubernetes);
-    let bindings = writers.map(|it| Written { name: it.name.clone(), path: it.path.to_string() }).collect();
+    let bindings = claims.iter().cloned().collect();
     let data = serde_json::to_vec(&Writes { bindings }).ok().filter(|data| data.len() <= MAX_BYTES);
     let (data, path) = (data.unwrap_or_default(), pool.own().root.to_string());
     async move {
@@ -64,12 +66,12 @@ pub(super) async fn others(session: &Session, own: &Own, path: &ZnodePath) -> Op
         let Ok(Some((data, _))) = session.get(directory.child(cluster).ok()?.as_str()).await else {
             continue;
         };
-        let overlaps = |other: &Written| {
+        let overlaps = |other: &Claim| {
             ZnodePath::new(&other.path).is_ok_and(|it| it == *path || it.is_below(path) || path.is_below(&it))
         };
         let Writes { bindings } = serde_json::from_slice(&data).unwrap_or_default();
         let named =
-            |Written { name, .. }| format!("binding {} of cluster {}", printable(&name), printable(cluster));
+            |Claim { name, .. }| format!("binding {} of cluster {}", printable(&name), printable(cluster));
         found.extend(bindings.into_iter().find(overlaps).map(named));
     }
     found.sort();

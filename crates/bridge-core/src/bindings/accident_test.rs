@@ -132,6 +132,8 @@ impl World {
         });
         let observed = Observed {
             terms: &self.terms,
+            spec: &Spec::from(self.terms.binding.clone()),
+            left_out: &LeftOut::new(),
             object,
             znodes: znodes.as_ref(),
             path_czxid: self.zookeeper.path.as_ref().map(|(czxid, _)| *czxid),

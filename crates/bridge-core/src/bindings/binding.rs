@@ -6,7 +6,7 @@ use serde::Deserialize;
 use zk_wire::acl::Acl;
 
 use crate::model::{EnsembleName, ZnodePath, is_label, is_subdomain};
-use crate::rules::{Direction, Rules};
+use crate::rules::{Direction, Pattern, Rules};
 
 /// Keeps a ConfigMap, or a Secret, and the znodes below a path equal.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
@@ -25,12 +25,10 @@ pub struct Binding {
     /// The name of the Secret. It requires `hashKeyFile` and `zookeeper.tls`.
     #[serde(default)]
     pub secret: Option<String>,
-    /// For a Secret: a file with at least 16 random bytes, the same on all replicas. The history stores only HMACs of
-    /// the values, computed with this key.
+    /// For a Secret: the key of the HMACs that the history stores in place of values.
     #[serde(default)]
     pub hash_key_file: Option<PathBuf>,
-    /// ACL entries for new znodes besides the bridge's, as `scheme:id:perms`. By default the znodes of a ConfigMap get
-    /// `zookeeper.acls.parents`, and those of a Secret are for the bridge alone.
+    /// ACL entries for new znodes besides the bridge's.
     #[serde(default)]
     pub acl: Option<Vec<String>>,
     /// The root znode of the binding.
@@ -42,8 +40,7 @@ pub struct Binding {
     pub form: Form,
     /// The direction of the sync.
     pub direction: Direction,
-    /// Which side wins if both have changed. The default is the side that is not written; with
-    /// `both`, conflicts must be resolved manually.
+    /// See [`Binding::wins`].
     #[serde(default)]
     pub wins: Option<Wins>,
 }
@@ -72,13 +69,23 @@ pub enum Wins {
 }
 
 /// A configuration key of a binding, its value, and why that is invalid.
-type ValidationError = (&'static str, String, &'static str);
+pub(super) type ValidationError = (&'static str, String, &'static str);
 
 impl Binding {
     /// Whether it binds a Secret.
     #[must_use]
     pub fn is_secret(&self) -> bool {
         self.secret.is_some()
+    }
+
+    /// Whether a labelled ConfigMap asks for it. Its name is then `NAMESPACE.NAME`; other names have no dot.
+    pub fn is_requested(&self) -> bool {
+        self.name.contains('.')
+    }
+
+    /// What `{name}` stands for in rules. For a labelled ConfigMap, that stays the same when a successor takes over.
+    pub(crate) fn stable_name(&self) -> &str {
+        self.name.split_once('.').map_or(self.object_name(), |(_, name)| name)
     }
 
     /// The kind of its object in Kubernetes.
@@ -106,21 +113,34 @@ impl Binding {
     }
 
     /// Whether the bridge creates the object if it is missing. It creates no Secret, because the RBAC permission
-    /// `create` cannot be limited to a name.
+    /// `create` cannot be limited to a name, and no labelled ConfigMap.
     #[must_use]
     pub fn creates_object(&self) -> bool {
-        self.direction != Direction::ToZookeeper && !self.is_secret()
+        self.direction != Direction::ToZookeeper && !self.is_secret() && !self.is_requested()
     }
 
     /// The rule that is missing, if none grants this binding.
     #[must_use]
     pub fn missing_rule(&self, rules: &Rules) -> Option<String> {
+        self.grant(rules).err()
+    }
+
+    /// The patterns of the granted keys, or `None` for all. The error names the rule that is missing.
+    pub(super) fn grant(&self, rules: &Rules) -> Result<Option<Vec<Pattern>>, String> {
         let Binding { ensemble, namespace, secret, path, direction, .. } = self;
-        if rules.of(ensemble).grant_binding(namespace, secret.as_deref(), path, *direction) {
-            return None;
+        match rules.granted_keys(
+            ensemble,
+            [namespace, self.stable_name()],
+            secret.as_deref(),
+            path,
+            *direction,
+        ) {
+            Some(keys) if keys.is_empty() => {
+                let secrets = secret.as_ref().map(|name| format!(", secrets: [{name}]")).unwrap_or_default();
+                Err(format!("a rule for namespace {namespace} needs bindings: {{paths: [{path}]{secrets}}}"))
+            }
+            keys => Ok(keys),
         }
-        let secrets = secret.as_ref().map(|name| format!(", secrets: [{name}]")).unwrap_or_default();
-        Some(format!("a rule for namespace {namespace} needs bindings: {{paths: [{path}]{secrets}}}"))
     }
 
     /// Which side wins if both have changed.
@@ -147,6 +167,11 @@ impl Binding {
         }
         self.check_object()?;
         self.check_acl()?;
+        self.check_sync()
+    }
+
+    /// Validates the path and the direction.
+    pub(super) fn check_sync(&self) -> Result<(), ValidationError> {
         if self.path.as_str() == "/" {
             return Err(("path", "/".to_owned(), "contains every znode; use the configuration's own path"));
         }

@@ -16,6 +16,9 @@ pub struct Checkpoint {
     pub uid: Option<String>,
     /// The resourceVersion that it had when the revision or the uid was recorded.
     pub version: Option<String>,
+    /// The name and the creation time of a labelled ConfigMap, so that no predecessor takes over again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requested_by: Option<(String, i64)>,
     /// The czxid of the binding's path; `None` until it has been read.
     pub path_czxid: Option<i64>,
     /// The recent deletions, for the deletion guard.

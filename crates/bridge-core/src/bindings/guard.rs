@@ -212,13 +212,16 @@ impl Held {
         }
     }
 
-    /// Describes the deletions and how to undo them. `revision` is the last one.
-    pub(super) fn describe(&self, binding: &Binding, revision: u64) -> String {
+    /// Describes the deletions and how to undo them. `revision` is the last one, if a rollback is possible.
+    pub(super) fn describe(&self, binding: &Binding, revision: Option<u64>) -> String {
         let name = &binding.name;
-        let undo = match self.gone {
+        let undo = match (self.gone, revision) {
             _ if binding.is_secret() => String::new(),
-            0 => format!("; `zoobridge config rollback {name} {revision} --yes` restores the keys"),
-            gone => {
+            (0, None) => "; applying the earlier ConfigMap restores the keys".to_owned(),
+            (0, Some(revision)) => {
+                format!("; `zoobridge config rollback {name} {revision} --yes` restores the keys")
+            }
+            (gone, _) => {
                 format!("; {gone} of them are already deleted, and `zoobridge config log {name}` shows when")
             }
         };

@@ -6,18 +6,21 @@
 //!   Znodes ────┘        └▶ then the object
 //! ```
 //!
-//! `reconcile.rs` is the entry point: it checks for accidents and applies the deletion guard before `planner.rs` plans.
+//! `resolve.rs` decides which bindings run, and `view.rs` what each sees. `reconcile.rs` checks for accidents and
+//! applies the deletion guard before `planner.rs` plans.
 
 mod accident;
 #[cfg(test)]
 mod accident_test;
 mod binding;
 mod checkpoint;
+mod claim;
 mod contention;
 mod digest;
 mod form;
 mod guard;
 mod key;
+mod key_set;
 #[cfg(test)]
 mod limits_test;
 mod merge;
@@ -25,14 +28,20 @@ mod planner;
 mod problem;
 mod readers;
 mod reconcile;
+mod request;
+mod resolve;
+#[cfg(test)]
+mod resolve_test;
 mod retention;
 mod revision;
+mod spec;
 pub mod spring;
 mod state;
 mod terms;
 #[cfg(test)]
 mod tests;
 mod undo;
+mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,11 +57,17 @@ pub use state::{Object, Refusals, Znode, Znodes};
 pub use terms::Terms;
 
 pub use checkpoint::{Checkpoint, Last, Metadata};
+pub use claim::{Claim, Claims};
 pub use guard::{Held, Verdict};
+pub use key_set::KeySet;
 pub use problem::Cause;
 pub use readers::Readers;
 pub use reconcile::{Decision, Memory, Observed, reconcile};
+pub use request::{LABEL, MARK, Request};
+pub use resolve::{Placement, resolve};
 pub use retention::{KEPT, MAX_BYTES as KEPT_BYTES, Retention, retention};
+pub use spec::Spec;
+pub use view::LeftOut;
 
 /// The planned writes. If there are none, both sides are in the desired state. Otherwise more than one transaction may
 /// be needed, so read both sides again afterwards.
@@ -125,6 +140,14 @@ pub fn plan(
     refusals: &Refusals,
 ) -> Plan {
     planner::plan_within(terms, agreed, object, znodes, refusals, planner::Limits::default())
+}
+
+impl Spec {
+    /// Like [`plan`], with the options of this binding.
+    pub fn plan(&self, terms: &Terms, agreed: &Agreed, object: &Object, znodes: Option<&Znodes>) -> Plan {
+        let limits = planner::Limits { is_tree: self.is_tree, ..planner::Limits::default() };
+        planner::plan_within(terms, agreed, Some(object), znodes, &Refusals::default(), limits)
+    }
 }
 
 /// The znode of each key, relative to the binding's path, with its data.

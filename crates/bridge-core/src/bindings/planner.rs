@@ -7,9 +7,10 @@ use bytes::Bytes;
 use super::contention::{ATTEMPTS, Contention};
 use super::form::Keys;
 use super::merge::{Merged, merge};
+use super::view::znode_of;
 use super::{
     Agreed, Binding, Cause, Change, Digest, Fate, Lost, MAX_KEYS, MAX_VALUE, Object, ObjectWrite, Plan, ROOT,
-    Reason, Refusals, Revision, Side, Subject, Terms, Znode, ZnodeWrite, Znodes, new_znode,
+    Reason, Refusals, Revision, Side, Subject, Terms, Znode, ZnodeWrite, Znodes,
 };
 use crate::rules::{Direction, Policy};
 
@@ -41,6 +42,8 @@ pub(super) struct Limits<'a> {
     pub(super) awaits_event: bool,
     /// The agreed state must be recorded even if no key changes.
     pub(super) needs_revision: bool,
+    /// A key names a znode at any depth.
+    pub(super) is_tree: bool,
     pub(super) contention: Option<&'a Contention>,
     /// Znodes that must get no new value, each with the unexpected reader that causes this.
     pub(super) exposed: Option<&'a BTreeMap<String, String>>,
@@ -71,6 +74,8 @@ struct Planner<'a> {
     write: ObjectWrite,
     /// Deleted znodes.
     gone: BTreeSet<&'a str>,
+    /// Created znodes, including the directories above them.
+    created: BTreeSet<String>,
     /// The size of the transaction.
     bytes: usize,
     revision_bytes: usize,
@@ -120,6 +125,7 @@ pub(super) fn plan_within(
         changes: Vec::new(),
         write: ObjectWrite::default(),
         gone: BTreeSet::new(),
+        created: BTreeSet::new(),
         bytes: 0,
         revision_bytes: HEADER_BYTES + agreed.keys().map(|key| KEY_BYTES + key.len()).sum::<usize>(),
         may_set: true,
@@ -323,7 +329,7 @@ impl<'a> Planner<'a> {
     /// Reports the znode of a Secret's key if an identity that `acl` does not name can read it.
     fn is_exposed(&mut self, key: &str, znode: Option<(&str, &Znode)>) -> bool {
         let Some(exposed) = self.limits.exposed.filter(|exposed| !exposed.is_empty()) else { return false };
-        let path = znode.map(|(path, _)| path.to_owned()).or_else(|| new_znode(key));
+        let path = znode.map(|(path, _)| path.to_owned()).or_else(|| znode_of(key, self.limits.is_tree));
         let Some((path, reader)) = path.and_then(|path| exposed.get_key_value(&path)) else { return false };
         let why = format!(
             "{reader} can read {}/{path} and is not a reader in the binding's acl, so the znode gets no new value; \
@@ -371,11 +377,17 @@ impl<'a> Planner<'a> {
 
     /// Writes a value of the object to its znode. Returns whether that is possible now.
     fn write_znode(&mut self, key: &str, value: Option<&Bytes>, znode: Option<(&str, &Znode)>) -> bool {
-        let Some(path) = znode.map(|(path, _)| path.to_owned()).or_else(|| new_znode(key)) else {
-            self.problem(Reason::KeyNotBound, key, "it is not a valid znode name; rename the key".to_owned());
+        let Some(path) =
+            znode.map(|(path, _)| path.to_owned()).or_else(|| znode_of(key, self.limits.is_tree))
+        else {
+            let is_path = znode_of(key, true).is_some();
+            let remedy = if is_path { "use the form tree" } else { "rename the key" };
+            self.problem(Reason::KeyNotBound, key, format!("it is not a valid znode name; {remedy}"));
             return false;
         };
-        if let Some(answer) = self.refusals.znodes.get(&path).or(self.refusals.znodes.get(ROOT)) {
+        let directories = self.missing_directories(&path);
+        let written = directories.iter().map(String::as_str).chain([&*path, ROOT]);
+        if let Some(answer) = { written }.find_map(|path| self.refusals.znodes.get(path)) {
             let why = format!("ZooKeeper refuses to write {}/{path}: {answer}", self.binding.path);
             self.problem(Reason::Rejected, key, why);
             return false;
@@ -413,7 +425,9 @@ impl<'a> Planner<'a> {
         }
         // A deletion may be followed by that of each directory above the znode.
         let operations = if value.is_none() { write.path().split('/').count() } else { 1 };
-        let bytes = OPERATION + operations * (DELETION + self.binding.path.as_str().len() + write.bytes());
+        let of_path = DELETION + self.binding.path.as_str().len();
+        let of_directories: usize = directories.iter().map(|it| OPERATION + of_path + it.len()).sum();
+        let bytes = OPERATION + operations * (of_path + write.bytes()) + of_directories;
         if self.bytes > 0 && self.bytes + bytes > MAX_TRANSACTION {
             return false;
         }
@@ -421,8 +435,23 @@ impl<'a> Planner<'a> {
         if let (ZnodeWrite::Delete { .. }, Some((path, _))) = (&write, there) {
             self.gone.insert(path);
         }
+        if let ZnodeWrite::Create { path, .. } = &write {
+            self.created.extend(directories.iter().chain([path]).cloned());
+            let create = |path| ZnodeWrite::Create { path, data: Bytes::new() };
+            self.plan.znodes.extend(directories.into_iter().map(create));
+        }
         self.plan.znodes.push(write);
         true
+    }
+
+    /// The directories above a znode that do not exist after the writes so far, the outermost first.
+    fn missing_directories(&self, path: &str) -> Vec<String> {
+        let exists = |path: &str| {
+            let was_read = self.znodes.is_some_and(|znodes| znodes.contains_key(path));
+            self.created.contains(path) || (was_read && !self.gone.contains(path))
+        };
+        let above = path.match_indices('/').map(|(end, _)| &path[..end]);
+        above.filter(|path| !exists(path)).map(str::to_owned).collect()
     }
 
     /// Writes a znode's data to the object.
@@ -446,7 +475,9 @@ impl<'a> Planner<'a> {
             let Some((path, znode)) = znodes.get_key_value(parent) else { continue };
             let below = format!("{parent}/");
             let mut children = znodes.range(below.clone()..).take_while(|(path, _)| path.starts_with(&below));
-            let is_empty = children.all(|(path, _)| self.gone.contains(path.as_str()));
+            let gets_child =
+                self.created.range(below.clone()..).next().is_some_and(|it| it.starts_with(&below));
+            let is_empty = !gets_child && children.all(|(path, _)| self.gone.contains(path.as_str()));
             let may_delete = !written.contains(parent) && !self.refusals.znodes.contains_key(parent);
             if is_empty && znode.data.is_empty() && may_delete && self.gone.insert(path) {
                 self.plan.znodes.push(ZnodeWrite::Delete { path: path.clone(), version: znode.version });

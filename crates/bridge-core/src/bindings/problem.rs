@@ -38,6 +38,14 @@ pub enum Cause {
     Unreported,
     /// Several attempts in a row have failed.
     Failing,
+    /// The label or an annotation of a ConfigMap is invalid.
+    Invalid,
+    /// Another binding has the same znodes or the same ConfigMap.
+    Overlap,
+    /// A newer ConfigMap has the same binding name.
+    Superseded,
+    /// No rule grants a key.
+    KeyNotGranted,
 }
 
 /// What a problem is about. Problems that appear together and have the same reason share one Event.
@@ -89,6 +97,8 @@ impl Subject {
             Cause::Held => Reason::Withheld,
             Cause::OtherWriter | Cause::Orphaned => Reason::Undecided,
             Cause::KeyCount => Reason::TooLong,
+            Cause::Invalid | Cause::Overlap | Cause::Superseded => Reason::NotGranted,
+            Cause::KeyNotGranted => Reason::KeyNotBound,
             Cause::Unreported | Cause::Failing => Reason::Rejected,
         };
         Subject { reason, key: key.map(str::to_owned), values: None, cause: Some(cause) }
@@ -101,6 +111,10 @@ impl Subject {
             Some(Cause::OtherWriter) => "OtherWriter",
             Some(Cause::Orphaned) => "Orphaned",
             Some(Cause::Failing) => "Failing",
+            Some(Cause::Invalid) => "BadAnnotation",
+            Some(Cause::Overlap) => "Overlap",
+            Some(Cause::Superseded) => "Superseded",
+            Some(Cause::KeyNotGranted) => "KeyNotGranted",
             Some(Cause::KeyCount | Cause::Unreported) | None => self.reason.name(),
         }
     }

@@ -9,8 +9,10 @@ use super::guard::{Debounce, Pending, Verdict};
 use super::planner::{Limits, plan_within};
 use super::problem::{Cause, Subject};
 use super::revision::{Agreed, Change, Revision};
+use super::spec::Spec;
 use super::state::{Object, Refusals, Znodes};
 use super::terms::Terms;
+use super::view::LeftOut;
 use super::{Fate, Plan, undo};
 use crate::rules::Direction;
 
@@ -19,6 +21,10 @@ use crate::rules::Direction;
 pub struct Observed<'a> {
     /// The binding and its configuration.
     pub terms: &'a Terms,
+    /// The binding's options.
+    pub spec: &'a Spec,
+    /// What the binding leaves out of the two sides.
+    pub left_out: &'a LeftOut,
     /// The ConfigMap or Secret; `None` if it does not exist.
     pub object: Option<&'a Object>,
     /// The znodes; `None` if their root does not exist.
@@ -98,10 +104,30 @@ impl Observed<'_> {
         of_path.into_iter().chain(accident::of_object(self.terms, last, self.object)).collect()
     }
 
+    /// Why nothing may be written: a file is invalid, or the object is an unchanged predecessor of the last one.
+    fn blocked(&self) -> Option<(Subject, String)> {
+        let predecessor = || {
+            let (request, checkpoint) = (self.spec.request.as_ref()?, self.last?.checkpoint);
+            let (name, created) =
+                checkpoint.requested_by.as_ref().filter(|(name, _)| *name != request.name)?;
+            // Creation times have whole seconds, and versions start again after a restore of etcd.
+            let version = self.object?.resource_version.parse::<u64>().ok()?;
+            let is_older =
+                request.created <= *created && version < checkpoint.version.as_ref()?.parse().ok()?;
+            let why =
+                format!("its successor {name} is gone, but was synced last; to return to this one, edit it");
+            (is_older && !failpoints::is_active("predecessor-returns"))
+                .then(|| (Subject::caused(Cause::Superseded, None), why))
+        };
+        let invalid = self.left_out.iter().find(|(subject, _)| subject.key.is_none());
+        predecessor().or_else(|| invalid.map(|(subject, why)| (subject.clone(), why.clone())))
+    }
+
     /// The base of the three-way merge.
     pub fn agreed(&self) -> Agreed {
         let mut agreed =
             self.last.map(|it| it.revision.agreed(self.terms, it.written, self.object)).unwrap_or_default();
+        agreed.retain(|key, _| self.spec.covers(key));
         if let (Some(object), Some(znodes)) = (self.object, self.znodes) {
             for accident in self.accidents() {
                 accident::rebase(
@@ -122,6 +148,16 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     let Observed { terms, object, znodes, now_ms, .. } = observed;
     let (accidents, agreed) = (observed.accidents(), observed.agreed());
     let stored = observed.last.map(|last| last.checkpoint.clone()).unwrap_or_default();
+    if let Some(problem) = observed.blocked() {
+        let plan = Plan { problems: [problem].into(), ..Plan::default() };
+        return Decision {
+            plan,
+            checkpoint: stored,
+            verdict: Verdict::Pass,
+            accident: None,
+            undoing: Vec::new(),
+        };
+    }
     let removal = observed.last_in_scope().and(stored.removal);
     let both = object.zip(znodes);
     let pending = both
@@ -138,6 +174,7 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
         are_removals_refused: memory.are_removals_refused,
         awaits_event: stored.unreported.is_some(),
         needs_revision: both.is_some() && !accidents.is_empty(),
+        is_tree: observed.spec.is_tree,
         contention: Some(&memory.contention),
         exposed: Some(observed.exposed),
     };
@@ -148,7 +185,10 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
             .yielded(|key| plan.problems.contains_key(&Subject::caused(Cause::OtherWriter, Some(key))));
     }
     if let (Verdict::Hold(held), Some(last)) = (&verdict, observed.last) {
-        plan.problems.insert(Subject::caused(Cause::Held, None), held.describe(&terms.binding, last.number));
+        plan.problems.insert(
+            Subject::caused(Cause::Held, None),
+            held.describe(&terms.binding, (!observed.spec.expands).then_some(last.number)),
+        );
     }
     let changes = plan.revision.iter().flat_map(|revision| &revision.changes);
     let deleted = changes.filter(|change| change.from.is_some() && change.now.is_none()).count();
@@ -162,6 +202,7 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
                 Some(version) if plan.revision.is_none() => version,
                 _ => it.resource_version.clone(),
             }),
+            requested_by: observed.spec.request.as_ref().map(|it| (it.name.clone(), it.created)),
             path_czxid: observed.path_czxid,
             removal: pending.after(&verdict, removal, agreed.len(), deleted, now_ms),
             unreported: stored.unreported,
@@ -181,5 +222,6 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     let differs =
         !plan.problems.is_empty() || plan.fates.values().any(|fate| matches!(fate, Fate::Copied { .. }));
     let accident = accidents.into_iter().find(|accident| differs && !is_edit(accident));
+    plan.problems.extend(observed.left_out.clone());
     Decision { plan, checkpoint, verdict, accident, undoing }
 }

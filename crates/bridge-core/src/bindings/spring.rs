@@ -67,8 +67,7 @@ pub fn expand(values: &BTreeMap<String, Bytes>) -> Result<Expanded, Invalid> {
     let (mut plain, mut left_out) = (BTreeMap::new(), BTreeMap::new());
     for (key, value) in values.iter().filter(|(key, _)| !is_file(key)) {
         if is_profile_file(key) {
-            let why =
-                "it is the file of a profile; bind it to the path of that profile, under its plain name";
+            let why = "it is the file of a profile; bind it to PATH,PROFILE under its plain name";
             left_out.insert(key.clone(), why.to_owned());
         } else {
             plain.insert(key.clone(), value.clone());
@@ -175,11 +174,11 @@ fn describe(conditional: &[usize], nameless: &[(usize, String)]) -> Option<Strin
     let more = |count: usize| if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
     let documents = conditional.iter().min().map(|line| {
         let more = more(conditional.len());
-        format!("the document with the condition in line {line}{more}: a profile needs a path of its own")
+        format!("the document with the condition in line {line}{more}: a profile needs its own binding to PATH,PROFILE")
     });
     let properties = nameless.iter().min().map(|(line, name)| {
         let more = more(nameless.len());
-        format!("the property {name} in line {line}{more}: the name is too long, or invalid for a znode")
+        format!("the property {name} in line {line}{more}: the name is too long for a znode, or has a character such as '/'")
     });
     documents.into_iter().chain(properties).reduce(|first, second| format!("{first}; {second}"))
 }

@@ -1,7 +1,8 @@
 //! A binding with everything else of the configuration that its plans depend on.
 
-use super::binding::Binding;
+use super::binding::{Binding, Form};
 use super::digest::{Digest, Hasher};
+use super::spec::Spec;
 use crate::rules::Policy;
 
 /// The terms under which two sides are kept in sync.
@@ -16,12 +17,19 @@ pub struct Terms {
 }
 
 impl Terms {
+    /// The terms of this binding. Properties that are only read from the path's children map as documents do.
+    pub fn of(spec: &Spec, policy: Policy, hasher: Hasher) -> Terms {
+        let form = if spec.depth().is_some() { Form::Documents } else { spec.binding.form };
+        Terms { binding: Binding { form, ..spec.binding.clone() }, policy, hasher }
+    }
+
     /// Identifies the two sides, and the key of the hashes. A revision with another scope says nothing about them: a key
-    /// that a new path lacks has not been deleted.
+    /// that a new path lacks has not been deleted. The successor of a labelled ConfigMap has the same scope.
     #[must_use]
     pub fn scope(&self) -> Digest {
         let Terms { binding, hasher, .. } = self;
         let depth = binding.form.depth().unwrap_or_default();
-        hasher.of(format!("{} {depth} {}", binding.object(), binding.path).as_bytes())
+        let object = if binding.is_requested() { binding.name.clone() } else { binding.object() };
+        hasher.of(format!("{object} {depth} {}", binding.path).as_bytes())
     }
 }

@@ -14,6 +14,11 @@ use zk_wire::path::{self, PathError};
 pub struct ZnodePath(Arc<str>);
 
 impl ZnodePath {
+    /// The path `/`.
+    pub(crate) fn root() -> Self {
+        ZnodePath("/".into())
+    }
+
     /// Checks a path.
     ///
     /// # Errors

@@ -1,9 +1,11 @@
-//! The paths and directions that rules grant to configuration bindings.
+//! The paths, directions and keys that rules grant to configuration bindings.
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use super::pattern::{Pattern, matches};
-use crate::model::ZnodePath;
+use crate::model::{EnsembleName, ZnodePath};
 use crate::rules::rule::Rules;
 
 /// Which side of a binding the bridge writes.
@@ -20,24 +22,82 @@ pub enum Direction {
 
 /// What bindings may do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[serde(try_from = "Entry", into = "Entry")]
+#[schemars(with = "Entry", inline)]
 pub struct BindingGrant {
-    /// Shell patterns for the granted paths, including their descendants.
+    /// Shell patterns for the granted paths. This struct cannot gain a field, so `PATH//KEY`, which matches no path,
+    /// stands for a pattern of keys in a path.
     pub paths: Vec<Pattern>,
+    /// The granted directions.
+    pub directions: Vec<Direction>,
+    /// The names of the Secrets that may be bound.
+    pub secrets: Vec<String>,
+}
+
+/// What bindings may do.
+#[derive(Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[schemars(rename = "BindingGrant")]
+struct Entry {
+    /// Shell patterns for the granted paths, including their descendants. `{namespace}` and `{name}` are substituted;
+    /// the name is the object's, or its `zoobridge.io/binding-name`.
+    paths: Vec<Pattern>,
+    /// Shell patterns, with the same placeholders, that limit the grant to these children of exactly these paths.
+    /// Bindings may share a path if their keys do not overlap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    keys: Option<Vec<Pattern>>,
     /// The granted directions. `both` includes the other two.
     #[serde(default = "both")]
-    pub directions: Vec<Direction>,
+    directions: Vec<Direction>,
     /// The exact names of the Secrets that may be bound. By default, only ConfigMaps may be bound.
     #[serde(default)]
-    pub secrets: Vec<String>,
+    secrets: Vec<String>,
 }
 
 fn both() -> Vec<Direction> {
     vec![Direction::Both]
 }
 
+const KEY: &str = "//";
+
+impl TryFrom<Entry> for BindingGrant {
+    type Error = String;
+
+    fn try_from(Entry { mut paths, keys, directions, secrets }: Entry) -> Result<Self, String> {
+        if let Some(keys) = keys {
+            if let Some(key) = keys.iter().find(|key| key.text().contains('/')) {
+                return Err(format!(
+                    "the key {:?} contains '/'; keys name the children of a path",
+                    key.text()
+                ));
+            }
+            let with_keys = |path: &Pattern| {
+                let join = |key: &Pattern| Pattern::try_from(format!("{}{KEY}{}", path.text(), key.text()));
+                keys.iter().map(join).collect::<Vec<_>>()
+            };
+            paths =
+                paths.iter().flat_map(with_keys).collect::<Result<_, _>>().map_err(|it| it.to_string())?;
+        }
+        Ok(BindingGrant { paths, directions, secrets })
+    }
+}
+
+impl From<BindingGrant> for Entry {
+    fn from(BindingGrant { paths, directions, secrets }: BindingGrant) -> Entry {
+        let pairs: Option<Vec<_>> = paths.iter().map(|it| it.text().rsplit_once(KEY)).collect();
+        let Some(pairs) = pairs.filter(|pairs| !pairs.is_empty()) else {
+            return Entry { paths, keys: None, directions, secrets };
+        };
+        let (paths, keys): (BTreeSet<_>, BTreeSet<_>) = pairs.into_iter().unzip();
+        let patterns =
+            |texts: BTreeSet<&str>| texts.into_iter().flat_map(|it| it.to_owned().try_into()).collect();
+        Entry { paths: patterns(paths), keys: Some(patterns(keys)), directions, secrets }
+    }
+}
+
 impl Rules {
-    /// Whether a ConfigMap of this namespace, or this Secret, may be bound to the znodes below this path.
+    /// Whether a ConfigMap of this namespace, or this Secret, may be bound to all znodes below this path, whatever its
+    /// name is.
     #[must_use]
     pub fn grant_binding(
         &self,
@@ -46,27 +106,40 @@ impl Rules {
         path: &ZnodePath,
         direction: Direction,
     ) -> bool {
-        self.here().any(|(_, rule)| {
-            let grant = rule
-                .bindings
-                .as_ref()
-                .filter(|grant| secret.is_none_or(|name| grant.secrets.iter().any(|it| it == name)));
-            matches(&rule.namespaces, namespace) && grant.is_some_and(|grant| grant.has(path, direction))
-        })
+        self.granted_keys(self.ensemble(), [namespace, "{name}"], secret, path, direction).is_none()
     }
-}
 
-impl BindingGrant {
-    fn has(&self, path: &ZnodePath, direction: Direction) -> bool {
-        let mut at = Some(path.clone());
-        let above = std::iter::from_fn(|| {
-            let this = at.take()?;
-            at = this.parent();
-            Some(this)
+    /// The patterns of the keys that an object may bind in this path; `None` if it may bind all.
+    pub(crate) fn granted_keys(
+        &self,
+        ensemble: &EnsembleName,
+        [namespace, name]: [&str; 2],
+        secret: Option<&str>,
+        path: &ZnodePath,
+        direction: Direction,
+    ) -> Option<Vec<Pattern>> {
+        let rules = self
+            .list
+            .iter()
+            .filter(|it| it.ensembles.contains(ensemble) && matches(&it.namespaces, namespace));
+        let grants = rules.filter_map(|rule| rule.bindings.as_ref()).filter(|grant| {
+            grant.directions.iter().any(|it| [Direction::Both, direction].contains(it))
+                && secret.is_none_or(|name| grant.secrets.iter().any(|it| it == name))
         });
-        let grants = |wanted| self.directions.contains(&wanted);
-        (grants(Direction::Both) || grants(direction)) && { above }
-            .any(|path| matches(&self.paths, path.as_str()))
+        // Names in Kubernetes have no character that is special in a pattern.
+        let fill =
+            |text: &str| Pattern::try_from(text.replace("{namespace}", namespace).replace("{name}", name));
+        let grants_path = |text, path: &ZnodePath| fill(text).is_ok_and(|it| matches(&[it], path.as_str()));
+        let mut keys = Vec::new();
+        for text in grants.flat_map(|grant| &grant.paths).map(Pattern::text) {
+            let mut above = std::iter::successors(Some(path.clone()), ZnodePath::parent);
+            match text.rsplit_once(KEY) {
+                Some((of, key)) if grants_path(of, path) => keys.extend(fill(key)),
+                None if above.any(|path| grants_path(text, &path)) => return None,
+                _ => {}
+            }
+        }
+        Some(keys)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Rules: what the configuration grants to Services and bindings. All controllers use them.
 
 mod bindings;
+mod configured;
 mod pattern;
 mod policy;
 mod publication_key;

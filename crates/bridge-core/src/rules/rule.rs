@@ -11,6 +11,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::bindings::BindingGrant;
+use super::configured::Configured;
 use super::pattern::{NamePattern, Pattern, anything, matches};
 use super::publication_key::PublicationKey;
 use super::template::Template;
@@ -34,6 +35,8 @@ pub struct Rules {
     pod_annotations: bool,
     /// The custom formats that can be published.
     custom: Vec<Format>,
+    /// The bindings of the configuration file. They are reloaded with the rules.
+    pub(super) bindings: Configured,
 }
 
 /// One grant. An empty list of patterns, formats or addresses grants nothing.
@@ -142,6 +145,7 @@ impl From<Vec<Rule>> for Rules {
             coalesce_for: crate::publish::DEFAULT_WINDOW,
             pod_annotations: false,
             custom: Vec::new(),
+            bindings: Configured::default(),
         }
     }
 }

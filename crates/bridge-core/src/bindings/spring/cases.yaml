@@ -32,7 +32,7 @@
 # Documents of a properties file. A separator that is indented or beside a comment separates nothing.
 - values: {application.properties: "a=1\n#---\nspring.config.activate.on-profile=dev\na=2\n!--- \nb=3"}
   properties: {a: "1", b: "3"}
-  leftOut: {application.properties: "the document with the condition in line 3: a profile needs a path of its own"}
+  leftOut: {application.properties: "the document with the condition in line 3: a profile needs its own binding to PATH,PROFILE"}
 - values: {application.properties: "l[]=a,b,c,d\n# x\n#---\nl[0]=e\n\n#---\n# x\nl[1]=f\n #---\nl[2]=g\n#----\nl[0]=h"}
   properties: {"l[0]": h, "l[1]": f, "l[2]": g, "l[3]": d}
 - values: {application.properties: "l[]=a,b\n! x\n#---\nl[0]=c"}
@@ -121,14 +121,14 @@
       a: 3
   properties: {a: "1", spring.profiles.active: ""}
   leftOut:
-    application-dev.yml: it is the file of a profile; bind it to the path of that profile, under its plain name
-    application.yml: "the document with the condition in line 4 and 1 more: a profile needs a path of its own"
+    application-dev.yml: it is the file of a profile; bind it to PATH,PROFILE under its plain name
+    application.yml: "the document with the condition in line 4 and 1 more: a profile needs its own binding to PATH,PROFILE"
 - values: {application.yml: "a: 1\ncors:\n  '[/**]': x\n\"\\t\": y\n---\nspring.profiles: dev\na: 2"}
   differs: Spring has these names, and rejects spring.profiles.
   properties: {a: "1"}
   leftOut:
-    application.yml: "the document with the condition in line 6: a profile needs a path of its own;
-      the property cors[/**] in line 3 and 1 more: the name is too long, or invalid for a znode"
+    application.yml: "the document with the condition in line 6: a profile needs its own binding to PATH,PROFILE;
+      the property cors[/**] in line 3 and 1 more: the name is too long for a znode, or has a character such as '/'"
 
 # Errors.
 - values: {application.yml: "a: 1\nb: 2\na: 3"}

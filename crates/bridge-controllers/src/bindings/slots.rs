@@ -1,0 +1,270 @@
+//! The running bindings: when each is attempted, and how it backs off.
+//!
+//! An attempt is a task that takes the state of its binding and returns it with the outcome, so a slow binding delays
+//! no other.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tracing::Instrument;
+use zoobridge_core::bindings::{Reason, Spec, Subject};
+use zoobridge_core::model::ZnodePath;
+use zoobridge_core::queue::{Backoff, WorkQueue};
+use zoobridge_io::zookeeper::WriteError;
+use zoobridge_io::zookeeper::watcher::with_jitter;
+
+use super::controller::Event;
+use super::sides::Unreadable;
+use super::write::{BindingState, Next, RoundError, Shared};
+use crate::driver::Driver;
+
+/// The bindings by their names.
+#[derive(Default)]
+pub(super) struct Slots {
+    slots: BTreeMap<String, Slot>,
+    /// The bindings that are not refused, by their paths.
+    by_path: BTreeMap<ZnodePath, Vec<Arc<Spec>>>,
+    queue: WorkQueue<String>,
+}
+
+/// The schedule of one binding.
+#[derive(Default)]
+struct Slot {
+    /// Its current definition, which an attempt follows. `None` if it has ended during an attempt.
+    spec: watch::Sender<Option<Arc<Spec>>>,
+    /// `None` before the first attempt, and while a task has it.
+    state: Option<Box<BindingState>>,
+    /// Whether either side has changed since the last attempt began.
+    is_changed: bool,
+    /// Whether it gets the Event `Synced` even if both sides are already equal.
+    is_new: bool,
+    /// Whether the next attempt is for a change of this binding alone.
+    is_urgent: bool,
+    /// Whether the deadline is that of an audit.
+    is_idle: bool,
+    /// How long a change waits for further ones.
+    batch_delay: Duration,
+    /// The number of consecutive attempts that ended with an error.
+    errors: u32,
+    /// The token of the last confirmation that caused an attempt.
+    confirmation: Option<String>,
+}
+
+const MIN_BACKOFF: Duration = Duration::from_millis(200);
+const BACKOFF: Backoff = Backoff::new(MIN_BACKOFF, Duration::from_secs(60));
+/// After this many failed attempts in a row, the failure is reported.
+const FAILING: u32 = 4;
+/// Changes within this long of the first one are batched with it.
+const BATCH_DELAY: Duration = Duration::from_millis(20);
+/// The same while the binding backs off: a change may be the remedy, but must not defeat the backoff.
+const MAX_BATCH_DELAY: Duration = Duration::from_secs(1);
+/// How long a ConfigMap is missing before it is re-created. `kubectl replace --force` deletes and creates it.
+const MISSING: Duration = Duration::from_secs(5);
+/// The maximum number of attempts at a time, each of which may need a connection to the API server.
+const MAX_ATTEMPTS: usize = 32;
+/// First attempts, audits and retries start only below this number, so they leave room for changes.
+const MAX_BACKGROUND: usize = 16;
+
+impl Slots {
+    /// The current bindings.
+    pub(super) fn specs(&self) -> impl Iterator<Item = Arc<Spec>> {
+        self.slots.values().filter_map(Slot::spec)
+    }
+
+    pub(super) fn spec(&self, name: &str) -> Option<Arc<Spec>> {
+        self.slots.get(name)?.spec()
+    }
+
+    /// The paths to watch.
+    pub(super) fn paths(&self) -> BTreeSet<ZnodePath> {
+        self.by_path.keys().cloned().collect()
+    }
+
+    /// Starts, changes and ends bindings. An ended binding writes nothing more after its current round. The
+    /// `initial` bindings of a leader are not new.
+    pub(super) fn replace(&mut self, specs: Vec<Spec>, initial: bool) {
+        let mut ended: BTreeSet<_> = self.slots.keys().cloned().collect();
+        let is_changed =
+            |spec: &&Spec| self.spec(&spec.binding.name).is_none_or(|current| *current != **spec);
+        let is_few = specs.iter().filter(is_changed).count() <= MAX_BACKGROUND;
+        self.by_path.clear();
+        for spec in specs {
+            let name = spec.binding.name.clone();
+            ended.remove(&name);
+            let slot = self.slots.entry(name.clone()).or_default();
+            let spec = slot.spec().filter(|current| **current == spec).unwrap_or_else(|| {
+                let spec = Arc::new(spec);
+                slot.spec.send_replace(Some(Arc::clone(&spec)));
+                slot.is_new |= !initial;
+                slot.is_urgent = is_few && !initial;
+                slot.is_idle = false;
+                self.queue.push(name, slot.is_urgent);
+                spec
+            });
+            if spec.refusal.is_none() {
+                self.by_path.entry(spec.binding.path.clone()).or_default().push(spec);
+            }
+        }
+        for name in ended {
+            self.slots[&name].spec.send_replace(None);
+            if !self.queue.is_in_flight(&name) {
+                self.remove(name);
+            }
+        }
+    }
+
+    fn remove(&mut self, name: String) {
+        tracing::info!(binding = name, "the binding has ended; both sides are left unchanged");
+        self.slots.remove(&name);
+        self.queue.succeeded(&name);
+        self.queue.deadlines().set(name, None);
+    }
+
+    /// Schedules a binding after its batching delay. If an attempt is in progress, that happens when it ends.
+    pub(super) fn changed(&mut self, name: &str, is_urgent: bool, now: Duration) {
+        let Some(slot) = self.slots.get_mut(name) else { return };
+        slot.is_urgent |= is_urgent;
+        slot.is_changed = true;
+        if !self.queue.is_in_flight(&name.to_owned())
+            && !slot.state.as_ref().is_some_and(|it| it.is_suspended())
+        {
+            self.queue.deadlines().no_later_than(name.to_owned(), now + slot.batch_delay);
+        }
+    }
+
+    /// Schedules all bindings, because events may have been lost.
+    pub(super) fn all_changed(&mut self, now: Duration) {
+        let names: Vec<_> = self.slots.keys().cloned().collect();
+        names.iter().for_each(|name| self.changed(name, false, now));
+    }
+
+    /// Schedules the bindings that cover this znode.
+    pub(super) fn znode_changed(&mut self, path: &ZnodePath, now: Duration) {
+        let mut names = Vec::new();
+        for root in std::iter::successors(Some(path.clone()), ZnodePath::parent) {
+            let below = path.as_str().get(root.as_str().len() + 1..);
+            let covering = self.by_path.get(&root).into_iter().flatten();
+            let covering = covering.filter(|spec| below.is_none_or(|below| spec.keys.has(below)));
+            names.extend(covering.map(|spec| spec.binding.name.clone()));
+        }
+        // A shared path itself concerns all its bindings.
+        let is_urgent = names.len() <= MAX_BACKGROUND;
+        names.iter().for_each(|name| self.changed(name, is_urgent, now));
+    }
+
+    /// Queues a binding whose held deletions an operator has confirmed, once for each confirmation.
+    pub(super) fn confirmed(&mut self, name: &str, token: String) {
+        if let Some(slot) = self.slots.get_mut(name)
+            && slot.confirmation.replace(token.clone()) != Some(token)
+        {
+            slot.is_idle = false;
+            self.queue.push(name.to_owned(), false);
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        self.queue.deadline()
+    }
+
+    /// Starts the attempts that are due, and resumes suspended ones.
+    pub(super) fn attempt(&mut self, shared: &Arc<Shared>, driver: &mut Driver<'_, Event>) {
+        while let Some(name) = self.queue.deadlines().pop_due(driver.now()) {
+            let is_urgent = self.slots.get(&name).is_some_and(|slot| slot.is_urgent);
+            self.queue.push(name, is_urgent);
+        }
+        loop {
+            let next = match self.queue.in_flight() {
+                0..MAX_BACKGROUND => self.queue.pop(),
+                MAX_BACKGROUND..MAX_ATTEMPTS => self.queue.pop_urgent(),
+                _ => None,
+            };
+            let Some(name) = next else { return };
+            let Some((spec, slot)) = self.slots.get_mut(&name).and_then(|it| Some((it.spec()?, it))) else {
+                continue;
+            };
+            // The old state clears its problems when it is dropped.
+            let state = slot.state.take().filter(|state| state.is_for(&spec));
+            let mut state =
+                state.unwrap_or_else(|| Box::new(BindingState::new(spec, shared, slot.spec.subscribe())));
+            if std::mem::take(&mut slot.is_new) {
+                state.reporter.changed();
+            }
+            let is_audit = slot.is_idle && !slot.is_changed;
+            slot.is_changed &= state.is_suspended();
+            slot.is_urgent &= state.is_suspended();
+            self.queue.start(name.clone());
+            self.queue.deadlines().set(name.clone(), None);
+            let span = state.span.clone();
+            let attempt = async move {
+                let outcome = state.attempt(is_audit).await;
+                Event::Attempted(name, state, outcome)
+            };
+            driver.spawn(attempt.instrument(span));
+        }
+    }
+
+    /// Reports the outcome of an attempt, and schedules the next one. `audit` is the longest delay.
+    pub(super) fn attempted(
+        &mut self,
+        name: String,
+        mut state: Box<BindingState>,
+        outcome: Result<Next, RoundError>,
+        [now, audit]: [Duration; 2],
+    ) {
+        self.queue.finish(&name);
+        let Some(slot) = self.slots.get_mut(&name).filter(|slot| slot.spec().is_some()) else {
+            state.release_hold();
+            return self.remove(name);
+        };
+        // No watch reports a corrected ACL, RBAC rule or quota.
+        let needs_retry = |subject: &Subject| matches!(subject.reason, Reason::Rejected | Reason::Exposed);
+        let (wait, backs_off) = match &outcome {
+            Ok(Next::Suspended) => {
+                slot.state = Some(state);
+                return self.queue.deadlines().set(name, Some(now + MISSING));
+            }
+            Ok(Next::Rest(problems)) => (None, problems.keys().any(needs_retry)),
+            Ok(Next::Wait(wait)) => (Some(*wait), false),
+            Ok(Next::Again | Next::Conflict(_)) => (Some(MIN_BACKOFF), false),
+            Err(_) => (None, true),
+        };
+        if !backs_off {
+            self.queue.succeeded(&name);
+        }
+        let pause = backs_off.then(|| BACKOFF.delay(self.queue.failed(name.clone())));
+        slot.errors = if outcome.is_err() { slot.errors + 1 } else { 0 };
+        state.span.clone().in_scope(|| report(&mut state, outcome, pause.unwrap_or_default(), slot.errors));
+        slot.is_idle = wait.or(pause).is_none() && state.is_current();
+        slot.batch_delay = pause.map_or(BATCH_DELAY, |pause| pause.min(MAX_BATCH_DELAY));
+        slot.state = Some(state);
+        let delay = match slot.is_changed {
+            true => slot.batch_delay,
+            false => wait.or(pause).unwrap_or_else(|| with_jitter(audit)) + BATCH_DELAY,
+        };
+        self.queue.deadlines().set(name, Some(now + delay));
+    }
+}
+
+impl Slot {
+    fn spec(&self) -> Option<Arc<Spec>> {
+        self.spec.borrow().clone()
+    }
+}
+
+fn report(state: &mut BindingState, outcome: Result<Next, RoundError>, pause: Duration, errors: u32) {
+    match outcome {
+        Ok(Next::Rest(problems)) => state.reporter.problems(problems, true),
+        Ok(_) => {}
+        Err(RoundError::Read(why @ Unreadable { reason: Some(reason), .. })) => {
+            state.reporter.problems(BTreeMap::from([(Subject::all(reason), why.to_string())]), false);
+        }
+        Err(error) => {
+            tracing::warn!(?pause, "reconcile failed, retrying: {error}");
+            if errors >= FAILING && !matches!(error, RoundError::Write(WriteError::Fenced)) {
+                state.reporter.failing(&error);
+            }
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Which children of its path a binding covers.
+
+use std::collections::BTreeSet;
+
+use crate::rules::{Pattern, matches};
+
+/// The names that a binding asks for and that rules grant. `None` means all names.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct KeySet {
+    pub(super) asked: Option<Vec<Pattern>>,
+    pub(super) granted: Option<Vec<Pattern>>,
+}
+
+impl KeySet {
+    /// Whether it has every name.
+    pub fn is_all(&self) -> bool {
+        self.asked.is_none() && self.granted.is_none()
+    }
+
+    /// Whether it has the child that this relative path is, or is below.
+    pub fn has(&self, path: &str) -> bool {
+        self.grants(path) && self.asked.as_ref().is_none_or(|asked| matches(asked, child(path)))
+    }
+
+    pub(super) fn grants(&self, path: &str) -> bool {
+        self.granted.as_ref().is_none_or(|granted| matches(granted, child(path)))
+    }
+
+    /// Whether both may have a name in common. It errs on the side of an overlap.
+    pub(super) fn overlaps(&self, other: &KeySet) -> bool {
+        self.meets(other) && self.effective().meets(&other.effective())
+    }
+
+    fn meets(&self, other: &KeySet) -> bool {
+        let meet = |ours: &[Pattern], theirs| ours.iter().any(|one| intersects_any(one, theirs));
+        let (ours, theirs) = ([&self.asked, &self.granted], [&other.asked, &other.granted]);
+        ours.into_iter().flatten().all(|ours| theirs.into_iter().flatten().all(|theirs| meet(ours, theirs)))
+    }
+
+    /// Without the patterns that are only asked for, or only granted.
+    fn effective(&self) -> KeySet {
+        let (Some(asked), Some(granted)) = (&self.asked, &self.granted) else { return self.clone() };
+        let keep =
+            |all: &[Pattern], other| all.iter().filter(|it| intersects_any(it, other)).cloned().collect();
+        KeySet { asked: Some(keep(asked, granted)), granted: Some(keep(granted, asked)) }
+    }
+}
+
+impl std::fmt::Display for KeySet {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Some(patterns) = self.asked.as_ref().or(self.granted.as_ref()) else { return f.write_str("*") };
+        f.write_str(&patterns.iter().map(Pattern::text).collect::<Vec<_>>().join(", "))
+    }
+}
+
+fn intersects_any(one: &Pattern, others: &[Pattern]) -> bool {
+    others.iter().any(|other| intersect(one.text(), other.text()))
+}
+
+fn child(path: &str) -> &str {
+    path.split('/').next().unwrap_or(path)
+}
+
+/// A part of a shell pattern.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Token<'p> {
+    AnyText,
+    /// `?` or a class in brackets.
+    OneOf(&'p str),
+    Literal(&'p str),
+}
+
+fn tokens(mut pattern: &str) -> Vec<Token<'_>> {
+    let mut tokens = Vec::new();
+    while let Some(first) = pattern.chars().next() {
+        // The first character of a class may be `]`.
+        let skipped = if pattern.starts_with("[!") { 3 } else { 2 };
+        let class_end =
+            || pattern.char_indices().skip(skipped).find(|(_, c)| *c == ']').map(|(at, _)| at + 1);
+        let length = (first == '[').then(class_end).flatten().unwrap_or(first.len_utf8());
+        let (text, rest) = pattern.split_at(length);
+        tokens.push(match first {
+            '*' => Token::AnyText,
+            '?' | '[' => Token::OneOf(text),
+            _ => Token::Literal(text),
+        });
+        pattern = rest;
+    }
+    tokens
+}
+
+/// Whether some text matches both patterns. Two classes are assumed to have a character in common.
+fn intersect(one: &str, other: &str) -> bool {
+    // Thousands of bindings may share a path, and their patterns usually differ in a literal prefix.
+    let is_literal = |(one, other): &(u8, u8)| !b"*?[".contains(one) && !b"*?[".contains(other);
+    if one.bytes().zip(other.bytes()).take_while(is_literal).any(|(one, other)| one != other) {
+        return false;
+    }
+    let (one, other) = (tokens(one), tokens(other));
+    let (mut next, mut seen) = (vec![(0, 0)], BTreeSet::new());
+    while let Some((i, j)) = next.pop() {
+        if !seen.insert((i, j)) {
+            continue;
+        }
+        match (one.get(i), other.get(j)) {
+            (None, None) => return true,
+            (Some(Token::AnyText), None) => next.push((i + 1, j)),
+            (None, Some(Token::AnyText)) => next.push((i, j + 1)),
+            (Some(Token::AnyText), _) | (_, Some(Token::AnyText)) => next.extend([(i + 1, j), (i, j + 1)]),
+            (Some(&one), Some(&other)) if share_a_character(one, other) => next.push((i + 1, j + 1)),
+            _ => {}
+        }
+    }
+    false
+}
+
+fn share_a_character(one: Token<'_>, other: Token<'_>) -> bool {
+    match (one, other) {
+        (Token::Literal(one), Token::Literal(other)) => one == other,
+        (Token::OneOf(class), Token::Literal(text)) | (Token::Literal(text), Token::OneOf(class)) => {
+            glob::Pattern::new(class).map_or(true, |class| class.matches(text))
+        }
+        _ => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn patterns_intersect_if_a_name_matches_both() {
+        for (one, other, expected) in [
+            ("orders.*", "orders-eu.*", false),
+            ("orders*", "orders-eu.*", true),
+            ("orders.*", "*.tag-router", true),
+            ("*.configurators", "*.tag-router", false),
+            ("a[0-4]", "a7", false),
+            ("a[!0-4]", "a7", true),
+            ("[]]?", "]é", true),
+            ("a?", "a", false),
+        ] {
+            assert_eq!([intersect(one, other), intersect(other, one)], [expected; 2], "{one} {other}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn no_common_name_is_missed(one in r"(\*?([ab?]|\[!?[ab]\])){0,3}\*?", other in r"(\*?[ab?]){0,3}\*?") {
+            let patterns = [&one, &other].map(|text| glob::Pattern::new(text).unwrap());
+            let name = |bits: u32| format!("{bits:b}")[1..].replace('0', "a").replace('1', "b");
+            let exists = (1..128).map(name).any(|name| patterns.iter().all(|it| it.matches(&name)));
+            prop_assert_eq!(intersect(&one, &other), exists);
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Which bindings run, and what each of them sees.
+
+use std::sync::Arc;
+
+use super::*;
+use crate::rules::{Policy, Rules};
+
+const RULES: &str = "[{formats: [], bindings: {paths: ['/config/{namespace}.*', /open]}}, \
+    {formats: [], bindings: {paths: [/shared], keys: ['{namespace}.*'], directions: [to-zookeeper]}}]";
+
+/// The request of `namespace/name`, with annotations as `key=value;…`.
+fn request(object: &str, created: i64, annotations: &str) -> Arc<Request> {
+    let (namespace, name) = object.split_once('/').unwrap();
+    let pairs = annotations.split(';').filter_map(|it| it.split_once('='));
+    let annotations = pairs.map(|(key, value)| (format!("zoobridge.io/{key}"), value.to_owned())).collect();
+    let labels = [(LABEL.to_owned(), "true".to_owned())].into();
+    Arc::new(
+        Request::new([namespace, name, object].map(str::to_owned), created, &labels, &annotations).unwrap(),
+    )
+}
+
+/// Resolves these requests, the oldest first, beside the bindings of a file.
+fn resolved(file: &str, requests: &[(&str, &str)]) -> Vec<Spec> {
+    resolved_with(file, requests, &Claims::default())
+}
+
+fn resolved_with(file: &str, requests: &[(&str, &str)], claims: &Claims) -> Vec<Spec> {
+    let rules: Rules = serde_saphyr::from_str(RULES).unwrap();
+    let requests: Vec<_> =
+        requests.iter().zip(0..).map(|((object, asks), age)| request(object, age, asks)).collect();
+    let file = serde_saphyr::from_str(file).unwrap();
+    resolve(file, requests.iter().map(|it| (it, 1)), claims, &rules, |_| Placement::Here)
+}
+
+fn reasons(specs: &[Spec]) -> Vec<&'static str> {
+    specs.iter().map(|spec| spec.refusal.as_ref().map_or("", |(subject, _)| subject.name())).collect()
+}
+
+#[test]
+fn a_request_is_refused_with_what_is_wrong() {
+    let long = format!("path=/open;binding-name={}", ["a"; 47].join("."));
+    for (asks, reason, text) in [
+        ("form=tree", "BadAnnotation", "zoobridge.io/path is missing"),
+        ("path=config", "BadAnnotation", "zoobridge.io/path (\"config\")"),
+        ("path=/", "BadAnnotation", "contains every znode"),
+        ("path=/open;directon=both", "BadAnnotation", "is unknown"),
+        ("path=/open;direction=Both", "BadAnnotation", "to-kubernetes"),
+        ("path=/open;wins=zookeeper", "BadAnnotation", "conflicts with direction"),
+        ("path=/open;expand=true", "BadAnnotation", "requires the form properties"),
+        ("path=/open;keys=[a", "BadAnnotation", "zoobridge.io/keys"),
+        ("path=/open;keys= ,", "BadAnnotation", "has no pattern"),
+        ("path=/open;binding-name=A/b", "BadAnnotation", "lower-case"),
+        (&long, "BadAnnotation", "more than 96 characters"),
+        ("path=/config/pay.orders", "NotGranted", "namespace shop needs"),
+        ("path=/shared;direction=both", "NotGranted", "in this direction"),
+        // A grant of keys is not one of the paths below.
+        ("path=/shared/pay.orders", "NotGranted", "/shared/pay.orders"),
+    ] {
+        let specs = resolved("[]", &[("shop/orders", asks)]);
+        let (subject, why) = specs[0].refusal.as_ref().unwrap();
+        assert!(subject.name() == reason && why.contains(text), "{asks}: {why}");
+    }
+}
+
+#[test]
+fn of_overlapping_bindings_the_file_and_then_the_oldest_runs() {
+    let file = "[{name: a, namespace: ops, configMap: a, path: /open/a, direction: both}, \
+        {name: s, namespace: ops, secret: s, path: /open/s, direction: both}]";
+    let requests = [
+        ("shop/orders", "path=/shared;keys=shop.orders*", ""),
+        ("pay/cards", "path=/shared", ""),
+        ("shop/cart", "path=/shared;keys=shop.cart*", ""),
+        ("shop/all", "path=/shared", "Overlap"),
+        ("shop/same", "path=/open/a", "Overlap"),
+        ("shop/reader", "path=/open/a;direction=to-kubernetes", ""),
+        ("shop/below", "path=/open/a/lang", ""),
+        ("shop/secret", "path=/open/s/x;direction=to-kubernetes", "Overlap"),
+        ("shop/tree", "path=/config/shop.x;form=tree", ""),
+        ("shop/branch", "path=/config/shop.x/y/z", "Overlap"),
+        ("ops/a", "path=/config/ops.a", "Overlap"),
+    ];
+    let specs = resolved(file, &requests.map(|(object, asks, _)| (object, asks)));
+    assert_eq!(reasons(&specs[2..]), requests.map(|(.., reason)| reason));
+}
+
+#[test]
+fn a_binding_keeps_its_znodes_through_typos_and_a_replacement() {
+    let (live, other) = ("path=/open/live", "path=/open/other");
+    let mut claims = Claims::default();
+    for (second, older, newer, expected) in [
+        (0, other, Some(live), &["", ""][..]),
+        (1, live, Some(live), &["Overlap", ""]),
+        (2, live, Some("path=/open/live;form=property"), &["Overlap", "BadAnnotation"]),
+        (60, live, Some("path=/opne/live"), &["Overlap", "NotGranted"]),
+        (61, live, Some("path=/open/live;keys=a*"), &["Overlap", ""]),
+        (62, live, None, &["Overlap"]),
+        (66, live, Some(live), &["Overlap", ""]),
+        (67, live, None, &["Overlap"]),
+        (72, live, None, &[""]),
+        (73, live, Some(other), &["", ""]),
+        (74, other, Some(live), &["", ""]),
+        (75, "path=/open/other;keys=a*", Some("path=/open/other;keys=b*"), &["", ""]),
+        (76, "path=/open/other;keys=a*,b*", Some("path=/open/other;keys=b*"), &["Overlap", ""]),
+    ] {
+        let now = std::time::Duration::from_secs(second);
+        let requests: Vec<_> =
+            [("shop/older", older)].into_iter().chain(newer.map(|it| ("shop/newer", it))).collect();
+        claims.expire(now);
+        let specs = resolved_with("[]", &requests, &claims);
+        assert_eq!(reasons(&specs), expected, "at {second} s");
+        claims.update(&specs, now);
+    }
+}
+
+#[test]
+fn a_successor_keeps_the_name_the_history_and_the_precedence() {
+    let named = "path=/open;binding-name=orders";
+    let specs =
+        resolved("[]", &[("shop/orders-b", named), ("pay/rival", "path=/open"), ("shop/orders-a", named)]);
+    assert_eq!(reasons(&specs), ["Superseded", "", "Overlap"]);
+    assert_eq!((&*specs[1].binding.name, specs[1].binding.object_name()), ("shop.orders", "orders-a"));
+    let scope = |spec| Terms::of(spec, Policy::Sync, Hasher::default()).scope();
+    assert_eq!(scope(&specs[0]), scope(&specs[1]));
+}
+
+fn object(values: &[(&str, &'static str)]) -> Object {
+    Object {
+        values: values.iter().map(|&(key, value)| (key.to_owned(), value.into())).collect(),
+        ..Object::default()
+    }
+}
+
+#[test]
+fn what_is_left_out_is_named() {
+    let left_out = |asks, values: &[(&str, &'static str)]| {
+        let mut object = object(values);
+        let problems = resolved("[]", &[("shop/orders", asks)])[0].project(&mut object);
+        let problems =
+            problems.keys().map(|it| format!("{} {}", it.name(), it.key.as_deref().unwrap_or("*")));
+        (object.values.into_keys().collect::<Vec<_>>().join(" "), problems.collect::<Vec<_>>().join(", "))
+    };
+    let file = [("application.yml", "shop: {limit: 1}\npay.limit: 2")];
+    for (asks, values, expected) in [
+        (
+            "path=/shared;keys=*.a",
+            &[("shop.a", ""), ("shop.b", ""), ("pay.a", "")][..],
+            ("shop.a", "KeyNotGranted pay.a, KeyNotBound shop.b"),
+        ),
+        ("path=/open;form=properties", &file, ("application.yml", "KeyNotBound application.yml")),
+        ("path=/shared;form=properties;expand=true", &file, ("shop.limit", "KeyNotGranted pay.limit")),
+        (
+            "path=/open;form=properties;expand=true",
+            &[("orders.yml", "a: 1\n"), ("use.yaml", "true")],
+            ("orders.yml use.yaml", "KeyNotBound orders.yml"),
+        ),
+        (
+            "path=/open;form=properties;expand=true",
+            &[("application.yml", "a: [")],
+            ("application.yml", "KeyNotBound *"),
+        ),
+    ] {
+        let (keys, problems) = left_out(asks, values);
+        assert_eq!((&*keys, &*problems), expected, "{asks}");
+    }
+}
+
+#[test]
+fn a_tree_creates_and_deletes_its_directories() {
+    let spec = &resolved("[]", &[("shop/solr", "path=/open;form=tree")])[0];
+    let terms = Terms::of(spec, Policy::Sync, Hasher::default());
+    let directory = Znode { has_children: true, ..Znode::default() };
+    let file = Znode { data: "1".into(), ..Znode::default() };
+    let znodes = [("a", &file), ("b", &directory), ("b/old", &file), ("c", &directory), ("c/old", &file)];
+    let znodes: Znodes = znodes.map(|(path, znode)| (path.to_owned(), znode.clone())).into();
+    let agreed = ["a", "b_x2F_old", "c_x2F_old"].map(|key| (key.to_owned(), Digest::of(b"1"))).into();
+    let wanted =
+        object(&[("a_x2F_x_x2F_1", "1"), ("a_x2F_x_x2F_2", "1"), ("b_x2F_new", "1"), ("d_x2F__x2F_e", "1")]);
+    let plan = spec.plan(&terms, &agreed, &wanted, Some(&znodes));
+    let write = |it: &ZnodeWrite| {
+        format!("{}{}", if matches!(it, ZnodeWrite::Delete { .. }) { '-' } else { '+' }, it.path())
+    };
+    let writes: Vec<_> = plan.znodes.iter().map(write).collect();
+    assert_eq!(writes, ["-a", "+a", "+a/x", "+a/x/1", "+a/x/2", "+b/new", "-b/old", "-c/old", "-c"]);
+    assert_eq!(
+        plan.problems.into_keys().collect::<Vec<_>>(),
+        [Subject::key(Reason::KeyNotBound, "d_x2F__x2F_e")]
+    );
+}

@@ -1,0 +1,119 @@
+//! The part of each side that a binding covers. The planner sees nothing else, and what is left out is reported.
+
+use std::collections::BTreeMap;
+
+use zk_wire::path::validate_component;
+
+use super::binding::Form;
+use super::form::{Znodes, new_znode};
+use super::key::name_of;
+use super::problem::{Cause, Reason, Subject};
+use super::spec::Spec;
+use super::spring;
+use super::state::Object;
+use crate::rules::{Direction, Pattern};
+
+/// Problems about what a binding leaves out. One without a key stops the binding.
+pub type LeftOut = BTreeMap<Subject, String>;
+
+impl Spec {
+    /// The znode for a new key, relative to the path; `None` if that name is invalid.
+    pub fn new_znode(&self, key: &str) -> Option<String> {
+        znode_of(key, self.is_tree)
+    }
+
+    /// Whether a key of an earlier revision is still bound. If not, it is forgotten, and not taken for deleted.
+    pub fn covers(&self, key: &str) -> bool {
+        let name = name_of(key).unwrap_or_else(|| key.to_owned());
+        (self.is_tree || !name.contains('/')) && self.keys.has(&name)
+    }
+
+    /// Reduces an object to the values that are bound, and expands its files.
+    pub fn project(&self, object: &mut Object) -> LeftOut {
+        let mut left_out = LeftOut::new();
+        let mut not_bound = |key: &str, why: &str| {
+            left_out.insert(Subject::key(Reason::KeyNotBound, key), format!("key {key}: {why}"));
+        };
+        let is_source = self.binding.direction != Direction::ToKubernetes;
+        if self.expands {
+            match spring::expand(&object.values) {
+                Ok(expanded) => {
+                    let why = "it is copied whole; only application.yml, .yaml and .properties are expanded";
+                    let files = expanded.values.iter().filter(|(key, value)| looks_like_file(key, value));
+                    files.for_each(|(key, _)| not_bound(key, why));
+                    object.values = expanded.values;
+                    expanded.left_out.iter().for_each(|(key, why)| not_bound(key, why));
+                }
+                Err(invalid) => {
+                    let why = format!("{invalid}; no znode is changed until you correct it");
+                    return [(Subject::all(Reason::KeyNotBound), why)].into();
+                }
+            }
+        } else if self.binding.form == Form::Properties && is_source {
+            let why = "Spring does not read a whole file from a znode; set expand to true, with the direction \
+                       to-zookeeper, or use one key for each property";
+            object.values.keys().filter(|key| spring::is_file(key)).for_each(|key| not_bound(key, why));
+        }
+        object.values.retain(|key, _| {
+            let name = name_of(key).unwrap_or_else(|| key.clone());
+            let is_bound = self.keys.has(&name);
+            if !is_bound && is_source {
+                left_out.extend([self.outside(key, &name)]);
+            }
+            is_bound
+        });
+        left_out
+    }
+
+    /// The problem of an object's key that the binding does not cover.
+    fn outside(&self, key: &str, name: &str) -> (Subject, String) {
+        let list = |patterns: &Option<Vec<Pattern>>| {
+            patterns.iter().flatten().map(Pattern::text).collect::<Vec<_>>().join(", ")
+        };
+        if self.keys.grants(name) {
+            let why =
+                format!("key {key}: it matches none of the binding's keys ({})", list(&self.keys.asked));
+            return (
+                Subject::key(Reason::KeyNotBound, key),
+                format!("{why}; add a pattern, or delete the key"),
+            );
+        }
+        let (path, granted) = (&self.binding.path, list(&self.keys.granted));
+        let why = format!(
+            "key {key}: the rules grant only {granted} in {path}; ask for a grant, or delete the key"
+        );
+        (Subject::caused(Cause::KeyNotGranted, Some(key)), why)
+    }
+
+    /// Reports the znodes that cannot be copied to the object, unless the binding never does that.
+    pub fn left_out(&self, znodes: &Znodes) -> LeftOut {
+        let root = &self.binding.path;
+        let read = znodes.iter().filter(|_| self.binding.direction != Direction::ToZookeeper);
+        read.filter_map(|(path, znode)| {
+            let why = match self.depth() {
+                _ if znode.is_ephemeral => format!("{root}/{path} is ephemeral, so it is not copied"),
+                Some(_) if znode.has_children => {
+                    format!("the znodes below {root}/{path} are not copied; use the form tree")
+                }
+                _ => return None,
+            };
+            // No key ends with a slash, so that of the znode's own data stays bound.
+            let subject = Subject::key(Reason::KeyNotBound, &format!("{path}/"));
+            Some((subject, format!("{why}, or exclude it with the binding's keys")))
+        })
+        .collect()
+    }
+}
+
+/// A property's name may end like that of a file, but its value rarely has several lines.
+fn looks_like_file(key: &str, value: &[u8]) -> bool {
+    matches!(key.rsplit_once('.'), Some((_, "yml" | "yaml" | "properties"))) && value.contains(&b'\n')
+}
+
+/// The znode for a new key. In a tree, its name may have several components.
+pub(super) fn znode_of(key: &str, is_tree: bool) -> Option<String> {
+    match is_tree {
+        true => name_of(key).filter(|name| name.split('/').all(|part| validate_component(part).is_ok())),
+        false => new_znode(key),
+    }
+}

@@ -1,0 +1,53 @@
+//! The bindings of the configuration file. They travel with the rules, so a reload replaces both at once.
+
+use std::sync::Arc;
+
+use super::rule::Rules;
+use crate::bindings::{Binding, Spec};
+use crate::model::EnsembleName;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Configured {
+    specs: Arc<[Spec]>,
+    /// Whether they have changed since the bridge started.
+    is_reloaded: bool,
+    by_label: bool,
+}
+
+impl Rules {
+    /// Sets the bindings of the file, and whether ConfigMaps may ask for bindings by their label.
+    pub fn with_bindings(mut self, specs: Vec<Spec>, by_label: bool) -> Rules {
+        self.bindings = Configured { specs: specs.into(), is_reloaded: false, by_label };
+        self
+    }
+
+    /// These rules in place of those of a running bridge. Its bindings are replaced only if `replaces_bindings`.
+    pub fn replacing(mut self, running: &Rules, replaces_bindings: bool) -> Rules {
+        let new = std::mem::replace(&mut self.bindings, running.bindings.clone());
+        if replaces_bindings && new.specs != self.bindings.specs {
+            (self.bindings.specs, self.bindings.is_reloaded) = (new.specs, true);
+        }
+        self
+    }
+
+    /// Whether ConfigMaps may ask for bindings by their label.
+    pub fn binds_by_label(&self) -> bool {
+        self.bindings.by_label
+    }
+
+    /// The file's current bindings in an ensemble whose bridge was started with these. A program may have chosen them.
+    pub fn bindings<'b>(
+        &self,
+        ensemble: &EnsembleName,
+        started_with: impl IntoIterator<Item = &'b Binding>,
+    ) -> Vec<Spec> {
+        let Configured { specs, is_reloaded, .. } = &self.bindings;
+        if *is_reloaded {
+            return specs.iter().filter(|it| it.binding.ensemble == *ensemble).cloned().collect();
+        }
+        let with_options = |binding: &Binding| {
+            specs.iter().find(|it| it.binding == *binding).cloned().unwrap_or_else(|| binding.clone().into())
+        };
+        started_with.into_iter().map(with_options).collect()
+    }
+}
