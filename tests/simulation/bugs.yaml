@@ -118,3 +118,15 @@
   violation: loses the value
   seed: 1
   scenario: {controllers: [bindings], script: [[25, {accident: etcd-restored}, 4]]}
+
+# A ConfigMap is bound again when its successor is deleted.
+- failpoint: predecessor-returns
+  violation: goes back to
+  seed: 1
+  scenario: {controllers: [requests], script: [[200, kill, 1]]}
+
+# Labelled ConfigMaps are bound although their keys overlap.
+- failpoint: overlaps-run
+  violation: two bindings write
+  seed: 1
+  scenario: {controllers: [requests], script: [[200, kill, 1]]}

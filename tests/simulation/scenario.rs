@@ -29,6 +29,8 @@ pub(super) enum Controller {
     Groups,
     Imports,
     Bindings,
+    /// Bindings of labelled ConfigMaps.
+    Requests,
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]
@@ -96,7 +98,7 @@ impl Accident {
 impl Scenario {
     /// All controllers, with random faults. Each of the seed's last three digits selects an accident, or none with 9.
     pub(super) fn random(seed: u64) -> Scenario {
-        use Controller::{Bindings, Groups, Imports, Publishing};
+        use Controller::{Bindings, Groups, Imports, Publishing, Requests};
         let mut script = Vec::new();
         for (begin, digit) in [(25.0, seed / 100 % 10), (60.0, seed / 10 % 10), (95.0, seed % 10)] {
             let Some(&accident) = Accident::ALL.get(digit as usize) else { continue };
@@ -107,7 +109,7 @@ impl Scenario {
             }
         }
         Scenario {
-            controllers: vec![Publishing, Groups, Imports, Bindings],
+            controllers: vec![Publishing, Groups, Imports, Bindings, Requests],
             has_fleet: seed.is_multiple_of(9),
             has_churn: seed.is_multiple_of(3),
             script,

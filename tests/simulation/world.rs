@@ -94,6 +94,7 @@ impl World {
     fn new(seed: u64, scenario: &Scenario) -> World {
         let mut random = fastrand::Rng::with_seed(seed);
         let replicas = if scenario.is_random { random.usize(2..=3) } else { 2 };
+        kube_dev::set_clock(EPOCH_MS / 1_000);
         let mut cluster = Cluster::new(random, replicas);
         let workloads: Vec<_> =
             workloads::start(scenario, &mut cluster).into_iter().map(|it| (it, WARM_UP)).collect();
@@ -145,6 +146,7 @@ impl World {
     fn step(&mut self, has_changes: bool) -> Checked {
         self.cluster.now += if self.cluster.zookeeper.is_busy() { BUSY_STEP } else { IDLE_STEP };
         let now = self.cluster.now;
+        kube_dev::set_clock(EPOCH_MS / 1_000 + i64::try_from(now.as_secs()).unwrap());
         self.advance_faults();
         self.observe()?;
         for (workload, next) in self.workloads.iter_mut().filter(|(_, next)| has_changes && now >= *next) {

@@ -4,6 +4,7 @@ mod bindings;
 mod groups;
 mod imports;
 mod publishing;
+mod requests;
 
 use std::time::Duration;
 
@@ -48,6 +49,7 @@ pub(super) fn start(scenario: &Scenario, cluster: &mut Cluster) -> Vec<Box<dyn W
             Controller::Groups => Box::new(groups::Groups::new(cluster)),
             Controller::Imports => Box::new(imports::Imports::new(cluster)),
             Controller::Bindings => Box::new(bindings::Bindings::new(cluster)),
+            Controller::Requests => Box::new(requests::Requests::default()),
         }
     };
     scenario.controllers.iter().map(start).collect()

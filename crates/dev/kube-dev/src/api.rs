@@ -91,9 +91,18 @@ impl Api {
     }
 }
 
+thread_local! {
+    static CLOCK: std::cell::Cell<Option<i64>> = const { std::cell::Cell::new(None) };
+}
+
+/// Sets the time of this thread's writes, in seconds since 1970, for a simulation.
+pub fn set_clock(seconds: i64) {
+    CLOCK.set(Some(seconds));
+}
+
 /// The stamp of a write by kube-dev itself.
 fn stamp() -> Stamp {
-    let seconds = Timestamp::now().as_second();
+    let seconds = CLOCK.get().unwrap_or_else(|| Timestamp::now().as_second());
     let time = Timestamp::from_second(seconds).unwrap_or_default().to_string();
     let uid = uuid::Uuid::new_v4().to_string();
     Stamp { time, uid, manager: Some("kube-dev".to_owned()), subresource: None }

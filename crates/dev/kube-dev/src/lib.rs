@@ -37,6 +37,7 @@ mod table;
 mod types;
 mod workloads;
 
+pub use api::set_clock;
 pub use apply_set::ManifestError;
 pub use in_process::{InProcess, Transition, router};
 pub use options::Options;
