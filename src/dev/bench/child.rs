@@ -96,6 +96,14 @@ impl Child {
         Ok(Used::by(self.pid)?.peak_bytes)
     }
 
+    /// The number of sockets that the process has open.
+    pub(super) fn sockets(&self) -> std::io::Result<usize> {
+        let targets = std::fs::read_dir(format!("/proc/{}/fd", self.pid))?
+            .flatten()
+            .flat_map(|it| it.path().read_link());
+        Ok(targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count())
+    }
+
     /// Stops the process as Kubernetes does.
     pub(super) async fn stop(mut self) -> anyhow::Result<()> {
         let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw).context("no process id")?;

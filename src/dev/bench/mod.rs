@@ -1,6 +1,7 @@
 //! `zoobridge bench`: measures the bridge and ZooKeeper servers on this machine.
 
 mod api;
+mod bindings;
 mod bridge;
 mod child;
 mod churn;
@@ -33,6 +34,8 @@ enum What {
     Reverse(reverse::Args),
     /// Measures the memory of a bridge that publishes the same Dubbo providers from each source of exports.
     Exports(exports::Args),
+    /// Measures a bridge with many labelled ConfigMaps, in a separate process.
+    Bindings(bindings::Args),
     /// Serves the Kubernetes API of the bridge benchmarks.
     #[command(hide = true)]
     Api(api::Args),
@@ -48,6 +51,7 @@ pub(crate) async fn run(Args { what }: Args) -> anyhow::Result<()> {
         What::Churn(args) => churn::run(args).await,
         What::Reverse(args) => reverse::run(args).await,
         What::Exports(args) => exports::run(args).await,
+        What::Bindings(args) => bindings::run(args).await,
         What::Api(args) => api::run(args).await,
         What::Zk(args) => tokio::task::spawn_blocking(move || zk_load::run(args)).await?,
     }

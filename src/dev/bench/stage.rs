@@ -111,6 +111,16 @@ impl Stage {
         Ok(std::fs::write(self.dir.path().join("zoobridge.yaml"), config)?)
     }
 
+    /// Like [`Stage::configure`], for a bridge with a digest identity.
+    pub(super) fn configure_with_identity(&self, rest: &str) -> anyhow::Result<()> {
+        self.configure(rest)?;
+        let file = self.dir.path().join("zoobridge.yaml");
+        let config =
+            std::fs::read_to_string(&file)?.replacen("zookeeper: {", "zookeeper: {digestFile: digest, ", 1);
+        std::fs::write(self.dir.path().join("digest"), "bridge:bench")?;
+        Ok(std::fs::write(file, config)?)
+    }
+
     /// Starts a bridge.
     pub(super) fn bridge(&self) -> anyhow::Result<Child> {
         let kubeconfig = [("KUBECONFIG", self.kubeconfig.as_path())];
