@@ -22,8 +22,8 @@ config:
   rules:
     - formats: [curator, dubbo, dubbo3, spring, serverset, nerve, hostport]
 
-# Whether changed rules apply without a restart, after about a minute. All replicas then share a ConfigMap, so an invalid
-# file that bypasses Helm's hook prevents all of them from restarting.
+# Whether changed rules and bindings apply without a restart, after about a minute. All replicas then share a ConfigMap, so
+# an invalid file that bypasses Helm's hook prevents all of them from restarting.
 reloadRules: false
 
 # Passwords for the members and the bridge; see docs/operations/secure.md.
@@ -206,6 +206,10 @@ operator: true
 # Whether to install a cluster-wide admission policy that rejects annotations beyond the default grants. It needs
 # Kubernetes 1.30.
 admission: false
+
+# Whether to install the admission policy that limits the bridge's writes to ConfigMaps, if `config.bindByLabel`
+# is set. It needs Kubernetes 1.30.
+configMapPolicy: true
 
 # Additional namespaces in which the bridge may write imported Services: those of removed imports, until their Services
 # are deleted, and those that a template such as `legacy-{group}` expands to.

@@ -1,11 +1,13 @@
-"""The policy of deploy/kustomize/admission on a real API server: it denies each abuse for its reason, and admits the rest."""
+"""The admission policies on a real API server: they deny each abuse for its reason, and admit the rest."""
 
 import json
 
+from e2e.chart import CHART, helm
 from framework.kubernetes import kubectl
 from framework.process import attempt, eventually
 from framework.programs import ROOT, kubernetes_program
 
+MARK = "zoobridge.io/binding"
 PODS = {"selector": {"app": "orders"}, "ports": [{"port": 80}]}
 NO_SELECTOR = {"ports": [{"port": 80}]}
 EXTERNAL_NAME = {"type": "ExternalName", "externalName": "payments.example"}
@@ -37,8 +39,13 @@ def admitted(*annotations, spec=PODS):
     assert dry_run(*annotations, spec=spec) == "", annotations
 
 
-def test_policy_denies_what_is_not_granted(cluster):
+def test_policies_deny_what_is_not_granted(cluster):
     kubectl("create", "namespace", "claims")
+    check_policy_for_services()
+    check_policy_for_config_maps()
+
+
+def check_policy_for_services():
     kubectl("apply", "-k", ROOT / "deploy/kustomize/admission")
     eventually("the policy is in force", lambda: dry_run("curator=payments"))
 
@@ -103,3 +110,62 @@ def test_policy_denies_what_is_not_granted(cluster):
     assert not denial("label", "service", "orders", "tier=web")
     assert denial("annotate", "service", "orders", "zoobridge.io/nerve=payments")
     assert not denial("annotate", "service", "orders", "--overwrite", "zoobridge.io/curator=claims.orders")
+
+
+def check_policy_for_config_maps():
+    """Two bridges have ServiceAccounts of the same name, and only the first has bindings in its file."""
+
+    def config_map(name, bind=None, direction=None):
+        annotations = {"zoobridge.io/direction": direction, "owner": "a"} if direction else {}
+        metadata = {"name": name, "labels": {"zoobridge.io/bind": bind} if bind else {}, "annotations": annotations}
+        return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
+
+    def request(*arguments, bridge="first"):
+        return denial(f"--as=system:serviceaccount:{bridge}:zoobridge", *arguments, "--dry-run=server")
+
+    def patch(name, bridge="first", **fields):
+        fields = fields or {"data": {"a": "b"}, "binaryData": {"c": "/w=="}, "metadata": {"annotations": {MARK: "1"}}}
+        return request("patch", "configmap", name, "--type=merge", "-p", json.dumps(fields), bridge=bridge)
+
+    existing = [config_map(direction, "true", direction) for direction in ("both", "to-kubernetes", "to-zookeeper")]
+    existing += [config_map("default", "true"), config_map("off", "false", "both"), config_map("unlabelled", None, "both")]
+    existing += [config_map(name) for name in ("first", "first-source")]
+    directions = {"first": "both", "first-missing": "to-kubernetes", "first-source": "to-zookeeper"}
+    in_file = [
+        {"name": name, "namespace": "claims", "configMap": name, "path": f"/{name}", "direction": direction}
+        for name, direction in directions.items()
+    ]
+    for bridge, bindings in (("first", in_file), ("second", [])):
+        values = {"image": "zoobridge", "config": {"bindByLabel": True, "bindings": bindings}}
+        manifests = helm("template", bridge, CHART, "--show-only=templates/bind-by-label.yaml", values=values, namespace=bridge)
+        kubectl("apply", "-f", "-", stdin=manifests)
+    kubectl("create", "-f", "-", namespace="claims", stdin="\n".join(map(json.dumps, existing)))
+    for bridge in ("first", "second"):
+        eventually("the policy is in force", lambda bridge=bridge: f"{bridge}-configmaps" in patch("unlabelled", bridge))
+
+    for name in ("both", "to-kubernetes", "first"):
+        assert patch(name) == "", name
+        assert patch(name, metadata={"managedFields": [{}]}) == "", name
+    for name in ("to-zookeeper", "default", "off", "first-source"):
+        assert "may write only" in patch(name), name
+    assert patch("both", "second") == ""
+    assert "may write only" in patch("first", "second")
+    assert "may write only" in patch("unlabelled", metadata={"labels": {"zoobridge.io/bind": "true"}})
+    assert request("create", "configmap", "first-missing") == ""
+    assert "may write only" in request("create", "configmap", "other")
+    assert "may write only" in request("create", "configmap", "first-missing", "--namespace=default")
+    owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "a", "uid": "a"}
+    for metadata in (
+        {"labels": {"a": "b"}},
+        {"labels": None},
+        {"annotations": {"zoobridge.io/path": "/other"}},
+        {"annotations": {"owner": "b"}},
+        {"annotations": {"owner": None}},
+        {"finalizers": ["example.com/keep"]},
+        {"generateName": "a"},
+        {"ownerReferences": [owner]},
+    ):
+        assert "may change only" in patch("both", metadata=metadata), metadata
+    assert "may change only" in patch("first", immutable=True)
+    # Other users are not limited.
+    assert not denial("label", "configmap", "both", "unlabelled", "a=b")

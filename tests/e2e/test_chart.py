@@ -49,9 +49,9 @@ ONLY_CHART_GRANTS = {
 }
 
 
-def kustomized(folder, components, resources=()):
+def kustomized(folder, components, resources=(), namespace=NAMESPACE):
     overlay = {
-        "namespace": NAMESPACE,
+        "namespace": namespace,
         "resources": ["zoobridge/deploy/kustomize/default", *resources],
         "components": [f"zoobridge/deploy/kustomize/{component}" for component in components],
     }
@@ -125,14 +125,45 @@ def test_chart_passes_lint():
         ({**PLAIN, "operator": False, "config": {"podAnnotations": True}}, ["members", "pods"], [], set()),
         (EVERYTHING, COMPONENTS, ["zoobridge/deploy/kustomize/admission"], ONLY_CHART_GRANTS),
         ({**PLAIN, "operator": False, "omitUserIds": True}, ["members", "openshift"], [], set()),
+        ({**PLAIN, "operator": False, "config": {"bindByLabel": True}}, ["members", "bind-by-label"], [], set()),
     ],
-    ids=["plain", "pod-annotations", "everything", "openshift"],
+    ids=["plain", "pod-annotations", "everything", "openshift", "bind-by-label"],
 )
 def test_chart_matches_kustomize(tmp_path, values, components, resources, only_in_chart):
     (tmp_path / "zoobridge").symlink_to(ROOT)
     chart, manifests = rendered(values), kustomized(tmp_path, components, resources)
     assert permissions(chart) ^ permissions(manifests) == only_in_chart
     assert objects(chart) == objects(manifests)
+
+
+@pytest.mark.long(name="chart")
+def test_bind_by_label_component_follows_the_namespace_of_the_overlay(tmp_path):
+    (tmp_path / "zoobridge").symlink_to(ROOT)
+    documents = kustomized(tmp_path, ["operator", "bind-by-label"], namespace="other")
+    [policy] = [one for one in documents if one["kind"] == "ValidatingAdmissionPolicy"]
+    assert policy["spec"]["matchConditions"][0]["expression"].endswith("== 'system:serviceaccount:other:zoobridge'")
+    [operator] = [one for one in documents if (one["kind"], one["metadata"]["name"]) == ("ClusterRole", "zoobridge-operator")]
+    assert operator["rules"][-1] == {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get", "list"]}
+
+
+def test_bind_by_label_needs_roles_only_for_secrets():
+    def chart(*bindings, **values):
+        return rendered({**PLAIN, **values, "config": {"bindByLabel": True, "bindings": bindings}})
+
+    def granted(documents):
+        return {(account, where, name, verb) for account, where, _, _, name, verb in permissions(documents) - plain}
+
+    def verbs(account, where, name, verbs):
+        return {(account, where, name, verb) for verb in verbs.split()}
+
+    plain = permissions(rendered(PLAIN))
+    written, secret = ({**one, "namespace": "shop"} for one in EVERYTHING["config"]["bindings"])
+    always = verbs("zoobridge", "*", "*", "get list watch patch") | verbs("zoobridge-operator", "*", "*", "get list")
+    assert granted(chart({**written, "direction": "to-zookeeper"})) == always
+    assert granted(chart(written)) == always | verbs("zoobridge", "*", "*", "create")
+    by_name = verbs("zoobridge", "shop", "db", "get list watch patch") | verbs("zoobridge-operator", "shop", "db", "get")
+    assert granted(chart(secret)) == always | by_name
+    assert len(chart(written)) == len(chart()) == len(chart(configMapPolicy=False)) + 2
 
 
 def test_install_upgrade_rollback_and_uninstall(cluster, tmp_path):

@@ -96,6 +96,7 @@ def test_values_of_0_2_suffice_and_immutable_fields_stay(tmp_path):
     }
     new = rendered(values)
     assert rendered(values, reused) == new
+    assert find(rendered({**values, "config": {"bindByLabel": True}}, reused), "ValidatingAdmissionPolicy", "zoobridge-configmaps")
     for before in rendered(values, old):
         if before["kind"] in ("Deployment", "StatefulSet"):
             after = find(new, before["kind"], before["metadata"]["name"])
@@ -218,6 +219,7 @@ def test_subchart_with_other_names_shares_nothing_with_a_default_release(tmp_pat
         "enabled": True,
         "image": {"repository": "z", "tag": "1"},
         "fullnameOverride": "second",
+        "config": {"bindByLabel": True},
     }
     values["server"] = {**values["server"], "fullnameOverride": "other"}
     text = helm("template", "shop", tmp_path, values={"zoobridge": values, "global": {"imageRegistry": "mirror.example"}})
@@ -228,6 +230,8 @@ def test_subchart_with_other_names_shares_nothing_with_a_default_release(tmp_pat
     assert (config["zookeeper"]["connect"], config["leaderElection"]["lease"]) == ("other:2181", "second")
     granted = [name for rule in find(documents, "Role", "second")["rules"] for name in rule.get("resourceNames", [])]
     assert granted == [config["sessions"]["secret"], "second"]
+    policy = find(documents, "ValidatingAdmissionPolicy", "shop-configmaps")["spec"]
+    assert policy["matchConditions"][0]["expression"].endswith(f":{NAMESPACE}:second'")
     assert "zookeeper-" not in json.dumps(pods(documents))
 
 
@@ -244,6 +248,21 @@ def test_changed_rules_replace_pods_unless_they_are_reloaded(reload):
     assert (pods(before)["zoobridge"] == pods(after)["zoobridge"]) == reload
     text = find(after, "ConfigMap", "zoobridge-config")["data"] if reload else files(pods(after)["zoobridge"])
     assert "dubbo" in text["zoobridge.yaml"]
+
+
+@pytest.mark.long(name="chart")
+@pytest.mark.parametrize("reload", [False, True])
+def test_changed_bindings_replace_pods_unless_they_are_reloaded(reload):
+    binding = {"name": "orders", "namespace": "shop", "configMap": "orders", "path": "/orders", "direction": "both"}
+    before, after = (rendered({**PLAIN, "reloadRules": reload, "config": config}) for config in ({}, {"bindings": [binding]}))
+    assert (pods(before)["zoobridge"] == pods(after)["zoobridge"]) == reload
+
+
+@pytest.mark.long(name="chart")
+def test_bind_by_label_on_old_kubernetes_needs_the_policy_switched_off():
+    template, values = ("template", RELEASE, CHART, "--kube-version=v1.29.9-gke.1"), {**PLAIN, "config": {"bindByLabel": True}}
+    assert "configMapPolicy: it needs Kubernetes 1.30" in try_helm(*template, values=values).stderr
+    assert "ValidatingAdmissionPolicy" not in helm(*template, values={**values, "configMapPolicy": False})
 
 
 @pytest.mark.parametrize(

@@ -36,6 +36,13 @@ if `image` is a map, which 0.2 did not accept.
 {{- $all | uniq | sortAlpha | toJson }}
 {{- end }}
 
+{{- /* The bindings that need Roles in their namespace. With bindByLabel, a ClusterRole covers all ConfigMaps. */}}
+{{- define "zoobridge.bindingsWithRoles" -}}
+{{- $all := list }}
+{{- range .Values.config.bindings }}{{ if or .secret (not $.Values.config.bindByLabel) }}{{ $all = append $all . }}{{ end }}{{ end }}
+{{- toJson $all }}
+{{- end }}
+
 {{- /* The namespaces of imports. */}}
 {{- define "zoobridge.importNamespaces" -}}
 {{- $all := .Values.importNamespaces }}

@@ -127,7 +127,7 @@ A pod with the bridge's configuration and credentials: the bridge itself, or a J
 {{- $volumes = append $volumes (dict "name" "config" "configMap" (dict "name" (printf "%s-config" $name))) }}
 {{- $mounts = append $mounts (dict "name" "config" "mountPath" "/etc/zoobridge" "readOnly" true) }}
 {{- /* Other keys, and watching nodes, need a new pod. */}}
-{{- $checksum := omit (fromYaml $config) "rules" | toJson | print (include "zoobridge.nodes" .root) | sha256sum }}
+{{- $checksum := omit (fromYaml $config) "rules" "bindings" | toJson | print (include "zoobridge.nodes" .root) | sha256sum }}
 {{- $_ := set . "annotations" (dict "checksum/config" $checksum) }}
 {{- else }}
 {{- $_ := set . "files" (dict "/etc/zoobridge/zoobridge.yaml" $config) }}

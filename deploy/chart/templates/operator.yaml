@@ -20,6 +20,9 @@ rules:
   {{- if include "zoobridge.groupLeases" . | fromJsonArray }}
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [list, watch]}
   {{- end }}
+  {{- if .Values.config.bindByLabel }}
+  - {apiGroups: [""], resources: [configmaps], verbs: [get, list]}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -40,7 +43,7 @@ kind: RoleBinding
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $name "component" "operator") | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}]
-{{- range $binding := .Values.config.bindings }}
+{{- range $binding := include "zoobridge.bindingsWithRoles" . | fromJsonArray }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

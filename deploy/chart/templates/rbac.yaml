@@ -45,7 +45,7 @@ kind: RoleBinding
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $name "component" "bridge") | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}]
-{{- range $binding := .Values.config.bindings }}
+{{- range $binding := include "zoobridge.bindingsWithRoles" . | fromJsonArray }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
