@@ -122,7 +122,7 @@
 # A ConfigMap is bound again when its successor is deleted.
 - failpoint: predecessor-returns
   violation: goes back to
-  seed: 1
+  seed: 2
   scenario: {controllers: [requests], script: [[200, kill, 1]]}
 
 # Labelled ConfigMaps are bound although their keys overlap.
