@@ -35,7 +35,7 @@ fn creates_fence(commit: &Commit) -> bool {
 fn needs_fence(path: &str) -> bool {
     let depth = if ["/created/", "/state/"].iter().any(|it| path.contains(it)) { 5 } else { 4 };
     let is_own_directory = path.starts_with("/zoobridge") && path.split('/').count() <= depth;
-    !(is_own_directory || path.starts_with(FENCES) || path == "/config")
+    !(is_own_directory || path.starts_with(FENCES) || ["/config", "/teams"].contains(&path))
 }
 
 /// The sessions that have published znodes.
