@@ -37,7 +37,7 @@ enum Pods {
     /// Each pod has a session. The oldest comes first.
     Registering(VecDeque<Session>),
     Published {
-        population: Population,
+        population: Box<Population>,
         _bridge: Child,
     },
 }
@@ -109,7 +109,7 @@ impl Pods {
         stage.configure("rules: [{formats: [dubbo], names: ['*']}]")?;
         let bridge = stage.bridge()?;
         bridge.until_ready(stage.port, READY).await?;
-        Ok(Pods::Published { population, _bridge: bridge })
+        Ok(Pods::Published { population: Box::new(population), _bridge: bridge })
     }
 
     async fn registering(stage: &Stage, session: &Session, count: u32) -> anyhow::Result<Pods> {
