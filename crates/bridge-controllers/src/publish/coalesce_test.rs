@@ -159,7 +159,7 @@ fn roll(window: Duration) -> usize {
         world.pass(STEP);
     }
     world.pass(window);
-    assert_eq!((world.listed(LARGE), world.planner.counts().pending), (addresses(50..150), 0));
+    assert_eq!((world.listed(LARGE), world.planner.ledger.deadline()), (addresses(50..150), None));
     world.herds
 }
 
@@ -180,14 +180,15 @@ fn one_replaced_pod_is_written_at_once_also_after_churn_has_ended() {
 }
 
 #[test]
-fn a_waiting_change_is_pending_and_not_missing() {
+fn a_waiting_change_is_neither_pending_nor_missing() {
     let mut world = World::busy();
     world.set("a", 1..104);
     let counts = world.planner.counts();
-    assert_eq!((world.listed(LARGE), counts.pending, counts.missing), (addresses(0..103), 1, 0));
+    assert_eq!((world.listed(LARGE), counts.pending, counts.missing), (addresses(0..103), 0, 0));
+    assert!(world.planner.ledger.deadline().is_some());
     // The change is reverted.
     world.set("a", 0..103);
-    assert_eq!(world.planner.counts().pending, 0);
+    assert_eq!(world.planner.ledger.deadline(), None);
 }
 
 #[test]

@@ -324,7 +324,11 @@ impl<O> Leader<O> {
     ) {
         // If another plan follows, it also covers this event.
         let received = if waits { None } else { self.received.remove(&owner) };
-        let news = if waits { self.origins.get(&owner).cloned() } else { self.origins.remove(&owner) };
+        // A coalesced change keeps its origin for the history. Its delay is intended, and is not measured.
+        let news = match waits || self.planner.ledger.coalescer.is_waiting(&owner) {
+            true => self.origins.get(&owner).cloned(),
+            false => self.origins.remove(&owner),
+        };
         self.instruments.apply.plans.inc();
         let Some(mut change) = change else {
             return self.reporter.planned(&owner, true, &mut self.planner, &self.store);

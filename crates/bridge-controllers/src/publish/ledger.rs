@@ -802,8 +802,8 @@ impl Ledger {
 
     pub(super) fn counts(&self) -> Counts {
         let retries = self.queue.failing().filter(|owner| !self.queue.is_in_flight(owner)).count();
-        let waiting =
-            retries + self.coalescer.waiting() + self.awaiting_lists.as_ref().map_or(0, BTreeSet::len);
+        // Coalesced changes do not count. Under sustained churn some always wait, although the bridge is not behind.
+        let waiting = retries + self.awaiting_lists.as_ref().map_or(0, BTreeSet::len);
         let pending =
             self.queue.queued() + self.queue.in_flight() + waiting + self.dirty_paths.len() + self.reading;
         let missing = self.missing();

@@ -85,7 +85,7 @@ pub(super) struct Planned {
     pub(super) change: Option<Change>,
     /// Leaves that are omitted because other clients have registered the same endpoints, each with the foreign znode.
     pub(super) foreign: BTreeMap<ZnodePath, ZnodePath>,
-    /// Whether a change is omitted until a read completes, or to be coalesced. Then another plan follows.
+    /// Whether a leaf is omitted only until a read completes. Then another plan follows.
     pub(super) waits: bool,
 }
 
@@ -427,7 +427,6 @@ impl Planner {
                 self.alarms.set(Alarm::ReleaseBreaker, Some(now + RELIST_TIMEOUT));
             }
         }
-        let waits = waits || self.ledger.coalescer.is_waiting(&owner);
         Planned { owner, change, foreign, waits }
     }
 

@@ -107,11 +107,6 @@ impl Coalescer {
         self.waiting.has(owner)
     }
 
-    /// The number of owners whose changes wait.
-    pub fn waiting(&self) -> usize {
-        self.waiting.count()
-    }
-
     /// When the next owner has waited long enough.
     pub fn deadline(&self) -> Option<Duration> {
         self.waiting.next()
