@@ -158,6 +158,17 @@ pub(crate) fn received<T>(mut receiver: tokio::sync::mpsc::Receiver<T>) -> impl 
     futures::stream::poll_fn(move |context| receiver.poll_recv(context))
 }
 
+/// All waiting messages of a channel at once. Sources take turns, so single messages would fall behind if each event of
+/// another source causes many.
+pub(crate) fn received_together<T>(
+    mut receiver: tokio::sync::mpsc::Receiver<T>,
+) -> impl Stream<Item = Vec<T>> {
+    futures::stream::poll_fn(move |context| {
+        let (mut messages, limit) = (Vec::new(), receiver.max_capacity());
+        receiver.poll_recv_many(context, &mut messages, limit).map(|count| (count > 0).then_some(messages))
+    })
+}
+
 /// Each new value of a channel, as a watch.
 pub(crate) fn changes<T: Clone>(receiver: tokio::sync::watch::Receiver<T>) -> impl Stream<Item = T> {
     futures::stream::unfold(receiver, async |mut receiver| {
@@ -234,6 +245,17 @@ mod tests {
         assert_eq!(driver.run(&mut Recorder::default(), &stop).await, Ended::Exited(()));
         stop.cancel();
         assert_eq!(driver.run(&mut Recorder::default(), &stop).await, Ended::Stopped);
+    }
+
+    #[tokio::test]
+    async fn waiting_messages_take_one_turn() {
+        let (mut driver, (sender, receiver)) = (Driver::new(), tokio::sync::mpsc::channel(8));
+        (0..5).for_each(|_| sender.try_send(10).unwrap());
+        driver.watch("numbers", iter([1, 2, 0]));
+        driver.watch("messages", received_together(receiver).map(|all| all.into_iter().sum::<u32>()));
+        let mut recorder = Recorder::default();
+        driver.run(&mut recorder, &CancellationToken::new()).await;
+        assert_eq!(recorder.events, [50, 1, 2, 0]);
     }
 
     #[tokio::test]

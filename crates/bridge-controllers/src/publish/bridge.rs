@@ -28,7 +28,7 @@ use super::registrations::{Scope, watch_registrations};
 use super::report::Reporter;
 use super::standby::Standby;
 use super::watch::{Event, relist};
-use crate::driver::{Driver, Ended, changes, received};
+use crate::driver::{Driver, Ended, changes, received, received_together};
 
 /// The forward direction: publishes Services as znodes.
 ///
@@ -203,7 +203,7 @@ impl Bridge {
         let watched = pool.clone();
         driver.restart_clock();
         driver.watch("pool", once(async move { Event::Failed(watched.ended().await.into()) }));
-        driver.watch("zookeeper", received(events).map(Event::Pool));
+        driver.watch("zookeeper", received_together(events).map(Event::Pool));
         if let Some(roots) = sources.staging.as_ref().map(RegistrationRoots::staging) {
             let scope = Scope { roots, ours: None };
             driver.watch("staging", watch_registrations(ensemble, scope, audit_interval).map(Event::Staged));

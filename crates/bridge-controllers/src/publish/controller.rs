@@ -97,7 +97,7 @@ impl<'a, O: Fn() -> S, S: Stream<Item = Observation> + Send + 'a> Reconciler<'a>
                 self.sync(driver);
             }
             Event::Rules(rules) => self.apply_rules(&rules, now),
-            Event::Pool(event) => self.planner.on_pool_event(event),
+            Event::Pool(events) => events.into_iter().for_each(|event| self.planner.on_pool_event(event)),
             Event::Staged(event) => self.planner.staged(event),
             Event::SelfRegistered(event) => self.planner.self_registered(event),
             Event::Written(owner, outcome) => return self.written(&owner, outcome, now),

@@ -28,7 +28,8 @@ pub(super) enum Event {
     /// The takeover is complete or has failed.
     Started(Result<Started, PoolError>),
     Rules(Rules),
-    Pool(PoolEvent),
+    /// One write causes a watch event for each of its znodes.
+    Pool(Vec<PoolEvent>),
     /// An event of the staging root.
     Staged(RegistrationEvent),
     /// An event of the roots that consumers read.
