@@ -36,7 +36,7 @@ struct Pod {
     service: &'static str,
     address: String,
     phase: Phase,
-    /// When it entered this phase.
+    /// When its desired znode last changed. A coalesced removal may coincide with a later phase.
     since: Duration,
     was_ready: bool,
 }
@@ -155,7 +155,10 @@ impl Publishing {
                 }
                 _ => continue,
             };
-            (pod.phase, pod.since, is_first) = (next, cluster.now, false);
+            if pod.phase != Phase::Terminating || service == DRAINING {
+                pod.since = cluster.now;
+            }
+            (pod.phase, is_first) = (next, false);
             pod.was_ready |= next == Phase::Ready;
             cluster.note(&format!("{} of {service} is {next:?}", pod.address));
         }
