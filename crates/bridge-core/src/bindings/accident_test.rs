@@ -492,6 +492,21 @@ fn a_hold_survives_time_failovers_and_new_keys_and_ends_by_a_revert_or_a_confirm
 }
 
 #[test]
+fn an_emptied_side_is_held_while_most_keys_differ_after_a_restore() {
+    for side in [Side::Kubernetes, Side::Zookeeper] {
+        let mut world = World::new(Direction::Both, Wins::Nobody, numbered(7));
+        world.settle();
+        let mut older = numbered(7);
+        older.values_mut().skip(2).for_each(|value| *value = "older".into());
+        world.create_object(older);
+        world.settle();
+        world.edit(side, Values::clear);
+        assert!(matches!(world.settle().verdict, Verdict::Hold(_)), "{side:?}");
+        assert_eq!(world.values(other(side)).len(), 7);
+    }
+}
+
+#[test]
 fn ordinary_deletions_are_not_held() {
     let mut world = World::new(Direction::ToZookeeper, Wins::Kubernetes, numbered(4));
     let mut step = |keys, pause_ms| {

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::binding::Binding;
+use super::digest::Digest;
 use super::form::Keys;
 use super::merge::{Merged, Side, merge};
 use super::revision::Agreed;
 use super::state::Object;
 use super::terms::Terms;
 use crate::guard::{Hold, HoldKind, fingerprint};
-use crate::rules::Policy;
+use crate::rules::{Direction, Policy};
 
 /// Deletions that are at most this far apart count together.
 pub(super) const WINDOW_MS: u64 = 5 * 60_000;
@@ -30,6 +31,9 @@ pub(super) struct Pending {
     keys: BTreeMap<String, Side>,
     /// The number of agreed keys that are already gone from both sides.
     gone: usize,
+    /// The number of keys that have disappeared from one side, but stay on the other because their values differed.
+    /// They show how large a deletion is, too.
+    pub(super) differing: usize,
 }
 
 /// The recent deletions of a binding.
@@ -97,6 +101,8 @@ impl Pending {
             let is_allowed = empty == Side::Zookeeper || terms.policy == Policy::Sync;
             if is_allowed && matches!(merged, Merged::Take { from, .. } if from == empty) {
                 pending.keys.insert(key.clone(), empty);
+            } else if binding.direction == Direction::Both && *was == Digest::DISPUTED {
+                pending.differing += 1;
             }
         }
         pending
@@ -131,7 +137,8 @@ impl Pending {
         };
         // Nor does the return of some keys: the others may be about to follow.
         let is_held = matches!(before, Some(Removal::Held { .. }));
-        let is_few = keys + gone < MIN_HELD || (keys + gone) * 2 <= of;
+        let missing = keys + gone + self.differing;
+        let is_few = missing < MIN_HELD || missing * 2 <= of;
         if is_few && !is_held || failpoints::is_active("no-binding-hold") {
             return Verdict::Pass;
         }

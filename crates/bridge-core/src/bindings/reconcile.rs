@@ -163,9 +163,12 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     let pending = both
         .map(|(object, znodes)| Pending::find(terms, &agreed, object, &terms.binding.form.keys(znodes)))
         .unwrap_or_default();
-    let verdict = match memory.debounce.as_mut().and_then(|debounce| debounce.wait(&pending, now_ms)) {
-        Some(wait) => Verdict::Wait(wait),
-        None => pending.judge(removal, agreed.len(), observed.confirmed, now_ms),
+    let wait = memory.debounce.as_mut().and_then(|debounce| debounce.wait(&pending, now_ms));
+    let verdict = match (pending.judge(removal, agreed.len(), observed.confirmed, now_ms), wait) {
+        // Differing keys are copied back at once, so they would not count after the wait.
+        (held @ Verdict::Hold(_), _) if pending.differing > 0 => held,
+        (_, Some(wait)) => Verdict::Wait(wait),
+        (verdict, None) => verdict,
     };
     memory.contention.expire(now_ms);
     let limits = Limits {
