@@ -31,9 +31,10 @@ fn creates_fence(commit: &Commit) -> bool {
     commit.changes.iter().any(|change| change.before.is_none() && is_fence(&change.path))
 }
 
-/// Any replica may write the fences, and the directories above records and bindings.
+/// Any replica may write the fences, and the directories above records, revisions and bindings.
 fn needs_fence(path: &str) -> bool {
-    let depth = if ["/created/", "/state/"].iter().any(|it| path.contains(it)) { 5 } else { 4 };
+    let depths = [("/created/", 5), ("/state/", 5), ("/bindings/", 6)];
+    let depth = depths.iter().find(|(part, _)| path.contains(part)).map_or(4, |(_, depth)| *depth);
     let is_own_directory = path.starts_with("/zoobridge") && path.split('/').count() <= depth;
     !(is_own_directory || path.starts_with(FENCES) || ["/config", "/teams"].contains(&path))
 }

@@ -304,8 +304,11 @@ impl Workload for Bindings {
                 let may_stay = match binding.sources {
                     // Keys that only the target has are left alone.
                     [source] => values[*source as usize].is_none(),
-                    // Missing keys are copied, unless a deletion conflicts with an edit.
-                    _ => values.iter().all(Option::is_some) || key.ends_with("optional"),
+                    // Missing keys are copied, unless their deletion is held, or conflicts with an edit.
+                    _ => {
+                        let was_deleted = binding.deleted.iter().any(|it| it.starts_with(&format!("{key}=")));
+                        values.iter().all(Option::is_some) || key.ends_with("optional") || was_deleted
+                    }
                 };
                 if !(may_stay && binding.contested.contains(key)) {
                     return Err(format!("binding {} has not converged: {key} is {values:?}", binding.name));
