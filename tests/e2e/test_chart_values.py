@@ -42,6 +42,8 @@ INVALID_VALUES = [
     ({"server": {"clients": [{}]}, "networkPolicy": {"enabled": False}}, "server.clients: it has no effect"),
     ({"server": {"enabled": False, "tls": {"secretName": "a"}}, "config": EXTERNAL}, "server.tls.secretName: it has no effect"),
     ({"server": {"enabled": False}, "backup": {"enabled": True}, "config": EXTERNAL}, "backup.enabled: it has no effect"),
+    ({"backup": {"schedule": "0 3 * * *"}}, "backup.schedule: it has no effect"),
+    ({"backup": {"keep": 7}}, "backup.keep: it has no effect"),
     ({"alerts": {"runbookUrl": "https://wiki.example"}}, "alerts.runbookUrl: it has no effect"),
 ]
 

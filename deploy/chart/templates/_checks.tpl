@@ -11,6 +11,12 @@
 {{- if not (.Values.passwords).enabled }}
 {{- include "zoobridge.refuse" (list "passwords." .Values.passwords "passwords.enabled is false") }}
 {{- end }}
+{{- if not (.Values.backup).enabled }}
+{{- range $key, $default := dict "schedule" "0 * * * *" "keep" "24" }}
+{{- $isChanged := ne (get ($.Values.backup | default dict) $key | default $default | toString) $default }}
+{{- include "zoobridge.refuse" (list "backup." (dict $key $isChanged) "backup.enabled is false") }}
+{{- end }}
+{{- end }}
 {{- if not .Values.alerts.enabled }}
 {{- include "zoobridge.refuse" (list "alerts." (pick .Values.alerts "runbookUrl") "alerts.enabled is false") }}
 {{- end }}
