@@ -1,10 +1,11 @@
-//! A Service with more znodes than one session may hold.
+//! Services with more znodes than one session may hold.
 
 use std::collections::BTreeSet;
 
+use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Api;
-use kube::api::PostParams;
+use kube::api::{DeleteParams, PostParams};
 use serde_json::json;
 use zk_wire::ids::SessionId;
 use zoobridge::dev::local::{Local, RunningBridge};
@@ -16,13 +17,13 @@ const SLICES: u8 = 20;
 
 impl World {
     /// Creates twenty slices with a hundred endpoints each.
-    async fn slices(&self) {
+    async fn slices(&self, service: &str, network: u8) {
         let api: Api<EndpointSlice> = Api::default_namespaced(self.local.client.clone());
         for slice in 0..SLICES {
             let endpoints: Vec<_> =
-                (0..100).map(|last| json!({"addresses": [format!("10.1.{slice}.{last}")]})).collect();
+                (0..100).map(|last| json!({"addresses": [format!("10.{network}.{slice}.{last}")]})).collect();
             let object = json!({
-                "metadata": {"name": format!("orders-{slice}"), "labels": {"kubernetes.io/service-name": "orders"}},
+                "metadata": {"name": format!("{service}-{slice}"), "labels": {"kubernetes.io/service-name": service}},
                 "addressType": "IPv4", "endpoints": endpoints, "ports": [{"name": "http", "port": 20880}],
             });
             api.create(&PostParams::default(), &serde_json::from_value(object).unwrap()).await.unwrap();
@@ -41,7 +42,7 @@ impl World {
 async fn a_service_spans_sessions_and_each_can_be_lost_and_resumed() {
     let world = World::new().await;
     world.service("orders", &[("dubbo", "com.acme.OrderService")]).await;
-    world.slices().await;
+    world.slices("orders", 1).await;
     let count = usize::from(SLICES) * 100;
     let owners = world.owners(count).await;
     assert_eq!(owners.len(), 2, "{owners:?}");
@@ -65,5 +66,32 @@ async fn a_service_spans_sessions_and_each_can_be_lost_and_resumed() {
         world.local.bridge.status().znodes >= count && world.local.bridge.status().pending == 0
     })
     .await;
+    assert_eq!(world.stats(PROVIDERS).await, before);
+}
+
+/// Each znode of the deleted Service needs a new holder. A search among all others for each of them would block this
+/// test's only thread until the sessions expire.
+#[tokio::test]
+#[ignore = "needs an unoptimized build and an idle CPU; .ci/long bridge"]
+async fn a_restart_removes_a_large_service_that_was_deleted_meanwhile() {
+    const LEGACY: &str = "/dubbo/com.acme.LegacyService/providers";
+    let world = World::new().await;
+    for (service, interface, network) in [("orders", "OrderService", 1), ("orders-v1", "LegacyService", 2)] {
+        world.service(service, &[("dubbo", &format!("com.acme.{interface}"))]).await;
+        world.slices(service, network).await;
+    }
+    let count = usize::from(SLICES) * 100;
+    eventually(async || world.leaves(LEGACY).await.len() == count).await;
+    world.owners(count).await;
+    let before = world.stats(PROVIDERS).await;
+
+    let (config, credentials) = (world.config(), world.credentials());
+    let World { local, eye, dir } = world;
+    local.bridge.kill().await;
+    let services: Api<Service> = Api::default_namespaced(local.client.clone());
+    services.delete("orders-v1", &DeleteParams::default()).await.unwrap();
+    let bridge = RunningBridge::start(&config, local.client.clone(), credentials).await.unwrap();
+    let world = World { local: Local { bridge, ..local }, eye, dir };
+    eventually(async || world.leaves(LEGACY).await.is_empty()).await;
     assert_eq!(world.stats(PROVIDERS).await, before);
 }

@@ -5,6 +5,7 @@
 
 pub mod adopt;
 pub mod bindings;
+pub mod compact_path;
 pub mod exports;
 pub mod format;
 pub mod groups;

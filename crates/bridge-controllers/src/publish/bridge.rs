@@ -172,7 +172,7 @@ impl Bridge {
         let (ensemble, audit_interval) = (pool.config.ensemble.clone(), audit.every);
         let (stage, stages) = watch::channel(Stage::default());
         let (metrics, stop_election) = (instruments.sessions.clone(), stop.clone());
-        let election = async move { Pool::start(pool, metrics, &stage, stop_election).await };
+        let election = async move { Pool::take_over(pool, metrics, &stage, stop_election).await };
         driver.watch("stage", changes(stages).map(Event::Stage));
         driver.watch("pool", once(election).map(Event::Started));
         // The election handles `stop` itself, since it must close its session.

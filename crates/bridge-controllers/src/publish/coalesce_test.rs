@@ -16,7 +16,7 @@ use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publish::{Coalescer, Roots};
 use zoobridge_io::kubernetes::{Observation, Store};
-use zoobridge_io::zookeeper::{Inherited, PoolEvent, Sessions, Tree};
+use zoobridge_io::zookeeper::{PoolEvent, Sessions, Tree};
 
 use super::audit::Audit;
 use super::in_memory_tree::{InMemoryTree, Write};
@@ -55,7 +55,7 @@ impl World {
     fn new(window: Duration, services: &[(&str, Range<u16>)]) -> Self {
         let rules = "[{formats: [curator, dubbo], names: ['*'], addresses: [pod, custom]}]";
         let rules = serde_saphyr::from_str(rules).unwrap();
-        let mut planner = Planner::new(rules, roots(), Inherited::new(), Audit::every(Duration::MAX));
+        let mut planner = Planner::new(rules, roots(), Vec::new(), Audit::every(Duration::MAX));
         planner.ledger.coalescer = Coalescer::new(window);
         let mut store = Store::default();
         for observation in [Observation::Service(Event::InitDone), Observation::Slice(Event::InitDone)] {
@@ -129,7 +129,7 @@ impl World {
 
     /// The leaves in a directory, by their address.
     fn leaves(&self, directory: &str) -> BTreeMap<String, ZnodePath> {
-        let paths = self.tree.ephemerals().into_iter().flat_map(|(_, paths)| paths);
+        let paths = self.tree.ephemerals().into_iter().flat_map(|(_, paths)| paths).map(|path| path.expand());
         let (paths, roots) = (paths.filter(|path| path.as_str().starts_with(directory)), roots());
         paths.map(|path| (roots.endpoint_of(&path).unwrap().1.to_string(), path)).collect()
     }

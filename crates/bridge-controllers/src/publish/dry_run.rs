@@ -52,7 +52,8 @@ impl DryRun {
     /// A bridge that has taken over these sessions in this tree.
     #[must_use]
     pub fn new(rules: Rules, roots: Roots, tree: Tree, ours: BTreeSet<SessionId>) -> Self {
-        let planner = Planner::new(rules, roots, tree.leaves(&ours), Audit::every(Duration::MAX));
+        let inherited = tree.leaves(&ours).into_iter().map(|(path, owned)| (path.into(), owned)).collect();
+        let planner = Planner::new(rules, roots, inherited, Audit::every(Duration::MAX));
         DryRun { planner, in_memory_tree: InMemoryTree::new(tree, ours) }
     }
 

@@ -12,7 +12,7 @@ use zk_wire::multi::{MultiResult, WriteOp};
 use zk_wire::stat::Stat;
 use zoobridge_core::model::{Holds, SharedZnode, ZnodePath};
 use zoobridge_io::zookeeper::{
-    Ensured, ForeignZnode, Note, PlaceError, ReadResult, Sessions, Tree, WriteError, Znode,
+    Ensured, ForeignZnode, LeafLists, Note, PlaceError, ReadResult, Sessions, Tree, WriteError, Znode,
 };
 
 use crate::report::Verb;
@@ -76,9 +76,10 @@ impl InMemoryTree {
     }
 
     /// Lists the ephemerals of each session.
-    pub(super) fn ephemerals(&self) -> Vec<(SessionId, Vec<ZnodePath>)> {
+    pub(super) fn ephemerals(&self) -> LeafLists {
         let state = self.lock();
-        let of = |session| state.tree.ephemerals(&BTreeSet::from([session])).into_keys().collect();
+        let of =
+            |session| state.tree.ephemerals(&BTreeSet::from([session])).into_keys().map(Into::into).collect();
         self.ours.iter().map(|&session| (session, of(session))).collect()
     }
 

@@ -15,6 +15,7 @@
 
 mod holders;
 mod missing;
+mod orphans;
 mod service_state;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,7 @@ use std::time::Duration;
 
 use litemap::LiteMap;
 use zk_wire::ids::SessionId;
+use zoobridge_core::compact_path::{CompactPath, PathKey};
 use zoobridge_core::format::{Format, first_ready_by_name};
 use zoobridge_core::guard::{DeletionBreaker, MassDeletion};
 use zoobridge_core::model::{Holds, Host, Known, MemberSource, SharedZnode, ZnodePath};
@@ -31,7 +33,7 @@ use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::{Cause, Changes, Coalescer, Desired, FirstReady, Kept, Refusal, Roots, diff};
 use zoobridge_core::queue::{Backoff, WorkQueue};
 use zoobridge_core::rules::Policy;
-use zoobridge_io::zookeeper::{DirtyZnode, Inherited, Owned, ReadResult};
+use zoobridge_io::zookeeper::{DirtyZnode, InheritedLeaves, Owned, ReadResult};
 
 pub(super) use service_state::ServiceState;
 
@@ -51,25 +53,28 @@ pub(super) struct Ledger {
     confirmed: BTreeSet<Owner>,
     /// The mass deletion that tripped the breaker, until [`Ledger::take_mass_deletion`].
     mass_deletion: Option<MassDeletion>,
-    /// There may be hundreds of thousands. The boxes save memory, since many slots in a BTreeMap are empty.
-    leaves: BTreeMap<ZnodePath, Box<Leaf>>,
+    /// There may be hundreds of thousands. The boxes save memory, since many slots in a BTreeMap are empty. The other
+    /// collections of [`CompactPath`]s hold clones of these keys.
+    leaves: Leaves,
+    /// Leaves of ours that need a holder before the next plan.
+    orphans: BTreeSet<CompactPath>,
     /// The number of leaves that are ours.
     ours: usize,
     /// The number of leaf reads in flight.
     reading: usize,
     /// The Services that want a leaf that is not theirs.
-    waiting: BTreeMap<ZnodePath, BTreeSet<Owner>>,
+    waiting: BTreeMap<CompactPath, BTreeSet<Owner>>,
     owners: BTreeMap<Owner, OwnerState>,
     /// Shared znodes that are up to date, with the Services that want them. Most have one.
     shared_znodes: BTreeMap<SharedZnode, LiteMap<Owner, ()>>,
     /// The owners to plan. An owner is in flight while its change is written.
     queue: WorkQueue<Owner>,
     /// Dirty leaves, except those with a write or read in flight.
-    dirty_paths: BTreeSet<ZnodePath>,
+    dirty_paths: BTreeSet<CompactPath>,
     /// Services of the initial list that have not been planned yet. `None` before that list is complete.
     unplanned: Option<BTreeSet<Owner>>,
     /// Leaves that were lost through no action of ours, by the Service that had them. Kept until its next plan.
-    lost: BTreeMap<Owner, BTreeMap<ZnodePath, Cause>>,
+    lost: BTreeMap<Owner, BTreeMap<CompactPath, Cause>>,
     /// Whether the sessions' own lists of ephemerals must be compared with the ledger.
     wants_lists: bool,
     /// `Some` from a lost connection until those lists arrive, since a restore may have brought back a Lease's earlier
@@ -78,6 +83,8 @@ pub(super) struct Ledger {
     /// Incremented for each write and whenever a leaf is marked dirty.
     generation: u64,
 }
+
+type Leaves = BTreeMap<CompactPath, Box<Leaf>>;
 
 /// A leaf that we have, want or must read back.
 #[derive(Debug, Default)]
@@ -111,11 +118,11 @@ enum Cached {
 #[derive(Debug, Default)]
 struct OwnerState {
     /// The leaves that it holds.
-    leaves: BTreeSet<ZnodePath>,
+    leaves: BTreeSet<CompactPath>,
     /// The leaves that it wants and that have another owner.
-    waits: BTreeSet<ZnodePath>,
+    waits: BTreeSet<CompactPath>,
     /// The leaves of its ready endpoints that consumers cannot see yet.
-    missing: BTreeSet<ZnodePath>,
+    missing: BTreeSet<CompactPath>,
     shared_znodes: Box<[SharedZnode]>,
     /// From the last plan; see [`Desired::undetermined`].
     undetermined: BTreeMap<Format, Kept>,
@@ -192,7 +199,7 @@ impl Leaf {
 
 impl Ledger {
     /// Starts with the leaves that an earlier leader left in the sessions.
-    pub(super) fn new(roots: Roots, inherited: Inherited) -> Self {
+    pub(super) fn new(roots: Roots, inherited: InheritedLeaves) -> Self {
         let leaf = |owned| Box::new(Leaf { there: Cached::Ours(owned), ..Leaf::default() });
         let leaves: BTreeMap<_, _> = inherited.into_iter().map(|(path, owned)| (path, leaf(owned))).collect();
         Ledger { roots, ours: leaves.len(), leaves, ..Ledger::default() }
@@ -211,8 +218,9 @@ impl Ledger {
     }
 
     /// The source of a group's member at this path.
-    fn source_of(&self, path: &ZnodePath) -> Option<&Owner> {
-        self.groups.get(zk_wire::path::parent(path.as_str())?)
+    fn source_of(&self, path: &CompactPath) -> Option<&Owner> {
+        let directory = path.directory();
+        self.groups.get(directory.strip_suffix('/').filter(|it| !it.is_empty()).unwrap_or(directory))
     }
 
     /// Restricts what may be written.
@@ -263,12 +271,14 @@ impl Ledger {
 
     /// The next Service to plan. Skips Services that are being written.
     pub(super) fn pop_due(&mut self) -> Option<Owner> {
+        self.assign_orphans();
         self.queue.pop()
     }
 
     /// Returns the changes that bring this Service to its desired state. Its changed leaves count as being written
     /// until [`Ledger::written`].
     pub(super) fn plan(&mut self, owner: &Owner, desired: Desired) -> Option<Change> {
+        self.assign_orphans();
         let change = self.change(owner, desired);
         if self.unplanned.as_mut().is_some_and(|unplanned| unplanned.remove(owner)) {
             self.settle_inheritance();
@@ -282,8 +292,8 @@ impl Ledger {
             return BTreeSet::new();
         }
         let held = self.owners.get(owner).into_iter().flat_map(|state| &state.leaves);
-        let is_dirty = |path: &&ZnodePath| self.leaves.get(*path).is_some_and(|leaf| leaf.dirty);
-        held.chain(desired.leaves.keys()).filter(is_dirty).cloned().collect()
+        let is_dirty = |path: &ZnodePath| self.leaves.get(path.key()).is_some_and(|leaf| leaf.dirty);
+        held.map(CompactPath::expand).chain(desired.leaves.keys().cloned()).filter(is_dirty).collect()
     }
 
     fn change(&mut self, owner: &Owner, mut desired: Desired) -> Option<Change> {
@@ -340,12 +350,13 @@ impl Ledger {
         self.queue.start(owner.clone());
         self.generation += 1;
         for path in changes.touched() {
+            let path = CompactPath::from(path).sharing(&state.leaves);
+            self.dirty_paths.remove(&path);
             state.leaves.insert(path.clone());
-            let leaf = self.leaves.entry(path.clone()).or_default();
+            let leaf = self.leaves.entry(path).or_default();
             leaf.holder = Some(Arc::clone(&holder));
             leaf.writing = true;
             leaf.generation = self.generation;
-            self.dirty_paths.remove(path);
         }
         Some(Change { changes, held, lost })
     }
@@ -360,13 +371,15 @@ impl Ledger {
         is_confirmed: bool,
     ) {
         let is_urgent = is_confirmed || owner.service().is_none() || self.lost.contains_key(owner);
-        let list_bytes =
-            |directory: &ZnodePath| ours_in(&self.leaves, directory).map(|(path, _)| path.name().len()).sum();
+        let list_bytes = |directory: &ZnodePath| {
+            let prefix = directory.as_str().len() + "/".len();
+            ours_in(&self.leaves, directory).map(|(path, _)| path.bytes() - prefix).sum()
+        };
         let deferred = self.coalescer.defer(owner, changes, held, is_urgent, list_bytes);
         // The delay is intended, so it does not count against the error budget.
         if let Some(state) = self.owners.get_mut(owner) {
             for path in &deferred {
-                state.missing.remove(path);
+                state.missing.remove(path.key());
             }
         }
     }
@@ -383,11 +396,11 @@ impl Ledger {
         let is_written =
             |path: &ZnodePath| changes.creates.contains_key(path) || changes.sets.contains_key(path);
         let is_dirty =
-            |path: &ZnodePath| self.leaves.get(path).is_some_and(|leaf| leaf.dirty || leaf.reading);
-        lost.retain(|path, _| is_written(path) || is_dirty(path));
+            |path: &CompactPath| self.leaves.get(path).is_some_and(|leaf| leaf.dirty || leaf.reading);
         let now =
-            lost.iter().filter(|(path, _)| is_written(path)).map(|(path, cause)| (path.clone(), *cause));
-        let now = now.collect();
+            lost.iter().map(|(path, cause)| (path.expand(), *cause)).filter(|(path, _)| is_written(path));
+        let now: BTreeMap<_, _> = now.collect();
+        lost.retain(|path, _| now.contains_key(&path.expand()) || is_dirty(path));
         if !lost.is_empty() {
             self.lost.insert(owner.clone(), lost);
         }
@@ -429,12 +442,13 @@ impl Ledger {
         for path in state.leaves.clone() {
             let Some(leaf) = self.leaves.get_mut(&path).filter(|leaf| leaf.writing) else { continue };
             leaf.writing = false;
-            if matches!(settled.get(&path), Some(Settled::Ours(_) | Settled::Gone | Settled::Moved))
+            let settled = settled.get(&path.expand());
+            if matches!(settled, Some(Settled::Ours(_) | Settled::Gone | Settled::Moved))
                 && let Some(lost) = self.lost.get_mut(owner)
             {
                 lost.remove(&path);
             }
-            match settled.get(&path) {
+            match settled {
                 Some(Settled::Ours(owned)) if is_live(owned.session) => {
                     leaf.becomes(Cached::Ours(*owned), &mut self.ours);
                 }
@@ -460,7 +474,7 @@ impl Ledger {
         }
         self.note_written(owner);
         let leaves = || self.owners.get(owner).into_iter().flat_map(|state| &state.leaves);
-        let is_dirty = |path: &ZnodePath| self.leaves.get(path).is_some_and(|leaf| leaf.dirty);
+        let is_dirty = |path: &CompactPath| self.leaves.get(path).is_some_and(|leaf| leaf.dirty);
         // The Service may now hand over leaves that have been replaced. If one is dirty, its read triggers a plan. An
         // earlier plan would rewrite the leaf, and so keep it dirty forever.
         if failed_at.is_none()
@@ -489,7 +503,7 @@ impl Ledger {
             let users = self.shared_znodes.remove(&shared_znode).unwrap_or_default();
             users.into_iter().for_each(|(owner, ())| self.push(owner));
         }
-        self.mark_dirty(path);
+        self.mark_dirty(&path);
     }
 
     fn shared_znodes_at(&self, path: &str) -> impl Iterator<Item = &SharedZnode> + use<'_> {
@@ -513,8 +527,12 @@ impl Ledger {
         {
             self.deleted(path);
         }
-        if self.leaves.get(path).is_some_and(|leaf| leaf.writing || matches!(leaf.there, Cached::Ours(_))) {
-            self.mark_dirty(path);
+        if self
+            .leaves
+            .get(path.key())
+            .is_some_and(|leaf| leaf.writing || matches!(leaf.there, Cached::Ours(_)))
+        {
+            self.mark_dirty(&path);
         }
     }
 
@@ -522,7 +540,7 @@ impl Ledger {
     pub(super) fn gap(&mut self) {
         self.wants_lists = true;
         let paths: Vec<_> = self.leaves.keys().cloned().collect();
-        paths.iter().for_each(|path| self.mark_dirty(path.as_str()));
+        paths.iter().for_each(|path| self.mark_dirty(path));
         for (_, users) in std::mem::take(&mut self.shared_znodes) {
             users.into_iter().for_each(|(owner, ())| self.push(owner));
         }
@@ -537,14 +555,14 @@ impl Ledger {
     /// listed again. `after` is the last path of the previous call, and the result is the last path of this one. It is
     /// `None` at the end of a round; then the sessions' lists are requested too.
     pub(super) fn audit(&mut self, after: Option<&ZnodePath>, limit: usize) -> Option<ZnodePath> {
-        let from = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        let leaves = self.leaves.range::<ZnodePath, _>(from).map(|(path, _)| path).take(limit);
+        let from = (after.map_or(Bound::Unbounded, |after| Bound::Excluded(after.key())), Bound::Unbounded);
+        let leaves = self.leaves.range::<dyn PathKey, _>(from).map(|(path, _)| path.expand()).take(limit);
         let from =
             after.map_or(Bound::Unbounded, |after| Bound::Included(SharedZnode::directory(after.clone())));
         let shared_znodes =
             self.shared_znodes.range((from, Bound::Unbounded)).map(|(shared_znode, _)| &shared_znode.path);
         let shared_znodes = shared_znodes.skip_while(|path| Some(*path) == after).take(limit);
-        let next: BTreeSet<ZnodePath> = leaves.chain(shared_znodes).cloned().collect();
+        let next: BTreeSet<ZnodePath> = leaves.chain(shared_znodes.cloned()).collect();
         let mut last = None;
         for path in next.into_iter().take(limit) {
             self.unreported(&path, |ledger| ledger.deleted(path.as_str()));
@@ -590,7 +608,7 @@ impl Ledger {
 
     /// Marks a leaf dirty by calling `mark`. Unless an event is already being handled for the leaf, a change that the
     /// read finds counts as unreported.
-    fn unreported(&mut self, path: &ZnodePath, mark: impl FnOnce(&mut Self)) {
+    fn unreported(&mut self, path: &dyn PathKey, mark: impl FnOnce(&mut Self)) {
         let is_quiet = |leaf: &Leaf| !leaf.dirty && !leaf.writing && !leaf.reading;
         let is_audited = self.leaves.get(path).is_some_and(|leaf| is_quiet(leaf));
         mark(self);
@@ -599,9 +617,8 @@ impl Ledger {
         }
     }
 
-    /// Compares the ephemerals of each session, as listed a moment ago, with the ledger. Differences are read back.
-    pub(super) fn listed(&mut self, mut lists: BTreeMap<SessionId, Vec<ZnodePath>>) {
-        lists.values_mut().for_each(|paths| paths.sort_unstable());
+    /// Compares the sorted leaves of each session, as listed a moment ago, with the ledger. Differences are read back.
+    pub(super) fn listed(&mut self, lists: BTreeMap<SessionId, Vec<CompactPath>>) {
         // The leaves are sorted too, so one pass finds all differences.
         let mut unmatched: BTreeMap<_, _> =
             lists.iter().map(|(session, paths)| (*session, &paths[..])).collect();
@@ -609,7 +626,7 @@ impl Ledger {
         for (path, leaf) in &self.leaves {
             let Cached::Ours(Owned { session, .. }) = leaf.there else { continue };
             let Some(rest) = unmatched.get_mut(&session) else { continue };
-            while let Some(before) = rest.first().filter(|first| *first != path && *first < path) {
+            while let Some(before) = rest.first().filter(|first| *first < path) {
                 unknown.push((session, before.clone()));
                 rest.split_off_first();
             }
@@ -622,10 +639,10 @@ impl Ledger {
             unknown.extend(rest.iter().map(|path| (session, path.clone())));
         }
         for path in &missing {
-            self.unreported(path, |ledger| ledger.mark_dirty(path.as_str()));
+            self.unreported(path, |ledger| ledger.mark_dirty(path));
         }
         for (session, path) in unknown {
-            if self.roots.format_of(&path).is_some() || self.source_of(&path).is_some() {
+            if self.roots.format_of(&path.expand()).is_some() || self.source_of(&path).is_some() {
                 let leaf = self.leaves.entry(path.clone()).or_default();
                 leaf.via.get_or_insert(session);
                 if leaf.holder.is_none()
@@ -633,7 +650,7 @@ impl Ledger {
                 {
                     self.give(&path, source);
                 }
-                self.mark_dirty(path.as_str());
+                self.mark_dirty(&path);
             }
         }
         // While a request is pending, these lists may be older than the lost connection.
@@ -662,7 +679,7 @@ impl Ledger {
             leaf.reading = true;
             self.reading += 1;
             let believed = if let Cached::Ours(owned) = leaf.there { Some(owned) } else { None };
-            let dirty = DirtyZnode { path, believed, via: leaf.via, wants_data: false };
+            let dirty = DirtyZnode { path: path.expand(), believed, via: leaf.via, wants_data: false };
             pending_reads.push(LeafRead { dirty, generation: leaf.generation });
         }
         pending_reads
@@ -670,17 +687,17 @@ impl Ledger {
 
     /// A read has failed, or its result is outdated. The leaf is read again if it is still dirty.
     pub(super) fn discard_read(&mut self, path: &ZnodePath) {
-        if let Some(leaf) = self.leaves.get_mut(path) {
-            self.reading -= usize::from(std::mem::take(&mut leaf.reading));
-        }
-        self.queue_dirty(path);
-        self.drop_if_idle(path);
+        let Some((path, leaf)) = entry_mut(&mut self.leaves, path) else { return };
+        let path = path.clone();
+        self.reading -= usize::from(std::mem::take(&mut leaf.reading));
+        self.queue_dirty(&path);
+        self.drop_if_idle(&path);
     }
 
     /// Processes the result of a read. Returns a value if another writer has changed one of our leaves.
     pub(super) fn on_read(&mut self, read: &LeafRead, result: ReadResult) -> Option<Drift> {
-        let path = &read.dirty.path;
-        let leaf = self.leaves.get_mut(path)?;
+        let (path, leaf) = entry_mut(&mut self.leaves, &read.dirty.path)?;
+        let path = &path.clone();
         let found = match result {
             _ if leaf.writing || leaf.generation != read.generation => None,
             ReadResult::Failed => None,
@@ -689,7 +706,7 @@ impl Ledger {
             ReadResult::Theirs(foreign) => Some(Cached::Foreign(foreign.whose)),
         };
         let Some(found) = found else {
-            self.discard_read(path);
+            self.discard_read(&read.dirty.path);
             return None;
         };
         self.reading -= usize::from(std::mem::take(&mut leaf.reading));
@@ -736,13 +753,13 @@ impl Ledger {
 
     /// Whether this leaf is ours, or is dirty.
     pub(super) fn has(&self, path: &ZnodePath) -> bool {
-        self.leaves.get(path).is_some_and(|leaf| leaf.dirty || matches!(leaf.there, Cached::Ours(_)))
+        self.leaves.get(path.key()).is_some_and(|leaf| leaf.dirty || matches!(leaf.there, Cached::Ours(_)))
     }
 
     /// Whether ZooKeeper has acknowledged this leaf, and nothing has happened to it since.
     pub(super) fn is_settled(&self, path: &ZnodePath) -> bool {
         let is_settled = |leaf: &Leaf| !leaf.writing && !leaf.dirty && matches!(leaf.there, Cached::Ours(_));
-        self.leaves.get(path).is_some_and(|leaf| is_settled(leaf))
+        self.leaves.get(path.key()).is_some_and(|leaf| is_settled(leaf))
     }
 
     /// Why this leaf of a Service cannot be written, as of the last plan and the last write.
@@ -760,7 +777,8 @@ impl Ledger {
     pub(super) fn first_ready(&self, directory: &ZnodePath) -> FirstReady {
         let mut all = FirstReady::new();
         for (path, owned) in ours_in(&self.leaves, directory) {
-            let Some((_, host)) = self.roots.endpoint_of(path) else { continue };
+            let path = path.expand();
+            let Some((_, host)) = self.roots.endpoint_of(&path) else { continue };
             let first = first_ready_by_name(path.name()).or(owned.first_ready_ms).unwrap_or(0);
             all.entry(host).and_modify(|known| *known = first.min(*known)).or_insert(first);
         }
@@ -769,17 +787,24 @@ impl Ledger {
 
     /// The host of each leaf.
     pub(super) fn hosts(&self) -> impl Iterator<Item = Host> {
-        self.leaves.keys().filter_map(|path| Some(self.roots.endpoint_of(path)?.1))
+        self.leaves.keys().filter_map(|path| Some(self.roots.endpoint_of(&path.expand())?.1))
     }
 
     /// Whether we have this leaf.
     pub(super) fn is_ours(&self, path: &str) -> bool {
-        self.leaves.get(path).is_some_and(|leaf| matches!(leaf.there, Cached::Ours(_)))
+        self.owned(&path).is_some()
+    }
+
+    fn owned(&self, path: &dyn PathKey) -> Option<Owned> {
+        match self.leaves.get(path)?.there {
+            Cached::Ours(owned) => Some(owned),
+            _ => None,
+        }
     }
 
     /// Whether the event that this znode was created needs no read, because the znode is ours or we are creating it.
     pub(super) fn expects(&self, path: &str) -> bool {
-        self.leaves.get(path).is_some_and(|leaf| match leaf.there {
+        self.leaves.get(path.key()).is_some_and(|leaf| match leaf.there {
             Cached::Nothing => leaf.writing,
             Cached::Ours(_) => !leaf.writing,
             Cached::Foreign(_) => false,
@@ -803,7 +828,7 @@ impl Ledger {
     pub(super) fn counts(&self) -> Counts {
         let retries = self.queue.failing().filter(|owner| !self.queue.is_in_flight(owner)).count();
         // Coalesced changes do not count. Under sustained churn some always wait, although the bridge is not behind.
-        let waiting = retries + self.awaiting_lists.as_ref().map_or(0, BTreeSet::len);
+        let waiting = retries + self.orphans.len() + self.awaiting_lists.as_ref().map_or(0, BTreeSet::len);
         let pending =
             self.queue.queued() + self.queue.in_flight() + waiting + self.dirty_paths.len() + self.reading;
         let missing = self.missing();
@@ -822,11 +847,7 @@ impl Ledger {
     /// The leaves that this Service has in ZooKeeper.
     fn held(&self, owner: &Owner) -> BTreeMap<ZnodePath, Owned> {
         let leaves = self.owners.get(owner).into_iter().flat_map(|state| &state.leaves);
-        let owned = |path: &ZnodePath| match self.leaves.get(path)?.there {
-            Cached::Ours(owned) => Some((path.clone(), owned)),
-            _ => None,
-        };
-        leaves.filter_map(owned).collect()
+        leaves.filter_map(|path| self.owned(path).map(|owned| (path.expand(), owned))).collect()
     }
 
     /// Records the shared znodes that the Service wants. Shared znodes that no Service wants any more stay and remain
@@ -847,20 +868,18 @@ impl Ledger {
     }
 
     /// Marks a leaf dirty after an event about it.
-    fn mark_dirty(&mut self, path: &str) {
-        let Some((path, _)) = self.leaves.get_key_value(path) else { return };
+    fn mark_dirty(&mut self, path: &dyn PathKey) {
+        let Some((path, leaf)) = entry_mut(&mut self.leaves, path) else { return };
         let path = path.clone();
-        if let Some(leaf) = self.leaves.get_mut(&path) {
-            self.generation += 1;
-            leaf.generation = self.generation;
-            leaf.dirty = true;
-            leaf.is_audited = false;
-        }
+        self.generation += 1;
+        leaf.generation = self.generation;
+        leaf.dirty = true;
+        leaf.is_audited = false;
         self.queue_dirty(&path);
     }
 
     /// Queues a dirty leaf for a read, unless a write or read is in flight.
-    fn queue_dirty(&mut self, path: &ZnodePath) {
+    fn queue_dirty(&mut self, path: &CompactPath) {
         if self.leaves.get(path).is_some_and(|leaf| leaf.dirty && !leaf.writing && !leaf.reading) {
             self.dirty_paths.insert(path.clone());
         }
@@ -873,20 +892,27 @@ impl Ledger {
     }
 }
 
+/// A leaf with the ledger's own copy of its path.
+fn entry_mut<'l>(leaves: &'l mut Leaves, path: &dyn PathKey) -> Option<(&'l CompactPath, &'l mut Leaf)> {
+    let mut from = leaves.range_mut::<dyn PathKey, _>((Bound::Included(path), Bound::Unbounded));
+    from.next().filter(|(first, _)| first.key() == path).map(|(path, leaf)| (path, &mut **leaf))
+}
+
 /// Our leaves in a directory.
 fn ours_in<'l>(
-    leaves: &'l BTreeMap<ZnodePath, Box<Leaf>>,
+    leaves: &'l Leaves,
     directory: &ZnodePath,
-) -> impl Iterator<Item = (&'l ZnodePath, &'l Owned)> + use<'l> {
+) -> impl Iterator<Item = (&'l CompactPath, &'l Owned)> + use<'l> {
     let prefix = format!("{directory}/");
-    let below = leaves.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
+    let below = leaves.range::<dyn PathKey, _>((Bound::Included(prefix.as_str().key()), Bound::Unbounded));
     let start = prefix.len();
-    below.take_while(move |(path, _)| path.as_str().starts_with(&prefix)).filter_map(move |(path, leaf)| {
-        match &leaf.there {
-            Cached::Ours(owned) if !path.as_str()[start..].contains('/') => Some((path, owned)),
+    let below = below.map(|(path, leaf)| (path, path.directory(), leaf));
+    below.take_while(move |(_, directory, _)| directory.starts_with(&prefix)).filter_map(
+        move |(path, directory, leaf)| match &leaf.there {
+            Cached::Ours(owned) if directory.len() == start => Some((path, owned)),
             _ => None,
-        }
-    })
+        },
+    )
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use zk_wire::ids::Zxid;
+use zoobridge_core::compact_path::stored_bytes;
 use zoobridge_core::model::{Fingerprint, Host, ServiceKey};
 use zoobridge_core::publish::Kept;
 use zoobridge_io::zookeeper::ForeignZnode;
@@ -44,10 +45,17 @@ pub(super) fn owned(session: SessionId, czxid: i64) -> Owned {
 }
 
 pub(super) fn synced(inherited: &[u8], services: &[&str]) -> Ledger {
-    let inherited = inherited.iter().map(|&last| (leaf(last), owned(A, 1))).collect();
+    let inherited = inherited.iter().map(|&last| (leaf(last).into(), owned(A, 1))).collect();
     let mut ledger = Ledger::new(roots(), inherited);
     ledger.synced(&services.iter().map(|name| key(name)).collect());
     ledger
+}
+
+fn list(
+    session: SessionId,
+    paths: impl IntoIterator<Item = ZnodePath>,
+) -> BTreeMap<SessionId, Vec<CompactPath>> {
+    [(session, BTreeSet::from_iter(paths).into_iter().map(CompactPath::from).collect())].into()
 }
 
 fn lasts(paths: impl IntoIterator<Item = ZnodePath>) -> Vec<String> {
@@ -312,7 +320,7 @@ fn a_leaf_changes_its_holder_without_being_deleted() {
 fn lists_are_compared_and_only_differences_are_read_back() {
     let mut ledger = synced(&[], &["a"]);
     publish(&mut ledger, "a", &[1, 2]);
-    ledger.listed([(A, vec![leaf(2), leaf(3), ZnodePath::new("/elsewhere").unwrap()])].into());
+    ledger.listed(list(A, [leaf(2), leaf(3), ZnodePath::new("/elsewhere").unwrap()]));
     let pending_reads = ledger.take_pending_reads(100);
     assert_eq!(lasts(pending_reads.iter().map(|read| read.dirty.path.clone())), ["1:80", "3:80"]);
     ledger.on_read(&pending_reads[0], ReadResult::Ours(owned(A, 1)));
@@ -340,10 +348,10 @@ fn a_new_lease_holder_waits_for_the_lists_and_replaces_a_restored_holder() {
             ledger.written(&group, BTreeSet::new(), &BTreeMap::new(), BTreeSet::new(), FAILED, |_| true);
         }
         // These lists were requested before the connection was lost.
-        ledger.listed([(A, Vec::new())].into());
+        ledger.listed(list(A, []));
         assert_eq!(ledger.plan(&group, holder()), None);
         assert!(ledger.take_wants_lists());
-        ledger.listed([(A, vec![leaf(1)])].into());
+        ledger.listed(list(A, [leaf(1)]));
         assert_eq!(ledger.pop_due(), Some(group.clone()));
         assert_eq!(ledger.plan(&group, holder()), None);
         answer_reads(&mut ledger, &ReadResult::Ours(owned(A, 1)));
@@ -412,7 +420,9 @@ fn after_a_gap_leaves_are_read_back_and_directories_checked() {
 
 /// The leaf of an endpoint in Dubbo's format. Its name depends on `weight`.
 pub(super) fn provider(last: u8, weight: u8) -> ZnodePath {
-    let url = format!("dubbo%3A%2F%2F10.0.0.{last}%3A80%2Fcom.acme.A%3Fweight%3D{weight}");
+    let methods = "getOrder%2C".repeat(40);
+    let url =
+        format!("dubbo%3A%2F%2F10.0.0.{last}%3A80%2Fcom.acme.A%3Fmethods%3D{methods}%26weight%3D{weight}");
     ZnodePath::new(&format!("/dubbo/com.acme.A/providers/{url}")).unwrap()
 }
 
@@ -448,8 +458,52 @@ fn an_endpoint_keeps_its_old_leaf_while_the_new_one_is_dirty() {
 }
 
 #[test]
+fn providers_of_a_service_share_their_url_in_every_state() {
+    let wanted: Vec<_> = (1..=100).map(|last| (last, 1)).collect();
+    let stored = |ledger: &Ledger| {
+        let of_owners = ledger.owners.values().flat_map(|it| [&it.leaves, &it.waits, &it.missing]).flatten();
+        let lost = ledger.lost.values().flat_map(BTreeMap::keys);
+        let all = ledger.leaves.keys().chain(ledger.waiting.keys()).chain(&ledger.dirty_paths);
+        stored_bytes(all.chain(of_owners).chain(lost))
+    };
+    let mut ledger = synced(&[], &["a", "b"]);
+    let withheld =
+        Desired { withheld: providers(&wanted).leaves.into_keys().collect(), ..Desired::default() };
+    assert_eq!(ledger.plan(&key("a"), withheld), None);
+    let missing = stored(&ledger);
+    let change = ledger.plan(&key("a"), providers(&wanted)).unwrap();
+    carried_out(&mut ledger, &change);
+    let (published, whole) = (stored(&ledger), wanted.len() * provider(1, 1).as_str().len());
+    assert!(missing.min(published) > 0 && missing.max(published) < whole / 4, "{missing}, {published}");
+    assert_eq!(ledger.plan(&key("b"), providers(&wanted)), None);
+    assert_eq!((ledger.waiting.len(), stored(&ledger)), (100, published));
+    ledger.gap();
+    assert_eq!((ledger.dirty_paths.len(), stored(&ledger)), (100, published));
+    ledger.expired(A);
+    assert_eq!((ledger.lost[&key("a")].len(), stored(&ledger)), (100, published));
+}
+
+#[test]
+fn restored_leaves_go_to_the_services_of_their_endpoints_or_are_deleted() {
+    let mut ledger = synced(&[], &["a"]);
+    let change = ledger.plan(&key("a"), providers(&[(1, 2)])).unwrap();
+    carried_out(&mut ledger, &change);
+    ledger.listed(list(A, [(1, 1), (1, 2), (2, 1), (3, 1)].map(|(last, weight)| provider(last, weight))));
+    answer_reads(&mut ledger, &ReadResult::Ours(owned(A, 1)));
+    assert_eq!(ledger.counts().pending, 3);
+    // This one changes again before it has a holder.
+    ledger.changed(provider(3, 1).as_str());
+    assert_eq!(due(&mut ledger), ["a", ""]);
+    assert_eq!(Vec::from_iter(ledger.held(&key("a")).into_keys()), [provider(1, 1), provider(1, 2)]);
+    assert_eq!(Vec::from_iter(ledger.held(&Owner::Nobody).into_keys()), [provider(2, 1)]);
+    answer_reads(&mut ledger, &ReadResult::Ours(owned(A, 1)));
+    assert_eq!(due(&mut ledger), [""]);
+    assert_eq!(ledger.held(&Owner::Nobody).len(), 2);
+}
+
+#[test]
 fn an_inherited_leaf_is_deleted_only_after_its_replacement_exists() {
-    let inherited = [(provider(1, 1), owned(A, 1)), (provider(2, 1), owned(A, 1))].into();
+    let inherited = [1, 2].map(|last| (provider(last, 1).into(), owned(A, 1))).into();
     let mut ledger = Ledger::new(roots(), inherited);
     ledger.synced(&[key("a")].into());
     let change = ledger.plan(&key("a"), providers(&[(1, 2)])).unwrap();
@@ -709,8 +763,7 @@ impl World {
             Step::List => {
                 self.ledger.take_wants_lists();
                 let ours = self.tree.iter().filter(|(_, owned)| owned.is_some());
-                let paths = ours.map(|(path, _)| path.clone()).collect();
-                self.ledger.listed([(SessionId(self.session), paths)].into());
+                self.ledger.listed(list(SessionId(self.session), ours.map(|(path, _)| path.clone())));
             }
             Step::Expire => {
                 self.tree.retain(|_, owned| owned.is_none());
@@ -722,7 +775,7 @@ impl World {
                     self.answer(carried_out, true);
                 }
                 self.reads.clear();
-                let ours = self.tree.iter().filter_map(|(path, owned)| Some((path.clone(), (*owned)?)));
+                let ours = self.tree.iter().filter_map(|(path, owned)| Some((path.into(), (*owned)?)));
                 let inherited = ours.filter(|(_, owned)| owned.session.0 == self.session).collect();
                 self.ledger = Ledger::new(roots(), inherited);
                 self.ledger.synced(&(0..3).map(|who: u8| key(&who.to_string())).collect());
@@ -782,7 +835,7 @@ impl World {
             .collect();
         let leaves = |last: u8| [variant(last), variant(last + 4)];
         let holds = |who: u8, path: &ZnodePath| {
-            let holder = self.ledger.leaves.get(path).and_then(|leaf| leaf.holder.as_deref());
+            let holder = self.ledger.leaves.get(path.key()).and_then(|leaf| leaf.holder.as_deref());
             self.tree.contains_key(path) && holder == Some(&key(&who.to_string()))
         };
         for (who, wants) in (0u8..).zip(&self.wants) {

@@ -162,12 +162,12 @@ impl LeaderView<'_> {
         &self,
         explained: Explained,
         is_up: &BTreeMap<Host, bool>,
-        leaves: &[&ZnodePath],
+        leaves: &[ZnodePath],
     ) -> Publication {
         let Explained { viewed: key, name, directory, rule: _, endpoints } = explained;
         let is_here =
-            |path: &&&ZnodePath| directory.as_ref().is_some_and(|directory| path.is_below(directory));
-        let host = |path: &&ZnodePath| Some(self.planner.roots.endpoint_of(path)?.1);
+            |path: &&ZnodePath| directory.as_ref().is_some_and(|directory| path.is_below(directory));
+        let host = |path: &ZnodePath| Some(self.planner.roots.endpoint_of(path)?.1);
         let published: BTreeSet<_> = leaves.iter().filter(is_here).filter_map(host).collect();
         let (mut ready, mut self_registered, mut because) = (0, 0, BTreeSet::new());
         for (host, fate) in endpoints {

@@ -26,7 +26,7 @@ use zoobridge_core::publish::{
 use zoobridge_core::queue::Deadlines;
 use zoobridge_core::rules::{Policy, Rules};
 use zoobridge_io::kubernetes::Store;
-use zoobridge_io::zookeeper::{DirtyZnode, Inherited, PoolEvent, ReadResult};
+use zoobridge_io::zookeeper::{DirtyZnode, InheritedLeaves, LeafLists, PoolEvent, ReadResult};
 
 use super::audit::Audit;
 use super::directories::Directories;
@@ -134,7 +134,7 @@ impl PendingRead {
 
 impl Planner {
     /// The planner of a leader that has inherited these leaves.
-    pub(super) fn new(rules: Rules, roots: Roots, inherited: Inherited, audit: Audit) -> Self {
+    pub(super) fn new(rules: Rules, roots: Roots, inherited: InheritedLeaves, audit: Audit) -> Self {
         let mut alarms = Deadlines::default();
         alarms.set(Alarm::Audit, Some(Duration::ZERO));
         Planner {
@@ -636,7 +636,7 @@ impl Planner {
     }
 
     /// Processes the ephemerals of each session; `None` if reading them failed.
-    pub(super) fn listed(&mut self, lists: Option<Vec<(SessionId, Vec<ZnodePath>)>>, now: Duration) {
+    pub(super) fn listed(&mut self, lists: Option<LeafLists>, now: Duration) {
         match lists {
             Some(lists) => self.ledger.listed(lists.into_iter().collect()),
             None => self.alarms.no_later_than(Alarm::ReadLists, now + READ_RETRY_DELAY),

@@ -7,7 +7,7 @@ use futures::Stream;
 use zoobridge_core::exports::ExportSources;
 use zoobridge_io::kubernetes::lease::Leadership;
 use zoobridge_io::kubernetes::{Extra, Observation, Store};
-use zoobridge_io::zookeeper::{PoolError, Stage, Started};
+use zoobridge_io::zookeeper::{InheritedLeaves, PoolError, Stage, Started};
 
 use super::bridge::BridgeError;
 use super::metrics::Instruments;
@@ -53,7 +53,7 @@ impl<O> Standby<O> {
 
 impl<'a, O: Fn() -> S, S: Stream<Item = Observation> + Send + 'a> Reconciler<'a> for Standby<O> {
     type Event = Event;
-    type Exit = Result<Started, BridgeError>;
+    type Exit = Result<Started<InheritedLeaves>, BridgeError>;
 
     fn handle(&mut self, event: Event, driver: &mut Driver<'a, Event>) -> ControlFlow<Self::Exit> {
         let has_fence = matches!(event, Event::Stage(Stage::TakingOver) | Event::Started(Ok(_)));

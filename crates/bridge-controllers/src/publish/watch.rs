@@ -4,12 +4,10 @@ use std::future::ready;
 
 use futures::stream::once;
 use futures::{Stream, StreamExt};
-use zk_wire::ids::SessionId;
-use zoobridge_core::model::ZnodePath;
 use zoobridge_core::owner::Owner;
 use zoobridge_core::rules::Rules;
 use zoobridge_io::kubernetes::Observation;
-use zoobridge_io::zookeeper::{PoolError, PoolEvent, ReadResult, Stage, Started};
+use zoobridge_io::zookeeper::{InheritedLeaves, LeafLists, PoolError, PoolEvent, ReadResult, Stage, Started};
 
 use super::bridge::BridgeError;
 use super::gates::GateWrite;
@@ -26,7 +24,7 @@ pub(super) enum Event {
     /// The election has made progress.
     Stage(Stage),
     /// The takeover is complete or has failed.
-    Started(Result<Started, PoolError>),
+    Started(Result<Started<InheritedLeaves>, PoolError>),
     Rules(Rules),
     /// One write causes a watch event for each of its znodes.
     Pool(Vec<PoolEvent>),
@@ -38,7 +36,7 @@ pub(super) enum Event {
     Written(Owner, Outcome),
     Read(Vec<(PendingRead, ReadResult)>),
     /// All ephemerals of each session; `None` if they could not be read.
-    Listed(Option<Vec<(SessionId, Vec<ZnodePath>)>>),
+    Listed(Option<LeafLists>),
     GateWritten(GateWrite),
     /// A task was cancelled, because the bridge stops.
     Cancelled,

@@ -19,6 +19,11 @@ impl ZnodePath {
         ZnodePath("/".into())
     }
 
+    /// A path whose text is that of another `ZnodePath`.
+    pub(crate) fn unchecked(path: &str) -> Self {
+        ZnodePath(path.into())
+    }
+
     /// Checks a path.
     ///
     /// # Errors

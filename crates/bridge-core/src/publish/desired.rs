@@ -350,9 +350,8 @@ impl Desired {
             || given.roots.is_shared(format) && beside_it.filled == FilledAs::NotKnown && is_first();
         if waits {
             self.waits = true;
-            let is_there = |path: &ZnodePath| (given.is_there)(path);
-            self.withheld.extend(found.keys().filter(|path| !is_there(path)).cloned());
-            found.retain(|path, _| is_there(path));
+            self.withheld
+                .extend(found.extract_if(.., |path, _| !(given.is_there)(path)).map(|(path, _)| path));
             // A leaf that will get a new name stays until the new one may be created.
             self.keep_ready(format, service, slices, given);
         }

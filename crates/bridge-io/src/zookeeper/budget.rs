@@ -3,12 +3,12 @@
 //! Closing a session is one transaction that lists the paths of all its ephemerals. If it exceeds
 //! `jute.maxbuffer` (1 MiB by default), it takes an Apache ensemble down (ZOOKEEPER-4306).
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 
+use zoobridge_core::compact_path::{CompactPath, PathKey};
 use zoobridge_core::model::ZnodePath;
 
-/// The pool fills a session up to this size before it opens another one. In bytes of
-/// [`ZnodePath::close_bytes`] plus the chroot in front of each path.
+/// The pool fills a session up to this size before it opens another one. In bytes of [`cost`].
 const PREFERRED: usize = 512 * 1024;
 /// The size that a session may reach when no further session may be opened.
 const MAX_BYTES: usize = 900 * 1024;
@@ -18,7 +18,7 @@ const MAX_BYTES: usize = 900 * 1024;
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     used: usize,
-    paths: HashSet<ZnodePath>,
+    paths: BTreeSet<CompactPath>,
 }
 
 /// No session has capacity left.
@@ -33,22 +33,23 @@ pub struct OverBudget {
 
 impl Budget {
     /// Reserves capacity for a path. `chroot` is the length of the prefix that the server adds to it.
-    pub(super) fn reserve(&mut self, path: &ZnodePath, chroot: usize) {
-        if self.paths.insert(path.clone()) {
-            self.used += cost(path, chroot);
+    pub(super) fn reserve(&mut self, path: CompactPath, chroot: usize) {
+        let cost = cost(path.bytes(), chroot);
+        if self.paths.insert(path.sharing(&self.paths)) {
+            self.used += cost;
         }
     }
 
     /// Releases the capacity reserved for a path.
     pub(super) fn release(&mut self, path: &ZnodePath, chroot: usize) {
-        if self.paths.remove(path) {
-            self.used -= cost(path, chroot);
+        if self.paths.remove(path.key()) {
+            self.used -= cost(path.as_str().len(), chroot);
         }
     }
 
     /// The reserved path with this text. It shares its memory with the reservation.
-    pub(super) fn get(&self, path: &str) -> Option<ZnodePath> {
-        self.paths.get(path).cloned()
+    pub(super) fn get(&self, path: &str) -> Option<CompactPath> {
+        self.paths.get(path.key()).cloned()
     }
 
     /// The number of paths reserved.
@@ -63,9 +64,9 @@ impl Budget {
     }
 }
 
-/// Bytes that a path takes in the transaction that closes its session.
-pub(super) fn cost(path: &ZnodePath, chroot: usize) -> usize {
-    path.close_bytes() + chroot
+/// Bytes that a path of this length takes in the transaction that closes its session.
+pub(super) fn cost(path: usize, chroot: usize) -> usize {
+    size_of::<i32>() + chroot + path
 }
 
 /// The state of one session, as input to placement.
@@ -114,6 +115,8 @@ pub(super) fn place(cost: usize, rooms: &[Room], limit: usize) -> Placement {
 
 #[cfg(test)]
 mod tests {
+    use zoobridge_core::compact_path::stored_bytes;
+
     use super::*;
 
     fn rooms(used: &[usize]) -> Vec<Room> {
@@ -153,11 +156,23 @@ mod tests {
     fn a_path_counts_once_with_its_chroot() {
         let path = ZnodePath::new("/services/a").unwrap();
         let mut budget = Budget::default();
-        budget.reserve(&path, 20);
-        budget.reserve(&path, 20);
+        budget.reserve(path.clone().into(), 20);
+        budget.reserve(path.clone().into(), 20);
         assert_eq!(budget.used(), 4 + 11 + 20);
         budget.release(&path, 20);
         budget.release(&path, 20);
         assert_eq!(budget.used(), 0);
+    }
+
+    #[test]
+    fn similar_paths_are_stored_once_and_count_in_full() {
+        let path =
+            |n| ZnodePath::new(&format!("/dubbo/A/providers/10.0.0.{n}%26{}", "x".repeat(500))).unwrap();
+        let mut budget = Budget::default();
+        (0..100).for_each(|n| budget.reserve(path(n).into(), 0));
+        assert_eq!(budget.used(), (0..100).map(|n| path(n).close_bytes()).sum::<usize>());
+        assert!(stored_bytes(&budget.paths) < budget.used() / 4);
+        (0..100).for_each(|n| budget.release(&path(n), 0));
+        assert_eq!((budget.used(), budget.paths()), (0, 0));
     }
 }

@@ -9,6 +9,7 @@ use zk_wire::acl::perms;
 use zk_wire::codes::ErrorCode;
 use zk_wire::reply::Response;
 use zk_wire::request::{PathRequest, Request};
+use zoobridge_core::compact_path::CompactPath;
 use zoobridge_core::model::ZnodePath;
 
 use super::error::WriteError;
@@ -23,7 +24,7 @@ impl Shared {
         let ours = self.config.ensemble.ids(&session).await?;
         let mut leaves: Vec<_> = self.ephemerals().await?.into_iter().flat_map(|(_, paths)| paths).collect();
         leaves.extend(lock(&self.statics).iter().cloned());
-        let directories: Vec<_> = lock(&self.watched).iter().cloned().collect();
+        let directories: Vec<_> = lock(&self.watched).iter().map(CompactPath::from).collect();
         let a_second = pace(directories.len() + leaves.len(), round);
         let fence = open_to(&session, &self.own.paths.fence, perms::DELETE, &ours).await?;
         Ok(Exposure {
@@ -36,15 +37,16 @@ impl Shared {
 
 async fn open(
     session: &Session,
-    paths: &[ZnodePath],
+    paths: &[CompactPath],
     perms: i32,
     ours: &BTreeSet<(String, String)>,
     a_second: usize,
 ) -> Result<Open, WriteError> {
     let mut open = Open::default();
     for paths in paths.chunks(a_second) {
+        let paths: Vec<_> = paths.iter().map(CompactPath::expand).collect();
         let answers = try_join_all(paths.iter().map(|path| open_to(session, path, perms, ours))).await?;
-        for (answer, path) in answers.into_iter().zip(paths) {
+        for (answer, path) in answers.into_iter().zip(&paths) {
             // A deleted znode is not counted.
             if let Some(open_to) = answer {
                 open.add(open_to, path.clone());

@@ -63,7 +63,7 @@ pub use identity::{IdentityError, IdentityFiles, TlsFiles};
 pub use metrics::SessionMetrics;
 pub use own::Own;
 pub use own::history::{Note, ServiceHash};
-pub use owned::{DirtyZnode, ForeignZnode, Inherited, Owned, ReadResult};
+pub use owned::{DirtyZnode, ForeignZnode, Inherited, InheritedLeaves, LeafLists, Owned, ReadResult};
 pub use plain::create;
 pub use pool::{Ensured, Pool, PoolStart, SessionLoad, Sessions, Started};
 pub use reads::stat;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
+use zoobridge_core::compact_path::CompactPath;
 use zoobridge_core::format::first_ready_by_data;
 use zoobridge_core::model::{Fingerprint, ZnodePath};
 use zoobridge_core::publish::Held;
@@ -27,6 +28,12 @@ pub struct Owned {
 /// The leaves of an earlier leader: the ephemerals in the sessions that could be resumed, and the persistent
 /// ones.
 pub type Inherited = BTreeMap<ZnodePath, Owned>;
+
+/// Like [`Inherited`], with less memory.
+pub type InheritedLeaves = Vec<(CompactPath, Owned)>;
+
+/// The paths of each session's leaves, sorted.
+pub type LeafLists = Vec<(SessionId, Vec<CompactPath>)>;
 
 /// A path to read back, with its cached state.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -16,6 +16,7 @@ use zk_wire::codes::AddWatchMode;
 use zk_wire::ids::SessionId;
 use zk_wire::multi::{MultiResult, WriteOp};
 use zk_wire::stat::Stat;
+use zoobridge_core::compact_path::{CompactPath, PathKey};
 use zoobridge_core::model::{SharedZnode, ZnodePath};
 
 use super::budget::{OverBudget, Placement, cost, place};
@@ -33,7 +34,7 @@ use super::own::OwnZnodes;
 use super::own::companions::Found;
 use super::own::fence::Fence;
 use super::own::history::{History, Note};
-use super::owned::{DirtyZnode, Inherited, ReadResult};
+use super::owned::{DirtyZnode, Inherited, InheritedLeaves, LeafLists, ReadResult};
 use super::reads::stat;
 use super::slots::{Lister, Shared, Slot};
 use super::state::State;
@@ -52,11 +53,11 @@ pub struct PoolStart {
 
 /// A pool that has just been started.
 #[derive(Debug)]
-pub struct Started {
+pub struct Started<Leaves = Inherited> {
     /// The pool.
     pub pool: Pool,
     /// The ephemerals that an earlier leader left.
-    pub inherited: Inherited,
+    pub inherited: Leaves,
     /// Events of the pool.
     pub events: mpsc::Receiver<PoolEvent>,
 }
@@ -139,17 +140,32 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 impl Pool {
+    /// Like [`Pool::take_over`], with each inherited path in one piece.
+    ///
+    /// # Errors
+    /// See [`PoolError`].
+    pub async fn start(
+        start: PoolStart,
+        metrics: SessionMetrics,
+        stage: &watch::Sender<Stage>,
+        stop: CancellationToken,
+    ) -> Result<Started, PoolError> {
+        let Started { pool, inherited, events } = Pool::take_over(start, metrics, stage, stop).await?;
+        let inherited = inherited.into_iter().map(|(path, owned)| (path.expand(), owned)).collect();
+        Ok(Started { pool, inherited, events })
+    }
+
     /// Runs as a standby until this replica has taken over the fence. Then resumes the sessions of the previous leader,
     /// or opens a first one. Has no timeout, and reports its progress in `stage`.
     ///
     /// # Errors
     /// See [`PoolError`].
-    pub async fn start(
+    pub async fn take_over(
         PoolStart { config, store, leadership }: PoolStart,
         metrics: SessionMetrics,
         stage: &watch::Sender<Stage>,
         stop: CancellationToken,
-    ) -> Result<Started, PoolError> {
+    ) -> Result<Started<InheritedLeaves>, PoolError> {
         let mut election_session =
             ElectionSession::new(&config, store.clone(), leadership.clone(), metrics.clone());
         let fence = match stop.run_until_cancelled(election_session.stand_by(stage)).await {
@@ -298,7 +314,7 @@ impl Pool {
     #[must_use]
     pub fn has_published(&self, path: &ZnodePath, session: SessionId) -> bool {
         match session {
-            SessionId::NONE => lock(&self.0.statics).contains(path),
+            SessionId::NONE => lock(&self.0.statics).contains(path.key()),
             session => lock(&self.0.ever).contains(&session),
         }
     }
@@ -313,17 +329,18 @@ impl Pool {
     /// # Errors
     /// See [`WriteError`].
     pub async fn ephemerals(&self) -> Result<Vec<(SessionId, Vec<ZnodePath>)>, WriteError> {
-        self.0.ephemerals().await
+        let expand = |paths: Vec<CompactPath>| paths.iter().map(CompactPath::expand).collect();
+        Ok(self.0.ephemerals().await?.into_iter().map(|(session, paths)| (session, expand(paths))).collect())
     }
 
     /// Like [`Pool::ephemerals`]. After a lost connection it also lists the persistent leaves, under
     /// [`SessionId::NONE`], since a restore brings deleted ones back.
-    pub async fn leaves(&self) -> Result<Vec<(SessionId, Vec<ZnodePath>)>, WriteError> {
+    pub async fn leaves(&self) -> Result<LeafLists, WriteError> {
         let mut lists = self.0.ephemerals().await?;
         if self.0.may_be_restored.swap(false, Ordering::Relaxed) {
             let found = self.0.recorded_leaves().await;
             let found = found.inspect_err(|_| self.0.may_be_restored.store(true, Ordering::Relaxed))?;
-            lists.push((SessionId::NONE, found.into_keys().collect()));
+            lists.push((SessionId::NONE, found.into_keys().map(CompactPath::from).collect()));
         }
         Ok(lists)
     }
@@ -385,7 +402,7 @@ impl Pool {
     /// Reserves capacity without opening a session. The session of the last leaf is preferred, so that the leaves of
     /// one change share a transaction.
     fn try_place(&self, path: &ZnodePath, limit: usize) -> Result<SessionId, Placement> {
-        let (slots, cost) = (lock(&self.0.slots), cost(path, self.0.chroot()));
+        let (slots, cost) = (lock(&self.0.slots), cost(path.as_str().len(), self.0.chroot()));
         let mut index = self.0.filling.load(Ordering::Relaxed);
         if !slots.get(index).map(|slot| slot.room()).is_some_and(|room| room.attached && room.fits(cost)) {
             let rooms: Vec<_> = slots.iter().map(|slot| slot.room()).collect();
@@ -396,7 +413,7 @@ impl Pool {
             self.0.filling.store(index, Ordering::Relaxed);
         }
         let mut tenant = lock(&slots[index].tenant);
-        tenant.budget.reserve(path, self.0.chroot());
+        tenant.budget.reserve(path.into(), self.0.chroot());
         Ok(tenant.credentials.id)
     }
 }

@@ -68,7 +68,7 @@ impl Shared {
         };
         let others = [via, dirty.believed.map(|owned| owned.session)].into_iter().flatten();
         others.filter(|&other| Some(other) != holder).for_each(|other| self.release(other, &dirty.path));
-        holder.into_iter().for_each(|holder| self.reserve(holder, &dirty.path));
+        holder.into_iter().for_each(|holder| self.reserve(holder, dirty.path.clone().into()));
         result
     }
 

@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zk_client::{Credentials, Lost, Session};
 use zk_wire::ids::SessionId;
+use zoobridge_core::compact_path::{CompactPath, PathKey};
 use zoobridge_core::model::ZnodePath;
 
 use super::budget::{Budget, Room};
@@ -58,7 +59,7 @@ pub(super) struct Shared {
     pub(super) watched: Mutex<BTreeSet<ZnodePath>>,
     pub(super) lister: Lister,
     /// The persistent leaves that are ours or are being written.
-    pub(super) statics: Mutex<BTreeSet<ZnodePath>>,
+    pub(super) statics: Mutex<BTreeSet<CompactPath>>,
     /// Every session that the pool has or had.
     pub(super) ever: Mutex<BTreeSet<SessionId>>,
     pub(super) events: mpsc::Sender<PoolEvent>,
@@ -169,9 +170,11 @@ impl Shared {
     }
 
     /// Accounts a leaf to its session, or to the persistent leaves.
-    pub(super) fn reserve(&self, session: SessionId, path: &ZnodePath) {
+    pub(super) fn reserve(&self, session: SessionId, path: CompactPath) {
         if session == SessionId::NONE {
-            lock(&self.statics).insert(path.clone());
+            let mut statics = lock(&self.statics);
+            let path = path.sharing(&statics);
+            statics.insert(path);
         } else if let Some(slot) = self.slot(session) {
             lock(&slot.tenant).budget.reserve(path, self.chroot());
         }
@@ -180,7 +183,7 @@ impl Shared {
     /// Undoes [`Shared::reserve`].
     pub(super) fn release(&self, session: SessionId, path: &ZnodePath) {
         if session == SessionId::NONE {
-            lock(&self.statics).remove(path);
+            lock(&self.statics).remove(path.key());
         } else if let Some(slot) = self.slot(session) {
             lock(&slot.tenant).budget.release(path, self.chroot());
         }

@@ -13,6 +13,7 @@ use zk_wire::codes::{CreateMode, ErrorCode};
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::multi::WriteOp;
 use zk_wire::request::DeleteRequest;
+use zoobridge_core::compact_path::{CompactPath, PathKey};
 use zoobridge_core::model::ZnodePath;
 
 use super::error::WriteError;
@@ -89,12 +90,14 @@ impl Shared {
                     WriteOp::Create2(create) if create.mode == CreateMode::Persistent => {
                         created.extend(ZnodePath::new(&create.path));
                     }
-                    WriteOp::Delete(delete) => deleted.extend(statics.get(delete.path.as_str()).cloned()),
+                    WriteOp::Delete(delete) => {
+                        deleted.extend(statics.get(delete.path.as_str().key()).map(CompactPath::expand))
+                    }
                     _ => {}
                 }
             }
         }
-        created.iter().for_each(|path| self.reserve(SessionId::NONE, path));
+        created.iter().for_each(|path| self.reserve(SessionId::NONE, path.into()));
         let place = |path: &ZnodePath| CreationRecord::leaf(path.clone()).place(&self.own.paths.created);
         let create = |place| directories::create(&place, bytes::Bytes::new(), &self.own.acls.own);
         let delete =

@@ -1,7 +1,7 @@
 //! Turns a replica that has the fence into a leader: resumes the sessions of the previous leader, and reads what they
 //! hold.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use futures::{StreamExt, TryStreamExt};
 use tokio::time::timeout;
 use zk_client::{Credentials, Opening, RequestError, WatchSet};
 use zk_wire::ids::{SessionId, Zxid};
+use zoobridge_core::compact_path::CompactPath;
 use zoobridge_core::model::ZnodePath;
 
 use super::error::{PoolError, WriteError};
@@ -18,7 +19,7 @@ use super::failures::Failures;
 use super::holds::Holds;
 use super::locked::lock;
 use super::own::members;
-use super::owned::{Inherited, Owned};
+use super::owned::{InheritedLeaves, LeafLists};
 use super::reads::read;
 use super::slots::{Shared, Slot};
 use super::state::read_state;
@@ -32,7 +33,7 @@ const READS: usize = 512;
 impl Shared {
     /// Resumes the sessions of the previous leader, or opens a new one if none can be resumed. Call it only when the
     /// fence is ours; before that, the previous leader may still open sessions.
-    pub(super) async fn start(self: &Arc<Self>) -> Result<Inherited, PoolError> {
+    pub(super) async fn start(self: &Arc<Self>) -> Result<InheritedLeaves, PoolError> {
         let kept = self.kept().await?;
         lock(&self.ever).extend(kept.iter().map(|credentials| credentials.id));
         let resuming = kept.into_iter().enumerate().map(|(index, credentials)| async move {
@@ -105,7 +106,7 @@ impl Shared {
     }
 
     /// Reads what the resumed sessions hold, and the persistent leaves; retries until it succeeds.
-    async fn inherited(self: &Arc<Self>) -> Result<Inherited, PoolError> {
+    async fn inherited(self: &Arc<Self>) -> Result<InheritedLeaves, PoolError> {
         loop {
             match self.try_inherited().await {
                 Ok(inherited) => return Ok(inherited),
@@ -118,7 +119,7 @@ impl Shared {
         }
     }
 
-    async fn try_inherited(self: &Arc<Self>) -> Result<Inherited, TakeOverError> {
+    async fn try_inherited(self: &Arc<Self>) -> Result<InheritedLeaves, TakeOverError> {
         let what = "list the records of the history";
         let first = self.first().await.map_err(|_| TakeOverError::Lost(what))?;
         self.history.load(&first, &self.own.paths.history).await.map_err(failed(what))?;
@@ -127,51 +128,61 @@ impl Shared {
         self.state.inherit(records.clone());
         Holds(self).inherit(&records);
         Failures(self).forget_inherited(&records);
-        let mut inherited = Inherited::new();
+        let mut inherited = Vec::new();
         let mut sessions = iter(self.slots()).map(|slot| self.inherit(slot)).buffered(SESSIONS);
         while let Some(leaves) = sessions.try_next().await? {
             inherited.extend(leaves);
         }
         let leaves = self.recorded_leaves().await;
         for (path, owned) in leaves.map_err(|error| TakeOverError::of(error, "read the persistent znodes"))? {
-            self.reserve(owned.session, &path);
-            inherited.insert(path, owned);
+            let path = CompactPath::from(path).sharing(&lock(&self.statics));
+            self.reserve(owned.session, path.clone());
+            inherited.push((path, owned));
         }
         Ok(inherited)
     }
 
     /// Reads the leaves of a resumed session, and reserves their capacity.
-    async fn inherit(&self, slot: Arc<Slot>) -> Result<Vec<(ZnodePath, Owned)>, TakeOverError> {
+    async fn inherit(&self, slot: Arc<Slot>) -> Result<InheritedLeaves, TakeOverError> {
         let what = "list the sessions' ephemerals";
-        let (session, mut paths) =
+        let (session, paths) =
             self.ephemerals_of(slot).await.map_err(|error| TakeOverError::of(error, what))?;
         let attached = self.attached(session).await.map_err(|error| TakeOverError::of(error, what))?;
         self.own.record_session(&attached).await;
-        paths.sort_unstable();
         let mut leaves = Vec::with_capacity(paths.len());
         for paths in paths.chunks(READS) {
-            let reads = try_join_all(paths.iter().map(|path| read(&attached, path)));
+            let whole: Vec<_> = paths.iter().map(CompactPath::expand).collect();
+            let reads = try_join_all(whole.iter().map(|path| read(&attached, path)));
             let found = reads.await.map_err(failed("read a session's ephemerals"))?;
             leaves.extend(paths.iter().zip(found).filter_map(|(path, owned)| Some((path.clone(), owned?))));
         }
-        leaves.iter().for_each(|(path, _)| self.reserve(session, path));
+        if let Some(slot) = self.slot(session) {
+            let budget = &mut lock(&slot.tenant).budget;
+            leaves.iter().for_each(|(path, _)| budget.reserve(path.clone(), self.chroot()));
+        }
         Ok(leaves)
     }
 
     /// Lists the leaves of all sessions, after a `sync`.
-    pub(super) async fn ephemerals(&self) -> Result<Vec<(SessionId, Vec<ZnodePath>)>, WriteError> {
+    pub(super) async fn ephemerals(&self) -> Result<LeafLists, WriteError> {
         iter(self.slots()).map(|slot| self.ephemerals_of(slot)).buffered(SESSIONS).try_collect().await
     }
 
-    async fn ephemerals_of(&self, slot: Arc<Slot>) -> Result<(SessionId, Vec<ZnodePath>), WriteError> {
+    async fn ephemerals_of(&self, slot: Arc<Slot>) -> Result<(SessionId, Vec<CompactPath>), WriteError> {
         let session = self.wait(&slot).await?;
         session.sync("/").await?;
-        let paths = session.ephemerals("/").await?;
-        let tenant = lock(&slot.tenant);
+        let mut listed = session.ephemerals("/").await?;
+        listed.sort_unstable();
+        let (tenant, mut unreserved) = (lock(&slot.tenant), BTreeSet::new());
         // Skip invalid paths, which we cannot have created, and the znodes that describe the sessions.
-        let paths =
-            paths.iter().filter_map(|path| tenant.budget.get(path).or_else(|| ZnodePath::new(path).ok()));
-        Ok((session.credentials().id, paths.filter(|path| !path.is_below(&self.own.paths.root)).collect()))
+        let mut compact = |path: &str| {
+            let path = ZnodePath::new(path).ok().filter(|path| !path.is_below(&self.own.paths.root))?;
+            let path = CompactPath::from(path).sharing(&unreserved);
+            unreserved.insert(path.clone());
+            Some(path)
+        };
+        let paths = listed.iter().filter_map(|path| tenant.budget.get(path).or_else(|| compact(path)));
+        Ok((session.credentials().id, paths.collect()))
     }
 }
 

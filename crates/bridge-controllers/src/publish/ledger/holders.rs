@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use zoobridge_core::compact_path::{CompactPath, PathKey};
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::{Changes, Desired, Refusal};
 
-use super::{Cached, Leaf, Ledger, OwnerState};
+use super::{Cached, Leaf, Ledger, entry_mut};
 
 impl Ledger {
     /// Claims the leaves that are free for this Service and makes it wait for the others. Removes from the plan the
@@ -15,22 +16,22 @@ impl Ledger {
     pub(super) fn claim(&mut self, owner: &Arc<Owner>, desired: &mut Desired) -> Vec<Refusal> {
         let (mut conflicts, mut waits, mut claimed) = (Vec::new(), BTreeSet::new(), Vec::new());
         let mut unknown = Vec::new();
-        desired.leaves.retain(|path, _| {
+        desired.leaves.retain(|whole, _| {
             // The ledger's own copy of the path is kept, since a second one would double the memory for paths.
-            let Some((path, leaf)) = self.leaves.range_mut::<ZnodePath, _>(path..=path).next() else {
+            let Some((path, leaf)) = entry_mut(&mut self.leaves, whole) else {
                 return true;
             };
             let is_unknown = leaf.there == Cached::Nothing && leaf.dirty;
             let whose = match (&leaf.holder, &leaf.there) {
                 (_, Cached::Foreign(whose)) => Some(whose.clone()),
                 (Some(holder), _) if holder == owner => {
-                    unknown.extend(leaf.dirty.then(|| path.clone()));
+                    unknown.extend(leaf.dirty.then(|| whole.clone()));
                     return !leaf.dirty;
                 }
                 (None, Cached::Nothing) if !is_unknown => return true,
                 // After the read, all waiting Services are planned again.
                 (None, Cached::Nothing) => {
-                    unknown.push(path.clone());
+                    unknown.push(whole.clone());
                     None
                 }
                 (holder, Cached::Ours(_))
@@ -41,21 +42,21 @@ impl Ledger {
                 }
                 (Some(holder), there) if **holder != Owner::Nobody => {
                     let is_there = matches!(there, Cached::Ours(_)) && !leaf.writing && !leaf.dirty;
-                    unknown.extend((!is_there).then(|| path.clone()));
+                    unknown.extend((!is_there).then(|| whole.clone()));
                     Some(format!("Service {holder}"))
                 }
                 _ => {
-                    unknown.push(path.clone());
+                    unknown.push(whole.clone());
                     Some("an earlier leader, and is being removed".to_owned())
                 }
             };
             self.waiting.entry(path.clone()).or_default().insert(Owner::clone(owner));
             waits.insert(path.clone());
-            conflicts.extend(whose.map(|holder| Refusal::Conflict { path: path.clone(), holder }));
+            conflicts.extend(whose.map(|holder| Refusal::Conflict { path: whole.clone(), holder }));
             false
         });
         let is_absent = |path: &&ZnodePath| {
-            let leaf = self.leaves.get(*path);
+            let leaf = self.leaves.get(path.key());
             leaf.is_some_and(|it| {
                 it.there == Cached::Nothing && it.holder.as_ref().is_none_or(|it| it == owner)
             })
@@ -76,14 +77,14 @@ impl Ledger {
     }
 
     /// Returns the leaves that the Service has waited for. Their entries may no longer be needed.
-    pub(super) fn stop_waiting(&mut self, owner: &Owner) -> BTreeSet<ZnodePath> {
+    pub(super) fn stop_waiting(&mut self, owner: &Owner) -> BTreeSet<CompactPath> {
         let waits = self.owners.get_mut(owner).map(|state| std::mem::take(&mut state.waits));
         let waits = waits.unwrap_or_default();
         waits.iter().for_each(|path| self.waits_no_more(path, owner));
         waits
     }
 
-    fn waits_no_more(&mut self, path: &ZnodePath, owner: &Owner) {
+    fn waits_no_more(&mut self, path: &CompactPath, owner: &Owner) {
         if let Some(waiting) = self.waiting.get_mut(path) {
             waiting.remove(owner);
             if waiting.is_empty() {
@@ -99,14 +100,16 @@ impl Ledger {
         let Changes { creates, gone, replaced, .. } = changes;
         for (paths, may_change_hands) in [(gone, true), (replaced, creates.is_empty())] {
             paths.retain(|path| {
-                let Some(next_holder) = self.waiting.get(path).and_then(BTreeSet::first).cloned() else {
+                let Some(next_holder) = self.waiting.get(path.key()).and_then(BTreeSet::first).cloned()
+                else {
                     return true;
                 };
-                let Some(leaf) = self.leaves.get_mut(path) else { return true };
+                let Some((path, leaf)) = entry_mut(&mut self.leaves, path) else { return true };
                 if !may_change_hands {
                     return false;
                 }
                 leaf.holder = Some(Arc::new(next_holder.clone()));
+                let path = &path.clone();
                 self.waits_no_more(path, &next_holder);
                 if let Some(state) = self.owners.get_mut(owner) {
                     state.leaves.remove(path);
@@ -120,51 +123,8 @@ impl Ledger {
         }
     }
 
-    /// Once every Service of the initial list has been planned, gives each unclaimed leaf a new holder.
-    pub(super) fn settle_inheritance(&mut self) {
-        if !self.all_planned() {
-            return;
-        }
-        self.wants_lists = true;
-        let left: Vec<_> = self
-            .leaves
-            .iter()
-            .filter(|(_, leaf)| leaf.holder.is_none() && matches!(leaf.there, Cached::Ours(_)))
-            .map(|(path, _)| path.clone())
-            .collect();
-        for path in left {
-            self.settle(&path);
-        }
-    }
-
-    /// Chooses the new holder for a leaf of ours that has none. In this order:
-    /// - a Service that waits for the leaf;
-    /// - the source of the group's members, which may not be listed yet;
-    /// - a Service with another leaf for the same endpoint, which must not lose this one before the other
-    ///   exists;
-    /// - a Service that might want it, if an invalid annotation leaves that undetermined;
-    /// - [`Owner::Nobody`], so that the leaf is deleted.
-    fn next_holder(&self, path: &ZnodePath) -> Owner {
-        if let Some(waiting) = self.waiting.get(path).and_then(BTreeSet::first) {
-            return waiting.clone();
-        }
-        if let Some(source) = self.source_of(path) {
-            return source.clone();
-        }
-        let Some(endpoint @ (format, _)) = &self.roots.endpoint_of(path) else { return Owner::Nobody };
-        let may_want =
-            |state: &OwnerState| state.undetermined.get(format).is_some_and(|kept| kept.has(&endpoint.1));
-        let has_another = |state: &OwnerState| {
-            state.leaves.iter().any(|leaf| self.roots.endpoint_of(leaf).as_ref() == Some(endpoint))
-        };
-        let services = || self.owners.iter().filter(|(owner, _)| **owner != Owner::Nobody);
-        let next_holder = services().find(|(_, state)| has_another(state));
-        let next_holder = next_holder.or_else(|| services().find(|(_, state)| may_want(state)));
-        next_holder.map_or(Owner::Nobody, |(owner, _)| owner.clone())
-    }
-
     /// Updates holder and waiting Services after a leaf that is not being written has changed.
-    pub(super) fn settle(&mut self, path: &ZnodePath) {
+    pub(super) fn settle(&mut self, path: &CompactPath) {
         let is_settled = self.all_planned();
         let Some(leaf) = self.leaves.get_mut(path) else { return };
         if leaf.dirty {
@@ -175,8 +135,7 @@ impl Ledger {
             Cached::Ours(_) if leaf.holder.is_none() => {
                 // Until all Services have been planned, one of them may still claim it.
                 if is_settled {
-                    let next_holder = self.next_holder(path);
-                    self.give(path, next_holder);
+                    self.orphans.insert(path.clone());
                 }
             }
             // A waiting Service may have kept an old leaf until this one was known to exist.
@@ -202,12 +161,12 @@ impl Ledger {
         }
     }
 
-    fn push_waiting(&mut self, path: &ZnodePath) {
+    fn push_waiting(&mut self, path: &CompactPath) {
         let waiting = self.waiting.get(path).cloned();
         waiting.into_iter().flatten().for_each(|owner| self.push(owner));
     }
 
-    pub(super) fn give(&mut self, path: &ZnodePath, next_holder: Owner) {
+    pub(super) fn give(&mut self, path: &CompactPath, next_holder: Owner) {
         if let Some(leaf) = self.leaves.get_mut(path) {
             leaf.holder = Some(Arc::new(next_holder.clone()));
         }
@@ -216,7 +175,7 @@ impl Ledger {
     }
 
     /// Forgets a leaf that does not exist and that no Service wants.
-    pub(super) fn drop_if_idle(&mut self, path: &ZnodePath) {
+    pub(super) fn drop_if_idle(&mut self, path: &CompactPath) {
         let is_idle = |leaf: &Leaf| {
             !leaf.writing
                 && !leaf.dirty

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zoobridge_core::compact_path::CompactPath;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::Desired;
@@ -26,15 +27,18 @@ impl Ledger {
             let seen: BTreeSet<_> = others.filter_map(endpoint).collect();
             missing.retain(|path| endpoint(path).is_none_or(|it| !seen.contains(&it)));
         }
-        if let Some(state) = self.owners.get_mut(owner) {
-            state.missing = missing;
+        let Some(state) = self.owners.get_mut(owner) else { return };
+        // At the first start, all leaves of all Services are missing at once.
+        state.missing = BTreeSet::new();
+        for path in missing {
+            state.missing.insert(CompactPath::from(path).sharing(&state.missing));
         }
     }
 
     /// Removes what a write has created from the missing leaves of its Service.
     pub(super) fn note_written(&mut self, owner: &Owner) {
         let Some(state) = self.owners.get_mut(owner) else { return };
-        let is_there = |path: &ZnodePath| {
+        let is_there = |path: &CompactPath| {
             self.leaves.get(path).is_some_and(|leaf| matches!(leaf.there, Cached::Ours(_)))
         };
         // A set that was emptied in place would keep its memory.

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zoobridge_core::compact_path::CompactPath;
 use zoobridge_core::model::{ServiceKey, SharedZnode, ZnodePath};
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::Refusal;
@@ -49,9 +50,9 @@ impl Ledger {
     }
 
     /// The leaves that a Service has in ZooKeeper.
-    pub(in crate::publish) fn leaves_of(&self, key: &ServiceKey) -> impl Iterator<Item = &ZnodePath> {
+    pub(in crate::publish) fn leaves_of(&self, key: &ServiceKey) -> impl Iterator<Item = ZnodePath> {
         let leaves =
             self.owners.get(&Owner::Service(key.clone())).into_iter().flat_map(|state| &state.leaves);
-        leaves.filter(move |path| self.is_ours(path.as_str()))
+        leaves.filter(|path| self.owned(*path).is_some()).map(CompactPath::expand)
     }
 }
