@@ -35,8 +35,8 @@ pub(super) struct Cluster {
 /// The connectivity of a replica.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Health {
-    /// When its process started.
-    pub(super) started: Duration,
+    /// When ZooKeeper first committed a transaction of its current process.
+    pub(super) first_commit: Option<Duration>,
     /// Since when it has been running and able to reach ZooKeeper.
     pub(super) connected: Option<Duration>,
     /// Since when the API server has been unavailable to it.

@@ -188,6 +188,9 @@ impl World {
                     continue;
                 }
             };
+            if let Some(replica) = commit.by {
+                cluster.replicas[replica].first_commit.get_or_insert(cluster.now);
+            }
             // The bridge's own znodes have names that depend on the host.
             let paths =
                 commit.changes.iter().map(|it| &it.path).filter(|path| !path.starts_with("/zoobridge"));
@@ -208,7 +211,7 @@ impl World {
         let (now, process, health) = (*now, &mut self.processes[index], &mut replicas[index]);
         if process.replica.is_none() && now >= process.absent_until {
             process.starts += 1;
-            health.started = now;
+            health.first_commit = None;
             let name = format!("replica-{index}-{}", process.starts);
             let (client, dialer) = (|| kubernetes.client(index), zookeeper.dialer(index));
             process.replica = Some(Replica::start(index, name, &self.config, client, dialer, now));

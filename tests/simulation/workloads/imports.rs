@@ -125,8 +125,8 @@ impl Imports {
             return Err(format!("{address} is removed from {service}, and is registered"));
         }
         // Only a process that has seen the earlier data can detect a wipe.
-        let has_seen_wipe =
-            cluster.time_of(Accident::ZookeeperWiped).is_some_and(|time| cluster.replicas[by].started < time);
+        let times = cluster.replicas[by].first_commit.zip(cluster.time_of(Accident::ZookeeperWiped));
+        let has_seen_wipe = times.is_some_and(|(first_commit, wipe)| first_commit < wipe);
         match has_seen_wipe && service != ELECTION && after.is_empty() {
             true => Err(format!("{service} loses its last endpoints to a wipe")),
             false => Ok(()),
