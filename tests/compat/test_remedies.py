@@ -286,6 +286,36 @@ def test_enabling_reconfig_again_keeps_the_static_voters(processes):
     assert voters(members, 3) == [*THREE]
 
 
+@pytest.mark.parametrize("joins_first", [False, True])
+def test_member_that_got_its_data_without_reconfig_adopts_no_outdated_configuration(processes, joins_first):
+    members = started(processes, "reconfigEnabled=true", voters=FIVE)
+    members.stop(*FIVE)
+    members.settings = SETTINGS
+    members.start(*THREE, voters=THREE)
+    for myid in THREE:
+        members.logged(myid, "the voters have changed voters={#1, #2, #3}")
+    members.stop(3)
+    members.wipe(3)
+    members.serve(1, 2)
+    members.start(3)
+    members.serve(3)
+    members.settings += ("reconfigEnabled=true",)
+    if joins_first:
+        # It rewrites its record, but a static leader gives it no configuration.
+        members.start(3, voters=THREE)
+        members.serve(3)
+    members.stop(3)
+    assert not list(members[3].data.glob("version-2/zoo.cfg.dynamic.*"))
+    members.serve(1, 2)
+    members.stop(1, 2)
+    members.start(3, voters=THREE)
+    members.start(4, 5)
+    eventually("member 4 learns or serves", lambda: members[4].mode() or members[4].log().count("membership has changed") > 1)
+    assert not members[3].mode() and not members[4].mode(), "they serve without the last writes"
+    members.start(1, voters=THREE)
+    members.serve(1, 3)
+
+
 def test_enabling_reconfig_together_with_new_voters(processes):
     members = started(processes)
     members.stop(3)

@@ -115,6 +115,7 @@ impl Member {
         self.stored_identity = stored.ensemble;
         if !self.tally.is_fixed() {
             self.is_readdressed = self.tally.readdress(&stored.configured, &self.record.configured);
+            self.record.voters = stored.voters;
         } else if let Some(voters) = stored.voters {
             self.tally.set_static_voters(voters);
         } else if stored.is_static {
@@ -171,6 +172,24 @@ impl Member {
             .then(|| ours.replaced_by(self.tally.active(), epoch))
     }
 
+    /// The voters from before `reconfigEnabled` was turned on, until this member has a configuration that is as recent.
+    fn former_static_voters(&self) -> Option<&Voters> {
+        let voters = self.record.voters.as_ref()?;
+        (voters.is_from_a_leader() && voters.version() > self.tally.active().version).then_some(voters)
+    }
+
+    /// The configuration to adopt when a vote has a higher version than this member's. The sender may have been down
+    /// while `reconfigEnabled` was off. If the voters changed in that time, they replace its configuration, whose
+    /// majority may lack acknowledged writes. `None` if that change is incomplete.
+    pub(super) fn configuration_to_adopt(&self, received: Members) -> Option<Members> {
+        match self.former_static_voters() {
+            Some(voters) if voters.version() > received.version && !voters.is_only(&received) => {
+                voters.to_dynamic(self.tally.active())
+            }
+            _ => Some(received),
+        }
+    }
+
     /// Whether it was rescued, has not served since, and has other voters in `zoo.cfg`.
     pub(super) fn is_newly_rescued(&self) -> bool {
         !self.record.replaces.is_empty()
@@ -224,7 +243,8 @@ impl Member {
     /// Writes the record, if it has changed.
     pub(super) fn save(&mut self, commands: &mut Vec<Command>) {
         self.tally.update_static_addresses();
-        self.record.voters = self.tally.static_voters().filter(|voters| !voters.is_provisional()).cloned();
+        let voters = self.tally.static_voters().or(self.former_static_voters());
+        self.record.voters = voters.filter(|voters| !voters.is_provisional()).cloned();
         if self.saved.as_ref() != Some(&self.record) {
             self.saved = Some(self.record.clone());
             commands.push(Command::Disk(Disk::Record(Box::new(self.record.clone()))));

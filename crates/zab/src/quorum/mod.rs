@@ -775,8 +775,9 @@ impl Quorum {
                     commands.push(Command::Peer(Peer::Notify(link, notification)));
                 }
             }
-            Outcome::Learned(members) => {
-                let is_other = !members.same_as(self.member.tally.active());
+            Outcome::Learned(received) => {
+                let is_other = !received.same_as(self.member.tally.active());
+                let Some(members) = self.member.configuration_to_adopt(received) else { return };
                 self.member.activate(members, commands);
                 self.meet(now, commands);
                 if is_other {

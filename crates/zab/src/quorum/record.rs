@@ -29,7 +29,7 @@ pub struct Record {
     pub rescued: Option<Sid>,
     /// The ensembles from which this member was rescued.
     pub replaces: Vec<Replaces>,
-    /// The voters in force, in a static ensemble.
+    /// The voters in force, in a static ensemble. With `reconfigEnabled` they stay until a configuration is as recent.
     pub voters: Option<Voters>,
     /// Whether `configured` applies, rather than a stored configuration (`reconfigEnabled=false`).
     pub is_static: bool,
@@ -186,13 +186,13 @@ impl Stored {
     #[must_use]
     pub fn static_record(&self) -> Option<Record> {
         let mut record = self.record.clone()?;
-        if !record.is_static {
+        if !record.is_static && self.static_voters().is_none() {
             record.voters = self.members().cloned().map(Voters::of_dynamic);
         }
         Some(record)
     }
 
-    /// The voters of the last start, if that had `reconfigEnabled=false`, and no stored configuration is later.
+    /// The voters of the last start with `reconfigEnabled=false`, unless a stored configuration is later.
     fn static_voters(&self) -> Option<&Voters> {
         let voters = self.record.as_ref()?.voters.as_ref()?;
         self.configurations.last().is_none_or(|last| last.version <= voters.version()).then_some(voters)
@@ -211,7 +211,10 @@ impl Stored {
     /// Other members have a vote.
     pub fn admit_standalone(&self) -> Result<(), Refusal> {
         let listed = || self.members().into_iter().flat_map(Members::voters).collect();
-        let in_force = self.record.as_ref().and_then(|record| record.voters.as_ref());
+        let in_force = match &self.record {
+            Some(record) if record.is_static => record.voters.as_ref(),
+            _ => self.static_voters(),
+        };
         let voters: Vec<i64> =
             in_force.map_or_else(listed, Voters::ids).into_iter().map(|sid| sid.0).collect();
         let is_alone = match &self.record {

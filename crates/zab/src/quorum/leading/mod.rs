@@ -264,7 +264,9 @@ impl Leading {
             self.drop_learner(before, commands);
         }
         let newest = member.tally.pending().unwrap_or(member.tally.active()).version;
-        if !member.tally.is_fixed() && info.config_version.is_some_and(|version| version > newest) {
+        // A serving leader has missed no reconfiguration. A higher version is then that of former static voters.
+        let may_be_outdated = !member.tally.is_fixed() && !self.is_serving();
+        if may_be_outdated && info.config_version.is_some_and(|version| version > newest) {
             tracing::warn!(learner = %sid, "closing the connection of a learner: it knows of a later reconfiguration");
             self.drop_learner(link, commands);
             return Ok(());

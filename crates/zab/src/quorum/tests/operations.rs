@@ -134,6 +134,21 @@ fn a_member_that_still_has_reconfig_enabled_adopts_later_static_voters() {
 }
 
 #[test]
+fn a_serving_leader_admits_a_member_whose_configuration_has_the_version_of_static_voters() {
+    let mut world = World::default();
+    for sid in THREE {
+        world.start(*sid, Tally::new(list(THREE)), Epochs::default());
+    }
+    world.run(3);
+    world.write(1);
+    let saved = world.shut_down(3);
+    world.run(5);
+    world.start_on(3, Tally::new(list(THREE).with_version(Zxid::new(1, 1).0)), saved);
+    world.run(5);
+    world.assert_serving("it joins");
+}
+
+#[test]
 fn a_wrong_list_on_one_member_changes_nothing() {
     for wrong in [&[3][..], &[2, 3], &[3, 4, 5], FIVE] {
         let mut world = World::listing(THREE);
