@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from framework.membership import THREE, follow, rescue, started
+from framework.membership import THREE, Members, follow, rescue, started
 from framework.process import TIMEOUT, attempt, eventually, run
 from framework.programs import zoobridge
 from framework.zookeeper import Server, connect, disconnect
@@ -400,3 +400,62 @@ def test_damaged_configuration_is_removed(processes):
     Path(re.search(r"(\S+) does not name the members of the ensemble: remove it", members.refusal(3))[1]).unlink()
     members.start(3)
     members.serve(3)
+
+
+def test_archive_that_is_never_deleted_fills_the_volume(network, processes, tmp_path):
+    members = Members(processes)
+    data = members[3].data
+    run("mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", data)
+    (data / "myid").write_text("3")
+    members.start(*THREE, voters=THREE)
+    members.serve(*THREE)
+    value = b"x" * 600_000
+    for path in ("/first", "/second"):
+        create(members[3], path, value)
+    members.stop(3)
+    members.tool("reset", "--config", members[3].config)
+    members.start(3)
+    archive = re.search(r"the archives (\S+) may have writes", members.logged(3, "move them away"))[1]
+    assert "/first" in members.tool("tree", "--dir", archive).stdout
+    shutil.move(archive, tmp_path / "archive")
+    members.start(3)
+    members.serve(3)
+    assert read(members[3], "/second") == value
+
+
+def test_only_snapshot_is_started_without_its_logs(processes, tmp_path):
+    server = filled_server(processes, f"dataLogDir={tmp_path}/logs")
+    for path in (*files(server.data, "snapshot")[:-1], server.data / "version-2/zab.lock"):
+        path.unlink()
+    set_key(server, "dataLogDir", server.data)
+    assert "stop the server and restore that setting" in server.start().log()
+    server.stop()
+    set_key(server, "dataLogDir", tmp_path / "logs")
+    assert read(server.start(), "/last") == b"last"
+
+
+def test_another_backup_is_restored(processes, tmp_path):
+    tool = (zoobridge(), "server", "tool")
+    server = filled_server(processes)
+    run(*tool, "backup", "--dir", server.data, "--to", tmp_path / "early")
+    create(server.start(), "/late", b"late")
+    zxid = server.fields("srvr")["Zxid"]
+    server.stop()
+    for name in ("damaged", "late"):
+        run(*tool, "backup", "--dir", server.data, "--to", tmp_path / name, "--history")
+    overwrite(next((tmp_path / "damaged").rglob("snapshot.*")), 30)
+    restore = (*tool, "restore", "--dir", server.data, "--replace", "--at", zxid, "--from")
+    assert "restore a later backup" in attempt(*restore, tmp_path / "early").stderr
+    assert "restore another backup" in attempt(*restore, tmp_path / "damaged").stderr
+    run(*restore, tmp_path / "late")
+    assert read(server.start(), "/late") == b"late"
+
+
+def test_session_key_is_readable_by_others(processes):
+    server = Server(processes, "ours", "session.passwords=keyed").start()
+    create(server, "/data", b"data")
+    server.stop()
+    run("chmod", "-R", "a+r", server.data)
+    key = re.search(r"(\S+) has mode .* run chmod 600 on it", refusal(server))[1]
+    run("chmod", "600", key)
+    assert read(server.start(), "/data") == b"data"

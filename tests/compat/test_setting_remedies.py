@@ -1,0 +1,104 @@
+"""One member has a wrong setting, and the test changes it as the server says. Then it serves the expected data."""
+
+import re
+
+import pytest
+
+from framework.membership import THREE, Members, started
+from framework.process import eventually, run
+from framework.zookeeper import connect
+
+LOGIN = "org.apache.zookeeper.server.auth.DigestLoginModule required"
+
+
+def restart(members, myid, *settings):
+    members.configure(myid, THREE, *settings)
+    members.start(myid)
+
+
+def advised(advice):
+    """The KEY=VALUE settings in a message."""
+    return re.findall(r"[\w.]+=(?:true|false)", advice)
+
+
+def key_stores(directory, name):
+    """The settings for a self-signed certificate with this subject alternative name."""
+    key = directory / "key.pem"
+    certificate = directory / "certificate.pem"
+    run(
+        *("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=member"),
+        *("-addext", f"subjectAltName={name}", "-keyout", key, "-out", certificate),
+    )
+    key.write_text(key.read_text() + certificate.read_text())
+    return f"ssl.quorum.keyStore.location={key}", f"ssl.quorum.trustStore.location={certificate}"
+
+
+def test_member_without_tls(processes, tmp_path):
+    members = Members(processes, *key_stores(tmp_path, "IP:127.0.0.1"))
+    for myid in (1, 2):
+        restart(members, myid, "sslQuorum=true")
+    restart(members, 3)
+    there, _ = advised(members.logged(1, "it does not use TLS"))
+    restart(members, 3, there)
+    members.serve(*THREE)
+
+
+def test_member_without_tls_is_admitted_during_a_migration(processes, tmp_path):
+    members = Members(processes, *key_stores(tmp_path, "IP:127.0.0.1"))
+    for myid in (1, 2):
+        restart(members, myid, "sslQuorum=true")
+    restart(members, 3, "portUnification=true")
+    _, here = advised(members.logged(1, "it does not use TLS"))
+    for myid in (1, 2):
+        restart(members, myid, "sslQuorum=true", here)
+    members.serve(*THREE)
+
+
+def test_member_without_sasl(processes, tmp_path):
+    logins = tmp_path / "logins"
+    logins.write_text(
+        f"QuorumServer {{ {LOGIN} user_member=secret; }};\nQuorumLearner {{ {LOGIN} username=member password=secret; }};\n"
+    )
+    members = Members(processes, f"java.security.auth.login.config={logins}")
+    for myid in (1, 2):
+        restart(members, myid, *(f"quorum.auth.{key}=true" for key in ("enableSasl", "learnerRequireSasl", "serverRequireSasl")))
+    restart(members, 3)
+    restart(members, 3, *advised(members.logged(1, "it does not authenticate")))
+    members.serve(*THREE)
+
+
+@pytest.mark.parametrize("corrected", [(), ("session.passwords=derived",)])
+def test_keyed_passwords_in_an_ensemble(processes, corrected):
+    members = started(processes)
+    members.stop(3)
+    members.configure(3, THREE, "session.passwords=keyed")
+    assert "remove it, or set it to derived" in members.refusal(3)
+    restart(members, 3, *corrected)
+    members.serve(3)
+
+
+def test_member_with_a_lower_jute_maxbuffer(processes):
+    members = started(processes)
+    members.stop(3)
+    leader = eventually("a member leads", lambda: [myid for myid in (1, 2) if members[myid].mode() == "leader"])[0]
+    restart(members, 3, "jute.maxbuffer=4096")
+    assert "use the same value on all members" in members.logged(leader, "has a lower jute.maxbuffer")
+    restart(members, 3)
+    members.serve(3)
+    client = connect(members[3].address)
+    value = b"x" * 100_000
+    assert client.get(client.create("/large", value))[0] == value
+
+
+@pytest.mark.parametrize("remedy", ["correct this member's server.N", "set quorumListenOnAllIPs=true"])
+def test_own_address_is_not_on_this_machine(network, processes, remedy):
+    members = started(processes)
+    members.stop(3)
+    members.configure(3, THREE, "quorumListenOnAllIPs=false", "electionPortBindRetry=1")
+    right = members[3].config.read_text()
+    wrong = right.replace("server.3=127.0.0.1", "server.3=192.0.2.3")
+    members[3].config.write_text(wrong)
+    assert remedy in members.refusal(3)
+    members[3].config.write_text(right if remedy.startswith("correct") else wrong.replace("AllIPs=false", "AllIPs=true"))
+    members.start(3)
+    members.serve(3)
