@@ -8,20 +8,75 @@ import itertools
 import json
 import pathlib
 import sys
+from typing import NamedTuple
 
-from grafana_foundation_sdk.builders import common, dashboard, prometheus, timeseries
+from grafana_foundation_sdk.builders import common, dashboard, prometheus, stat, timeseries
 from grafana_foundation_sdk.cog.encoder import JSONEncoder
-from grafana_foundation_sdk.models.common import LegendDisplayMode, LegendPlacement
-from grafana_foundation_sdk.models.dashboard import DashboardCursorSync, DataSourceRef, VariableRefresh
+from grafana_foundation_sdk.models.common import BigValueColorMode, BigValueGraphMode, LegendDisplayMode, LegendPlacement
+from grafana_foundation_sdk.models.dashboard import DashboardCursorSync, DataSourceRef, Threshold, ThresholdsMode, VariableRefresh
 
 FOLDER = pathlib.Path(__file__).parent / "chart/monitoring"
 SOURCE = DataSourceRef(type_val="prometheus", uid="${datasource}")
 INSTALLATION = 'namespace=~"$namespace", job=~"$job"'
-INSTANCES = f'{INSTALLATION}, instance=~"$instance"'
+INSTANCES = f'{INSTALLATION}, pod=~"$pod", instance=~"$instance"'
 
 # Of each panel the title, the unit, what it shows, and its queries by what they are called in the legend. In a query,
 # `{}` selects the installation and its chosen instances.
 Panel = tuple[str, str, str, dict[str, str]]
+
+
+class Health(NamedTuple):
+    """A single value of the first row. It covers the whole installation, and is red if it has no data."""
+
+    title: str
+    description: str
+    query: str
+    # The colour from each value upwards. Below the first, it is red.
+    colours: dict[float, str]
+    unit: str = "short"
+
+
+NONE: dict[float, str] = {0: "green", 1: "red"}
+PREFERABLY_NONE: dict[float, str] = {0: "green", 1: "orange"}
+ONE: dict[float, str] = {1: "green", 2: "red"}
+
+BRIDGE_HEALTH = [
+    Health("Leader", "Each ensemble needs one bridge leader.", "min(sum by (ensemble) (zoobridge_leading{}))", ONE),
+    Health("Missing znodes", "Ready endpoints that consumers cannot see.", "sum(zoobridge_missing_znodes{})", NONE),
+    Health(
+        "Disconnected sessions",
+        "Their znodes expire unless they reconnect.",
+        "sum(zoobridge_sessions{} - zoobridge_sessions_attached{})",
+        NONE,
+    ),
+    Health(
+        "Watch errors",
+        "Errors of the Kubernetes API in the last five minutes.",
+        "round(sum(increase(zoobridge_watch_errors_total{}[5m])))",
+        {0: "green", 1: "orange", 6: "red"},
+    ),
+    Health("Failing writes", "`zoobridge doctor` shows the errors.", "sum(zoobridge_failing_writes{})", NONE),
+    Health("Held deletions", "`zoobridge confirm` lists them.", "sum(zoobridge_held_deletions{})", PREFERABLY_NONE),
+    Health("Refused Services", "`zoobridge explain` shows why.", "sum(zoobridge_refused_services{})", PREFERABLY_NONE),
+    Health("Bindings out of sync", "Each has an Event.", "sum(zoobridge_bindings_unequal{})", PREFERABLY_NONE),
+]
+SERVER_HEALTH = [
+    Health("Leader", "Without a leader, no client is served.", "sum(zoobridge_server_leading{})", ONE),
+    Health(
+        "Missing voters",
+        "Restart no server while one is missing.",
+        "max(zoobridge_server_missing_voters{} and zoobridge_server_leading{} == 1)",
+        NONE,
+    ),
+    Health("Servers out of sync", "They serve no clients.", "sum(1 - zoobridge_server_serving{})", NONE),
+    Health(
+        "Free disk space",
+        "On the fullest disk.",
+        "min(zoobridge_server_disk_free_bytes{} / zoobridge_server_disk_size_bytes{})",
+        {0.1: "orange", 0.2: "green"},
+        "percentunit",
+    ),
+]
 
 
 def quantiles(metric: str) -> dict[str, str]:
@@ -30,17 +85,17 @@ def quantiles(metric: str) -> dict[str, str]:
 
 
 BRIDGE: dict[str, list[Panel]] = {
-    "What consumers see": [
+    "Publishing": [
         (
             "Ready endpoints that consumers cannot see",
             "percentunit",
-            "The promise is 0.1% on average.",
+            "The objective is 0.1% on average.",
             {"{{ensemble}}": f"ensemble:zoobridge_missing_znodes:ratio{{{INSTALLATION}}}"},
         ),
         (
             "From an EndpointSlice to its znodes",
             "s",
-            "The promise is a second for 99% of the changes.",
+            "The objective is a second for 99% of the changes.",
             quantiles("zoobridge_slice_to_znode_seconds"),
         ),
         (
@@ -92,20 +147,20 @@ BRIDGE: dict[str, list[Panel]] = {
             {"{{kind}} {{ensemble}}": "sum by (kind, ensemble) (zoobridge_held_deletions{})"},
         ),
     ],
-    "Is it well?": [
+    "Replicas": [
         (
             "Which replica leads",
             "short",
             "One replica of each ensemble has 1.",
-            {"{{instance}} {{ensemble}}": "zoobridge_leading{}"},
+            {"{{pod}} {{ensemble}}": "zoobridge_leading{}"},
         ),
         (
             "ZooKeeper sessions",
             "short",
             "A session without a connection expires, and its znodes go with it.",
             {
-                "all {{instance}} {{ensemble}}": "zoobridge_sessions{}",
-                "connected {{instance}} {{ensemble}}": "zoobridge_sessions_attached{}",
+                "all {{pod}} {{ensemble}}": "zoobridge_sessions{}",
+                "connected {{pod}} {{ensemble}}": "zoobridge_sessions_attached{}",
             },
         ),
         (
@@ -127,13 +182,13 @@ BRIDGE: dict[str, list[Panel]] = {
             "Errors of the Kubernetes API",
             "ops",
             "While it does not answer, the bridge notices no change and deletes nothing.",
-            {"{{kind}} {{instance}}": "sum by (kind, instance) (rate(zoobridge_watch_errors_total{}[$__rate_interval]))"},
+            {"{{kind}} {{pod}}": "sum by (kind, instance, pod) (rate(zoobridge_watch_errors_total{}[$__rate_interval]))"},
         ),
         (
             "Memory",
             "bytes",
             "Resident memory of each process.",
-            {"{{instance}}": "process_resident_memory_bytes{} and on (instance) zoobridge_leading{}"},
+            {"{{pod}}": "process_resident_memory_bytes{} and on (instance) zoobridge_leading{}"},
         ),
         (
             "Releases",
@@ -145,13 +200,18 @@ BRIDGE: dict[str, list[Panel]] = {
 }
 
 
+def summary(metric: str) -> dict[str, str]:
+    quantile = {"p50": "0.5", "p99": "0.99"}
+    return {f"{name} {{{{pod}}}}": f'{metric}{{{INSTANCES}, quantile="{value}"}}' for name, value in quantile.items()}
+
+
 def mean(metric: str) -> str:
     return f"rate({metric}_sum{{}}[$__rate_interval]) / rate({metric}_count{{}}[$__rate_interval])"
 
 
 SERVER: dict[str, list[Panel]] = {
     "Ensemble": [
-        ("Which server leads", "short", "Exactly one server has 1.", {"{{instance}}": "zoobridge_server_leading{}"}),
+        ("Which server leads", "short", "Exactly one server has 1.", {"{{pod}}": "zoobridge_server_leading{}"}),
         (
             "Voters",
             "short",
@@ -176,72 +236,72 @@ SERVER: dict[str, list[Panel]] = {
             "Lost leaders and digest mismatches",
             "short",
             "Since each server's start. There should be no mismatch.",
-            {"lost leaders {{instance}}": "looking_count{}", "mismatches {{instance}}": "digest_mismatches_count{}"},
+            {"lost leaders {{pod}}": "looking_count{}", "mismatches {{pod}}": "digest_mismatches_count{}"},
         ),
     ],
-    "What clients notice": [
-        ("Latency of writes", "ms", "From request to answer.", {"p{{quantile}} {{instance}}": "updatelatency{}"}),
-        ("Latency of reads", "ms", "From request to answer.", {"p{{quantile}} {{instance}}": "readlatency{}"}),
+    "Requests": [
+        ("Latency of writes", "ms", "From request to response.", summary("updatelatency")),
+        ("Latency of reads", "ms", "From request to response.", summary("readlatency")),
         (
-            "Requests and answers",
+            "Requests and responses",
             "ops",
             "Messages from and to clients, with events.",
             {
-                "received {{instance}}": "rate(packets_received{}[$__rate_interval])",
-                "sent {{instance}}": "rate(packets_sent{}[$__rate_interval])",
+                "received {{pod}}": "rate(packets_received{}[$__rate_interval])",
+                "sent {{pod}}": "rate(packets_sent{}[$__rate_interval])",
             },
         ),
         (
             "Waiting writes",
             "short",
             "Writes that are not committed yet. If they stay, the disk is too slow.",
-            {"{{instance}}": "outstanding_requests{}"},
+            {"{{pod}}": "outstanding_requests{}"},
         ),
     ],
-    "What it holds": [
+    "Data and sessions": [
         (
             "Clients",
             "short",
             "Sessions live on for a while without a connection.",
-            {"connections {{instance}}": "num_alive_connections{}", "sessions {{instance}}": "global_sessions{}"},
+            {"connections {{pod}}": "num_alive_connections{}", "sessions {{pod}}": "global_sessions{}"},
         ),
         (
             "Znodes and watches",
             "short",
             "A persistent watch counts twice.",
             {
-                "znodes {{instance}}": "znode_count{}",
-                "ephemerals {{instance}}": "ephemerals_count{}",
-                "watches {{instance}}": "watch_count{}",
+                "znodes {{pod}}": "znode_count{}",
+                "ephemerals {{pod}}": "ephemerals_count{}",
+                "watches {{pod}}": "watch_count{}",
             },
         ),
-        ("Size of the data", "bytes", "Paths and data of all znodes.", {"{{instance}}": "approximate_data_size{}"}),
+        ("Size of the data", "bytes", "Paths and data of all znodes.", {"{{pod}}": "approximate_data_size{}"}),
         (
             "Expired sessions",
             "ops",
             "The ephemerals of a client go with its session.",
-            {"{{instance}}": "rate(stale_sessions_expired{}[$__rate_interval])"},
+            {"{{pod}}": "rate(stale_sessions_expired{}[$__rate_interval])"},
         ),
     ],
-    "What it runs on": [
+    "Resources": [
         (
             "Free disk space",
             "percentunit",
             "A server stops when its disk is full.",
-            {"{{key}} {{instance}}": "zoobridge_server_disk_free_bytes{} / zoobridge_server_disk_size_bytes{}"},
+            {"{{key}} {{pod}}": "zoobridge_server_disk_free_bytes{} / zoobridge_server_disk_size_bytes{}"},
         ),
         (
             "Rejected connections",
             "ops",
             "By maxClientCnxns, maxCnxns or the limit of open files.",
-            {"{{instance}}": "rate(connection_rejected{}[$__rate_interval])"},
+            {"{{pod}}": "rate(connection_rejected{}[$__rate_interval])"},
         ),
-        ("Duration of a sync", "ms", "Every write waits for the disk.", {"{{instance}}": mean("fsynctime")}),
+        ("Duration of a sync", "ms", "Every write waits for the disk.", {"{{pod}}": mean("fsynctime")}),
         (
             "Memory",
             "bytes",
             "Resident memory of the process.",
-            {"{{instance}}": "process_resident_memory_bytes{}"},
+            {"{{pod}}": "process_resident_memory_bytes{}"},
         ),
     ],
 }
@@ -254,6 +314,21 @@ def scoped(query: str) -> str:
     return query.replace("{}", f"{{{INSTANCES}}}")
 
 
+def with_pod(query: str) -> str:
+    """A target outside Kubernetes has no label `pod`, and gets its address there."""
+    joined = f'label_join({query}, "pod", " ", "pod", "instance")'
+    return f'label_replace({joined}, "pod", "$1", "pod", " ?([^ ]+).*")'
+
+
+def health_panel(health: Health) -> stat.Panel:
+    steps = [Threshold(color="red"), *(Threshold(value=value, color=colour) for value, colour in health.colours.items())]
+    query = prometheus.Dataquery().ref_id("A").expr(health.query.replace("{}", f"{{{INSTALLATION}}}")).instant()
+    built = stat.Panel().title(health.title).description(health.description).unit(health.unit).datasource(SOURCE)
+    built = built.thresholds(dashboard.ThresholdsConfig().mode(ThresholdsMode.ABSOLUTE).steps(steps))
+    built = built.reduce_options(common.ReduceDataOptions().calcs(["last"]))
+    return built.color_mode(BigValueColorMode.BACKGROUND).graph_mode(BigValueGraphMode.NONE).with_target(query).height(4)
+
+
 def variable(label: str, series: str) -> dashboard.QueryVariable:
     built = dashboard.QueryVariable(label).label(label.title()).datasource(SOURCE)
     return built.query(f"label_values({series}, {label})").refresh(VariableRefresh.ON_TIME_RANGE_CHANGED)
@@ -263,18 +338,23 @@ def panel(title: str, unit: str, description: str, queries: dict[str, str]) -> t
     legend = common.VizLegendOptions().show_legend(True).display_mode(LegendDisplayMode.LIST).placement(LegendPlacement.BOTTOM)
     built = timeseries.Panel().title(title).description(description).unit(unit).min(0).datasource(SOURCE).legend(legend)
     for ref, (name, query) in zip("ABC", queries.items()):
-        built = built.with_target(prometheus.Dataquery().ref_id(ref).expr(scoped(query)).legend_format(name))
+        expression = with_pod(scoped(query)) if "{{pod}}" in name else scoped(query)
+        built = built.with_target(prometheus.Dataquery().ref_id(ref).expr(expression).legend_format(name))
     return built.height(8).span(12)
 
 
-def board(uid: str, title: str, metric: str, rows: dict[str, list[Panel]]) -> str:
+def board(uid: str, title: str, metric: str, health: list[Health], rows: dict[str, list[Panel]]) -> str:
     """The variables offer the targets that have `metric`."""
     source = dashboard.DatasourceVariable("datasource").label("Data source").type("prometheus")
     built = dashboard.Dashboard(title).uid(uid).tags(["zoobridge"]).time("now-1h", "now").refresh("30s").with_variable(source)
     built = built.tooltip(DashboardCursorSync.CROSSHAIR).with_variable(variable("namespace", metric))
     built = built.with_variable(variable("job", f'{metric}{{namespace=~"$namespace"}}'))
-    built = built.with_variable(variable("instance", f"{metric}{{{INSTALLATION}}}").multi(True).include_all(True).all_value(".+"))
+    for label in ("pod", "instance"):
+        built = built.with_variable(variable(label, f"{metric}{{{INSTALLATION}}}").multi(True).include_all(True).all_value(".*"))
     ids = itertools.count(1)
+    built = built.with_row(dashboard.Row("Health").id(next(ids)))
+    for value in health:
+        built = built.with_panel(health_panel(value).span(24 // len(health)).id(next(ids)))
     for name, panels in rows.items():
         built = built.with_row(dashboard.Row(name).id(next(ids)))
         for one in panels:
@@ -284,8 +364,8 @@ def board(uid: str, title: str, metric: str, rows: dict[str, list[Panel]]) -> st
 
 def main() -> None:
     boards = {
-        "bridge.json": board("zoobridge-bridge", "zoobridge", "zoobridge_leading", BRIDGE),
-        "server.json": board("zoobridge-server", "zoobridge: ZooKeeper server", "zoobridge_server_serving", SERVER),
+        "bridge.json": board("zoobridge-bridge", "zoobridge", "zoobridge_leading", BRIDGE_HEALTH, BRIDGE),
+        "server.json": board("zoobridge-server", "zoobridge: ZooKeeper server", "zoobridge_server_serving", SERVER_HEALTH, SERVER),
     }
     for name, text in boards.items():
         file = FOLDER / name

@@ -60,5 +60,5 @@ def panels(dashboards):
 
 def queries(panels):
     """With the variables as Grafana sets them for targets without a namespace."""
-    variables = {"__rate_interval": "1m", "namespace": "", "job": "zoobridge", "instance": ".+"}
-    return [string.Template(target["expr"]).substitute(variables) for panel in panels for target in panel["targets"]]
+    variables = {"__rate_interval": "1m", "namespace": "", "job": "zoobridge", "pod": ".*", "instance": ".*"}
+    return [string.Template(target["expr"]).safe_substitute(variables) for panel in panels for target in panel["targets"]]

@@ -117,3 +117,32 @@ def test_dashboards_and_rules_have_data_from_the_demo(demo, processes):
     # The server's metrics keep Apache's names, which do not follow the conventions.
     lines = urllib.request.urlopen(demo.metrics, timeout=30).read().decode().splitlines(keepends=True)
     run("promtool", "check", "metrics", stdin="".join(line for line in lines if re.match("(# [A-Z]+ )?(zoobridge|process)_", line)))
+
+
+@pytest.mark.parametrize("demo", ["--for 1h"], indirect=True)
+def test_dashboards_begin_with_the_health_and_name_pods(demo, processes):
+    address = demo.metrics.removesuffix("/metrics").removeprefix("http://")
+    elsewhere = {"targets": [address], "labels": {"job": "machines"}}
+    prometheus = Prometheus(processes, static_configs=[{"targets": [address], "labels": {"pod": "demo-0"}}, elsewhere])
+    boards = [panels([file.read_text()]) for file in MONITORING.glob("*.json")]
+
+    def result(query):
+        return prometheus.get("query", query=query)["result"]
+
+    def colour(panel):
+        base, *steps = panel["fieldConfig"]["defaults"]["thresholds"]["steps"]
+        values = [float(one["value"][1]) for one in result(*queries([panel]))]
+        return [base, *(step for step in steps if values and step["value"] <= values[0])][-1]["color"]
+
+    for board in boards:
+        assert board[0]["type"] == "stat"
+        [leads] = queries(panel for panel in board if panel["title"].endswith("leads"))
+        for query, name in [(leads, "demo-0"), (leads.replace('"zoobridge"', '"machines"'), address)]:
+            prometheus.wait_for_data(query)
+            assert [one["metric"]["pod"] for one in result(query)] == [name]
+    # The free disk space depends on the machine.
+    health = [panel for board in boards for panel in board if panel["type"] == "stat" and "disk" not in panel["title"]]
+    for panel in health:
+        eventually(f"{panel['title']} is green", lambda panel=panel: colour(panel) == "green")
+    processes.end("demo")
+    eventually("both dashboards show the outage", lambda: all(colour(board[0]) == "red" for board in boards))
