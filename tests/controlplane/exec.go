@@ -77,10 +77,10 @@ func (k *kubelets) ExecInContainer(
 	k.mutex.Lock()
 	state := k.states[key]
 	k.mutex.Unlock()
-	if state == nil || state.network == nil || state.network.command == nil {
+	if state == nil || state.network.process() == nil {
 		return fmt.Errorf("pod %s has no image here, so it runs no container", key)
 	}
-	pid := state.network.command.Process.Pid
+	pid := state.network.process().Process.Pid
 	environment, failed := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 	status, unread := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if failed = errors.Join(failed, unread); failed != nil {

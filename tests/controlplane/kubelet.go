@@ -67,6 +67,8 @@ type podState struct {
 	network    *podNetwork
 	real       bool
 	probeReady bool
+	// The run of the container that is being probed.
+	probed *containerRun
 }
 
 func runKubelets(args []string) error {
@@ -307,12 +309,12 @@ func (k *kubelets) sync(ctx context.Context, key string, pod *core.Pod) error {
 		return err
 	}
 	if runsOnce(pod) {
-		if state.network == nil || state.network.command == nil {
+		if state.network.process() == nil {
 			return k.finish(ctx, pod, 0)
 		}
 		select {
 		case <-state.network.done:
-			return k.finish(ctx, pod, state.network.command.ProcessState.ExitCode())
+			return k.finish(ctx, pod, state.network.process().ProcessState.ExitCode())
 		default:
 			k.queue.AddAfter(key, 200*time.Millisecond)
 		}
@@ -342,6 +344,10 @@ func (k *kubelets) state(ctx context.Context, key string, pod *core.Pod) (*podSt
 	defer k.mutex.Unlock()
 	if state, known := k.states[key]; known {
 		if state.uid == pod.UID {
+			if state.probed != state.network.process() {
+				state.cancel()
+				k.startProbe(ctx, key, pod, state)
+			}
 			return state, nil
 		}
 		k.release(key, state)
@@ -351,7 +357,7 @@ func (k *kubelets) state(ctx context.Context, key string, pod *core.Pod) (*podSt
 		return nil, err
 	}
 	if pod.Annotations[netnsAnnotation] == "true" || k.containers.image(pod) != "" {
-		network, err := newPodNetwork(pod, state.address, k.containers)
+		network, err := newPodNetwork(pod, state.address, k.containers, func() { k.queue.Add(key) })
 		if err != nil {
 			k.addresses.free(state.address)
 			return nil, err
@@ -384,13 +390,16 @@ func (k *kubelets) startProbe(ctx context.Context, key string, pod *core.Pod, st
 	container := pod.Spec.Containers[0].DeepCopy()
 	asked := pod.Annotations[probeAnnotation] == "real" || pod.Annotations[addressAnnotation] != "" || state.network != nil
 	ctx, state.cancel = context.WithCancel(ctx)
+	state.probed, state.probeReady = state.network.process(), false
 	state.real = asked && container.ReadinessProbe != nil
 	if !state.real {
 		return
 	}
 	go runProbe(ctx, container.ReadinessProbe, container, state.address, func(ready bool) {
 		k.mutex.Lock()
-		state.probeReady = ready
+		if ctx.Err() == nil {
+			state.probeReady = ready
+		}
 		k.mutex.Unlock()
 		k.queue.Add(key)
 	})
@@ -411,8 +420,16 @@ func (s *podState) ready(pod *core.Pod) (bool, time.Duration) {
 
 // report writes the status that a kubelet would, if it differs.
 func (k *kubelets) report(ctx context.Context, pod *core.Pod, state *podState, ready bool) error {
+	restarts, crashed := int32(0), false
+	if process := state.probed; process != nil && k.containers.image(pod) != "" {
+		restarts, crashed = process.restarts, process.exited.Load()
+	}
+	ready = ready && !crashed
 	isReady := ready && gatesPass(pod)
 	same := isTrue(pod, core.ContainersReady) == ready && isTrue(pod, core.PodReady) == isReady
+	if reported := pod.Status.ContainerStatuses; len(reported) > 0 {
+		same = same && reported[0].RestartCount == restarts && (reported[0].State.Waiting != nil) == crashed
+	}
 	if pod.Status.Phase == core.PodRunning && same && pod.Status.PodIP == state.address {
 		return nil
 	}
@@ -438,6 +455,10 @@ func (k *kubelets) report(ctx context.Context, pod *core.Pod, state *podState, r
 			Name: container.Name, Image: container.Image, ImageID: container.Image, Ready: ready, Started: &started,
 			State: core.ContainerState{Running: &core.ContainerStateRunning{StartedAt: *status.StartTime}},
 		})
+	}
+	status.ContainerStatuses[0].RestartCount = restarts
+	if crashed {
+		status.ContainerStatuses[0].State = core.ContainerState{Waiting: &core.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}
 	}
 	_, err := k.client.CoreV1().Pods(pod.Namespace).UpdateStatus(ctx, updated, meta.UpdateOptions{})
 	return err

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"log"
 	"os"
 	"os/exec"
 	"strings"
@@ -18,23 +20,38 @@ import (
 type podNetwork struct {
 	name    string
 	address string
-	command *exec.Cmd
-	done    chan struct{}
+	// The latest run of the command; nil if there is no command.
+	current atomic.Pointer[containerRun]
+	// Closed when the command has exited and will not be restarted.
+	done chan struct{}
+	// Held while the command is started or told to stop.
+	mutex    sync.Mutex
+	stopping context.Context
+	cancel   context.CancelFunc
 	// Does the command run in the root of an image?
 	isContainer bool
 	ending      sync.Once
 	ended       atomic.Bool
 }
 
+// containerRun is one process of a container.
+type containerRun struct {
+	*exec.Cmd
+	restarts int32
+	exited   atomic.Bool
+}
+
 const (
-	bridgeName = "zb-pods"
+	// The delay before a restart doubles up to this. A real kubelet waits for up to five minutes.
+	maxRestartDelay = 8 * time.Second
+	bridgeName      = "zb-pods"
 	// The address of this machine on that bridge.
 	podGateway = "10.244.0.1"
 )
 
 // newPodNetwork makes the namespace, joins it to the bridge of all pods, and starts the command, or the
-// container in its image. It needs root and iproute2.
-func newPodNetwork(pod *core.Pod, address string, containers runtime) (*podNetwork, error) {
+// container in its image. It needs root and iproute2. It calls changed after each exit and restart.
+func newPodNetwork(pod *core.Pod, address string, containers runtime, changed func()) (*podNetwork, error) {
 	n := &podNetwork{name: "zb-" + string(pod.UID)[:8], address: address, done: make(chan struct{})}
 	if err := ensureBridge(); err != nil {
 		return nil, err
@@ -53,28 +70,62 @@ func newPodNetwork(pod *core.Pod, address string, containers runtime) (*podNetwo
 		n.remove()
 		return nil, err
 	}
-	if err := n.run(pod, containers); err != nil {
+	n.isContainer = containers.image(pod) != ""
+	if err := n.run(pod, containers, 0); err != nil {
 		n.remove()
 		return nil, err
 	}
+	n.stopping, n.cancel = context.WithCancel(context.Background())
+	go n.supervise(pod, containers, changed)
 	return n, nil
 }
 
-func (n *podNetwork) run(pod *core.Pod, containers runtime) (err error) {
+// supervise waits for the command, and restarts a container whose pod has the restart policy Always.
+func (n *podNetwork) supervise(pod *core.Pod, containers runtime, changed func()) {
+	defer close(n.done)
+	restarts := n.isContainer && pod.Spec.RestartPolicy == core.RestartPolicyAlways
+	for delay := time.Second; n.current.Load() != nil; delay = min(2*delay, maxRestartDelay) {
+		last := n.current.Load()
+		if !last.exited.Load() {
+			last.Wait()
+			last.exited.Store(true)
+			changed()
+		}
+		if !restarts || !sleep(n.stopping, delay) {
+			return
+		}
+		n.mutex.Lock()
+		if n.stopping.Err() == nil {
+			if err := n.run(pod, containers, last.restarts+1); err != nil {
+				log.Printf("restart of pod %s: %v", pod.Name, err)
+			}
+		}
+		n.mutex.Unlock()
+		changed()
+	}
+}
+
+// process is the latest run of the pod's command, if it has one. The receiver may be nil.
+func (n *podNetwork) process() *containerRun {
+	if n == nil {
+		return nil
+	}
+	return n.current.Load()
+}
+
+func (n *podNetwork) run(pod *core.Pod, containers runtime, restarts int32) (err error) {
 	container := &pod.Spec.Containers[0]
 	command := append(append([]string{}, container.Command...), container.Args...)
 	if image := containers.image(pod); image != "" {
 		if command, err = containers.command(pod, image); err != nil {
 			return err
 		}
-		n.isContainer = true
 	}
 	if len(command) == 0 {
-		close(n.done)
 		return nil
 	}
-	n.command = exec.Command("ip", append([]string{"netns", "exec", n.name}, command...)...)
-	n.command.Stdout, n.command.Stderr = os.Stdout, os.Stderr
+	process := exec.Command("ip", append([]string{"netns", "exec", n.name}, command...)...)
+	process.Stdout, process.Stderr = os.Stdout, os.Stderr
 	if runsOnce(pod) {
 		// The garbage collector closes it.
 		file, err := os.Create(containers.logFile(pod.Namespace, pod.Name))
@@ -82,19 +133,16 @@ func (n *podNetwork) run(pod *core.Pod, containers runtime) (err error) {
 			return err
 		}
 		both := io.MultiWriter(file, os.Stdout)
-		n.command.Stdout, n.command.Stderr = both, both
+		process.Stdout, process.Stderr = both, both
 	}
-	n.command.Env = os.Environ()
+	process.Env = os.Environ()
 	for _, variable := range container.Env {
-		n.command.Env = append(n.command.Env, variable.Name+"="+variable.Value)
+		process.Env = append(process.Env, variable.Name+"="+variable.Value)
 	}
-	if err := n.command.Start(); err != nil {
+	if err := process.Start(); err != nil {
 		return fmt.Errorf("run %v in namespace %s: %w", command, n.name, err)
 	}
-	go func() {
-		n.command.Wait()
-		close(n.done)
-	}()
+	n.current.Store(&containerRun{Cmd: process, restarts: restarts})
 	return nil
 }
 
@@ -112,12 +160,15 @@ func (n *podNetwork) end(grace time.Duration, after func()) bool {
 
 // stop ends the command, by force after grace, and removes the namespace.
 func (n *podNetwork) stop(grace time.Duration) {
-	if n.command != nil {
-		n.command.Process.Signal(syscall.SIGTERM)
+	n.mutex.Lock()
+	n.cancel()
+	n.mutex.Unlock()
+	if process := n.process(); process != nil {
+		process.Process.Signal(syscall.SIGTERM)
 		select {
 		case <-n.done:
 		case <-time.After(grace):
-			n.command.Process.Kill()
+			process.Process.Kill()
 			<-n.done
 		}
 	}
