@@ -111,6 +111,11 @@ enum Command {
     ///
     /// If Kubernetes or ZooKeeper is unavailable, it prints what the other one knows.
     Status(tools::Common),
+    /// Hands the registry of a lost cluster to this cluster. Without --yes it is a dry run.
+    ///
+    /// The bridge's state and history stay. It needs the old bridge's ZooKeeper identity. It waits for that bridge's
+    /// sessions to expire, and fails if they are still alive after two session timeouts.
+    TakeOver(tools::TakeOverArgs),
     /// Closes the sessions of a stopped bridge and removes its leftovers from Kubernetes and ZooKeeper. Without --yes
     /// it is a dry run.
     ///
@@ -229,6 +234,7 @@ impl Cli {
                 Command::Run(args) => run::run(args).await?,
                 Command::Server(args) => server::run(args).await?,
                 Command::Status(args) => return tools::status(args).await,
+                Command::TakeOver(args) => return tools::take_over(args).await,
                 Command::Uninstall(args) => return tools::uninstall(args).await,
                 Command::Verify(args) => return tools::verify(args).await,
                 Command::Version(args) => tools::version(&args)?,

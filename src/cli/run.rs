@@ -45,6 +45,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     }
     let store = |config: &Config| config.credentials(client.clone(), &namespace);
     let ensembles = Ensembles::new(&config, &rules, &client, &namespace, store)?;
+    let _preflight = ensembles.start_preflight();
     let monitored = MonitoredBridges::new(&metrics, ensembles.instruments());
     let _http = HttpServer::start(config.http.address, monitored).await.context("http.address")?;
     let stop = CancellationToken::new();

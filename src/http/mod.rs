@@ -26,7 +26,7 @@ use zab::net::ports::bind;
 
 pub use page::Shown;
 
-/// Why a process is not live or not ready. The text is constant except for the names of ensembles.
+/// Why a process is not live or not ready.
 pub type Reason = Cow<'static, str>;
 
 /// Connections without traffic are closed after this time. Prometheus then opens a new one.

@@ -10,6 +10,7 @@
 mod isolated;
 mod monitored;
 mod overview;
+mod preflight;
 
 use std::sync::Arc;
 use std::time::Duration;

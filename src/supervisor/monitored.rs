@@ -66,11 +66,11 @@ impl MonitoredBridges {
     }
 
     /// Collects the failed check of each bridge. With several ensembles, each reason names its ensemble.
-    fn all(&self, ask: impl Fn(&Watched) -> Result<(), &'static str>) -> Result<(), Reason> {
+    fn all(&self, ask: impl Fn(&Watched) -> Result<(), Reason>) -> Result<(), Reason> {
         let wrong = self.bridges.iter().filter_map(|bridge| {
             let reason = ask(bridge).err()?;
             Some(match self.bridges.len() {
-                1 => Reason::Borrowed(reason),
+                1 => reason,
                 _ => format!("ensemble {}: {reason}", bridge.instruments.ensemble).into(),
             })
         });
@@ -85,12 +85,12 @@ impl Monitored for MonitoredBridges {
     async fn live(&self) -> Result<(), Reason> {
         self.all(|bridge| match bridge.instruments.goes_on() {
             true => Ok(()),
-            false => Err("the bridge's main loop is stuck"),
+            false => Err("the bridge's main loop is stuck".into()),
         })
     }
 
     async fn ready(&self) -> Result<(), Reason> {
-        self.all(|bridge| bridge.instruments.status().borrow().ready())
+        self.all(|bridge| bridge.instruments.ready())
     }
 
     async fn families(&self) -> Result<Vec<MetricFamily>, &'static str> {

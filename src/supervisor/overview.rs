@@ -10,7 +10,7 @@ use zoobridge_core::guard::HoldStatus;
 use zoobridge_core::model::EnsembleName;
 use zoobridge_core::publish::KeptStatus;
 
-use crate::http::Shown;
+use crate::http::{Reason, Shown};
 use crate::release::VERSION;
 
 /// The bridges of a process as the status page shows them.
@@ -39,7 +39,7 @@ struct Ensemble<'a> {
     name: &'a EnsembleName,
     zookeeper: &'a str,
     /// Why this replica is not ready.
-    trouble: Option<&'static str>,
+    trouble: Option<Reason>,
     /// The replica that leads, if this one knows it.
     leads: Option<String>,
     /// Whether that is this replica.
@@ -72,8 +72,8 @@ impl Bridged {
         let Status { leading, services, znodes, refused, missing, pending, skipped, .. } = status;
         let (overview, without_endpoints) = overview.filter(|_| leading).unzip();
         let trouble = match instruments.goes_on() {
-            true => status.ready().err(),
-            false => Some("the bridge's main loop is stuck"),
+            true => instruments.ready().err(),
+            false => Some("the bridge's main loop is stuck".into()),
         };
         Ensemble {
             name: &instruments.ensemble,

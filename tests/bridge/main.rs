@@ -37,6 +37,7 @@ mod secrets;
 mod sides;
 mod statics;
 mod status_page;
+mod takeover;
 mod tenants;
 mod views;
 mod webhook;

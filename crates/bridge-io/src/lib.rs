@@ -6,6 +6,7 @@ pub mod clock;
 pub mod delays;
 pub mod kubernetes;
 pub mod metrics;
+pub mod preflight;
 pub mod pulse;
 #[cfg(feature = "simulation")]
 pub mod simulation;

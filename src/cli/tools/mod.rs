@@ -1,5 +1,6 @@
 //! The operators' tools. They read Kubernetes and ZooKeeper once, and run the daemon's own planner to show what the
-//! bridge would do. Only `confirm`, `gc`, `uninstall` and `config rollback` write, the last three only with `--yes`.
+//! bridge would do. Only `confirm`, `gc`, `take-over`, `uninstall` and `config rollback` write, all but the first
+//! only with `--yes`.
 
 mod adopt;
 pub(super) mod agreed;
@@ -24,6 +25,7 @@ mod removed;
 mod selection;
 mod status;
 mod table;
+mod take_over;
 mod uninstall;
 mod verify;
 mod version;
@@ -44,6 +46,7 @@ pub(super) use history::{Args as HistoryArgs, run as history};
 pub(super) use plan::run as plan;
 pub(super) use selection::{OneArgs, SomeArgs};
 pub(super) use status::run as status;
+pub(super) use take_over::{Args as TakeOverArgs, run as take_over};
 pub(super) use uninstall::{Args as UninstallArgs, run as uninstall};
 pub(super) use verify::{Args as VerifyArgs, run as verify};
 pub(super) use version::{Args as VersionArgs, run as version};

@@ -1,5 +1,6 @@
 //! The bridge's metrics.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,6 +35,7 @@ pub struct Instruments {
     restarts: IntCounter,
     status: Arc<watch::Sender<Status>>,
     leader: Arc<watch::Sender<Option<Arc<str>>>>,
+    takeover_error: Arc<watch::Sender<Option<String>>>,
     pulse: Arc<Pulse>,
 }
 
@@ -178,6 +180,7 @@ impl Instruments {
             restarts: counter("zoobridge_restarts_total"),
             status: Arc::default(),
             leader: Arc::default(),
+            takeover_error: Arc::default(),
             pulse: Arc::default(),
         }
     }
@@ -191,6 +194,28 @@ impl Instruments {
     #[must_use]
     pub fn status(&self) -> watch::Receiver<Status> {
         self.status.subscribe()
+    }
+
+    /// Whether the bridge publishes, or could take over.
+    ///
+    /// # Errors
+    /// Why it is not ready.
+    #[doc(hidden)]
+    pub fn ready(&self) -> Result<(), Cow<'static, str>> {
+        let status = *self.status.borrow();
+        status.ready()?;
+        match &*self.takeover_error.borrow() {
+            Some(error) if status.standing_by => {
+                Err(format!("this standby cannot take over: {error}").into())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Reports why this replica could not take over, or that it could.
+    #[doc(hidden)]
+    pub fn set_takeover_error(&self, error: Option<String>) {
+        self.takeover_error.send_replace(error);
     }
 
     /// The name of the leader, if it is another replica and known.

@@ -41,7 +41,7 @@ pub struct Status {
 }
 
 impl Status {
-    /// Whether the bridge is ready. A standby is ready as soon as it could take over.
+    /// Whether the bridge is ready. For `/ready`, a standby must also have passed the check of its permissions.
     ///
     /// # Errors
     /// Why it is not ready.
@@ -49,9 +49,10 @@ impl Status {
         match self {
             Status { failed: true, .. } => Err("the bridge failed and will be restarted; see the log"),
             Status { synced: false, .. } => Err("Services and EndpointSlices are not listed yet"),
-            Status { other_cluster: true, .. } => {
-                Err("another cluster has the same name at this ensemble: set `cluster` to a unique name")
-            }
+            Status { other_cluster: true, .. } => Err(
+                "another cluster has the same name at this ensemble: set `cluster` to a unique name, or run \
+                 `zoobridge take-over` if that cluster is gone",
+            ),
             Status { standing_by: true, .. } => Ok(()),
             Status { leading: false, .. } => Err("the ZooKeeper sessions are not open yet"),
             Status { settled: false, .. } => Err("the first round of writes is not complete yet"),

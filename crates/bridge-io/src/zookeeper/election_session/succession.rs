@@ -80,8 +80,8 @@ impl ElectionSession {
                 tracing::error!(
                     path = %self.own.root,
                     "another cluster uses this name at the ensemble, so nothing is published: set `cluster` to a \
-                     name that no other cluster has; if the other one is gone for good, remove its znodes \
-                     with `zoobridge gc`"
+                     name that no other cluster has; if the other one is gone for good, run \
+                     `zoobridge take-over --yes`"
                 );
             }
             if let Some(missing) = missing.filter(|_| *stage.borrow() != next) {
@@ -201,6 +201,11 @@ impl ElectionSession {
                 Ok(None)
             }
             Err(error) if matches!(error.code(), Some(ErrorCode::NoNode | ErrorCode::NodeExists)) => Ok(None),
+            Err(source) if source.code() == Some(ErrorCode::NoAuth) => {
+                let what =
+                    "set up the fence with this identity (zookeeper.digestFile, saslFile or tls.certFile)";
+                Err(PoolError::Refused { what, source })
+            }
             Err(source) => Err(PoolError::Refused { what: "set up the fence", source }),
         }
     }
