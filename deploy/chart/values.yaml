@@ -11,6 +11,9 @@ image:
   # The pull policy of all containers.
   # pullPolicy: Always
 
+# Secrets for pulling images, for all pods, as `[{name: registry}]`.
+imagePullSecrets: []
+
 # The bridge's `zoobridge.yaml`; see docs/reference/configuration.md. A change replaces the replicas one by one.
 config:
   # The name of this Kubernetes cluster in ZooKeeper. Required if `server.enabled` is false. Uninstall the bridge before
@@ -39,6 +42,8 @@ passwords:
 # `ca.crt`.
 credentials: ""
 
+# The number of replicas of the bridge. One publishes, and the others stand by.
+replicaCount: 2
 # The resources of each replica of the bridge. The limit is enough for 10,000 Services.
 resources:
   requests: {cpu: 50m, memory: 64Mi}
@@ -57,6 +62,12 @@ extraEnv: []
 extraVolumes: []
 # Additional volume mounts.
 extraVolumeMounts: []
+# Additional containers.
+extraContainers: []
+# Additional entries for `/etc/hosts`, such as the names of ZooKeeper servers on machines.
+hostAliases: []
+# Additional name servers, search domains and resolver options.
+dnsConfig: {}
 # Replaces `podSpec.nodeSelector`.
 nodeSelector: {}
 # Replaces `podSpec.tolerations`.
@@ -94,6 +105,10 @@ server:
   service:
     # Its type; by default, `ClusterIP`.
     # type: LoadBalancer
+    # The node port for port 2181. By default, Kubernetes chooses one.
+    # nodePort: 32181
+    # The node port for port 2281.
+    # tlsNodePort: 32281
     # Its additional labels.
     labels: {}
     # Its annotations, such as those for an internal load balancer.
@@ -154,6 +169,12 @@ server:
   extraVolumes: []
   # Additional volume mounts.
   extraVolumeMounts: []
+  # Additional containers.
+  extraContainers: []
+  # Additional entries for `/etc/hosts`, such as the names of ZooKeeper servers on machines.
+  hostAliases: []
+  # Additional name servers, search domains and resolver options.
+  dnsConfig: {}
   # Replaces `podSpec.nodeSelector`.
   nodeSelector: {}
   # Replaces `podSpec.tolerations`.
@@ -179,6 +200,27 @@ jobs:
   podLabels: {}
   # Their additional annotations.
   podAnnotations: {}
+
+# The bridge's ServiceAccount.
+serviceAccount:
+  # Whether to create it.
+  create: true
+  # Its name. By default, the name of the bridge's objects.
+  name: ""
+  # Its annotations.
+  annotations: {}
+
+# The roles of the bridge and the tools.
+rbac:
+  # Whether to create them and their bindings. Otherwise, grant the permissions in docs/operations/deployment.md yourself.
+  create: true
+
+# Whether Services, policies and the PodMonitor select pods by the release's labels, and not only by `app`. By default,
+# they do once Helm finds these labels on all running pods. Set it for rendered manifests; see docs/operations/upgrade.md.
+# strictSelectors: true
+
+# Lets the upgrade to this revision proceed although a voter is down or settings are dropped. A refusal prints the number.
+# forceRevision: 7
 
 # The NetworkPolicies of the bridge and the servers.
 networkPolicy:
@@ -230,6 +272,8 @@ backup:
 podMonitor:
   # Whether to install a PodMonitor for the Prometheus Operator.
   enabled: false
+  # The time between scrapes, such as `30s`. By default, that of your Prometheus.
+  interval: ""
   # The labels that your Prometheus selects it by, such as `release: prometheus`.
   labels: {}
 

@@ -2,14 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
+use futures::future::{join_all, select_ok};
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use kube::api::{ObjectMeta, PostParams};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
+use tokio::time::timeout;
 use uuid::Uuid;
+use zab::quorum::members::{Kind, Member};
 use zab::{ConfigError, ServerConfig};
 
 // The options of `config check` that concern the servers.
@@ -24,10 +30,15 @@ pub(super) struct Servers {
     /// Also fail if scaling the servers to this number of pods would remove a voter. An unavailable ensemble passes.
     #[arg(long, value_name = "N", env = "ZOOBRIDGE_REPLICAS", requires = "headless_service")]
     replicas: Option<usize>,
+    /// The Helm revision, if it restarts the servers. All voters must then be serving.
+    #[arg(long, env = "ZOOBRIDGE_RESTARTING_REVISION", requires = "headless_service", hide = true)]
+    restarting_revision: Option<u32>,
 }
 
 /// An unavailable ensemble must not block the upgrade that repairs it.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(15);
+const VOTER_TIMEOUT: Duration = Duration::from_secs(10);
+const CLIENT_PORT: u16 = 2181;
 
 impl Servers {
     /// Runs the checks that were requested.
@@ -45,34 +56,88 @@ impl Servers {
             }
         }
         let (Some(service), Some(replicas)) = (&self.headless_service, self.replicas) else { return Ok(()) };
-        let servers = format!("{service}:2181").parse()?;
-        let members = tokio::time::timeout(MEMBERS_TIMEOUT, super::server::members::current(&servers)).await;
-        let members = match members.context("timeout").flatten() {
-            Ok(members) => members,
+        let voters = match timeout(MEMBERS_TIMEOUT, voters(service)).await.context("timeout").flatten() {
+            Ok(voters) => voters,
             Err(error) => {
-                tracing::warn!("cannot read the members, so the number of pods is not checked: {error:#}");
+                tracing::warn!("cannot read the members, so the voters are not checked: {error:#}");
                 return Ok(());
             }
         };
-        let lost = voters_without_pod(&text::unicode(&members), service, replicas).join(",");
+        let lost = voters_without_pod(&voters, service, replicas).join(",");
         if !lost.is_empty() {
             bail!(
                 "scaling the servers to {replicas} would remove the voters {lost}: keep their pods \
                  (server.replicas), or first run `zoobridge server members --remove {lost}` in a server's pod"
             );
         }
-        Ok(())
+        match self.restarting_revision {
+            Some(revision) => all_serve(&voters, revision).await,
+            None => Ok(()),
+        }
     }
 }
 
-/// The pods of `service` that vote according to the `server.N` lines, and whose ordinal is `replicas` or higher.
-fn voters_without_pod(members: &str, service: &str, replicas: usize) -> Vec<String> {
-    let pod = |line: &str| {
-        let (host, _) = line.split_once('=')?.1.split_once(':')?;
-        let pod = host.strip_suffix(service)?.strip_suffix('.')?;
+/// Asks all pods of the headless Service, since it also lists those that are down.
+async fn voters(service: &str) -> anyhow::Result<Vec<Member>> {
+    let addresses = lookup_host((service, CLIENT_PORT)).await?;
+    let requests: Vec<_> = addresses.map(|address| Box::pin(voters_at(address, service))).collect();
+    ensure!(!requests.is_empty(), "{service} has no address");
+    Ok(select_ok(requests).await?.0)
+}
+
+async fn voters_at(address: SocketAddr, service: &str) -> anyhow::Result<Vec<Member>> {
+    let lines = match super::server::members::current(&address.to_string().parse()?).await {
+        Ok(lines) => text::unicode(&lines).to_string(),
+        // This needs no session, for which the servers may require SASL.
+        Err(_) => four_letter_word(address, "conf").await?,
+    };
+    let member = |line: &str| line.strip_prefix("server.")?.split_once('=')?.1.parse::<Member>().ok();
+    let voters: Vec<_> =
+        lines.lines().filter_map(member).filter(|member| member.kind == Kind::Participant).collect();
+    ensure!(
+        voters.iter().any(|voter| voter.host.ends_with(service)),
+        "{address} lists no voter of {service}"
+    );
+    Ok(voters)
+}
+
+async fn all_serve(voters: &[Member], revision: u32) -> anyhow::Result<()> {
+    let requests = voters.iter().map(async |voter| {
+        let port = voter.client.as_ref().map_or(CLIENT_PORT, |client| client.port);
+        let answer = four_letter_word((voter.host.as_str(), port), "srvr").await.unwrap_or_default();
+        let serves = answer.contains("Mode: leader") || answer.contains("Mode: follower");
+        (!serves).then_some(voter.host.as_str())
+    });
+    let down: Vec<_> = join_all(requests).await.into_iter().flatten().collect();
+    ensure!(
+        down.is_empty(),
+        "this upgrade restarts the servers, but these voters are not serving: {}. Repair them first; if this upgrade \
+         does that, repeat it with --set forceRevision={}",
+        down.join(", "),
+        // The failure of the hook uses up this revision.
+        revision.saturating_add(1)
+    );
+    Ok(())
+}
+
+async fn four_letter_word(server: impl ToSocketAddrs, word: &str) -> anyhow::Result<String> {
+    let request = async {
+        let mut stream = TcpStream::connect(server).await?;
+        stream.write_all(word.as_bytes()).await?;
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await?;
+        Ok(answer)
+    };
+    timeout(VOTER_TIMEOUT, request).await?
+}
+
+/// The voters that are pods of `service` with an ordinal of `replicas` or higher.
+fn voters_without_pod(voters: &[Member], service: &str, replicas: usize) -> Vec<String> {
+    let pod = |voter: &Member| {
+        let pod = voter.host.strip_suffix(service)?.strip_suffix('.')?;
         (pod.rsplit_once('-')?.1.parse::<usize>().ok()? >= replicas).then(|| pod.to_owned())
     };
-    members.lines().filter(|line| line.contains(":participant")).filter_map(pod).collect()
+    voters.iter().filter_map(pod).collect()
 }
 
 /// Creates a Secret with random passwords in the current namespace. An existing one stays as it is.

@@ -12,6 +12,7 @@ from framework.programs import ROOT, kubernetes_program
 CHART = ROOT / "deploy/chart"
 RELEASE = "zoobridge"
 RELEASE_0_2 = "9ae7ad1"
+RELEASE_0_3 = "de5a6436"
 CONTAINERS = ["zoobridge", "check", "passwords", "test", "backup", "maintenance"]
 
 

@@ -44,6 +44,7 @@ RUNBOOK = "docs/runbook.md"
 SECURE = "docs/operations/secure.md"
 SPRING_CLOUD = "docs/tutorials/spring-cloud.md"
 TROUBLESHOOTING = "docs/operations/troubleshooting.md"
+UPGRADE = "docs/operations/upgrade.md"
 
 # Each translation has the blocks of its English page, so the tests of that page cover it.
 TRANSLATIONS = {"docs/zh/quickstart.md": QUICKSTART}

@@ -100,6 +100,8 @@ def objects(documents):
             continue
         metadata.pop("labels", None)
         metadata.pop("namespace", None)
+        if list(metadata.get("annotations", [])) == ["checksum/pod"]:
+            del metadata["annotations"]
         if pod := pod_template(document):
             # The configuration is in a ConfigMap with kustomize, and in an annotation with Helm.
             volume = pod["spec"]["volumes"][0]
@@ -146,6 +148,21 @@ def test_bind_by_label_component_follows_the_namespace_of_the_overlay(tmp_path):
     assert operator["rules"][-1] == {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get", "list"]}
 
 
+def test_rendered_manifests_and_kustomize_opt_in_to_strict_selectors(tmp_path):
+    (tmp_path / "zoobridge").symlink_to(ROOT)
+    chart = rendered({**EVERYTHING, "strictSelectors": True, "podMonitor": {"enabled": True}})
+    for documents in (chart, kustomized(tmp_path, ["members", "observers", "strict-selectors"])):
+        pods = [pod_template(one)["metadata"]["labels"] for one in documents if one["kind"] in ("Deployment", "StatefulSet")]
+        specs = [
+            one["spec"] for one in documents if one["kind"] in ("Service", "PodDisruptionBudget", "NetworkPolicy", "PodMonitor")
+        ]
+        peers = [peer for spec in specs for rule in spec.get("ingress", []) for peer in rule.get("from", [])]
+        for spec in specs + peers:
+            selector = spec.get("selector") or spec["podSelector"]
+            labels = {key: value for key, value in selector.get("matchLabels", selector).items() if key != "app"}
+            assert labels and all(labels.items() <= pod.items() for pod in pods), spec
+
+
 def test_bind_by_label_needs_roles_only_for_secrets():
     def chart(*bindings, **values):
         return rendered({**PLAIN, **values, "config": {"bindByLabel": True, "bindings": bindings}})
@@ -175,6 +192,7 @@ def test_install_upgrade_rollback_and_uninstall(cluster, tmp_path):
     pod_monitors = f"{operator}/example/prometheus-operator-crd/monitoring.coreos.com_podmonitors.yaml"
     kubectl("create", "-f", pod_monitors)
     eventually("the API serves PodMonitors", lambda: attempt(kubernetes_program("kubectl"), "get", "podmonitors").returncode == 0)
+    kubectl("rollout", "status", "statefulset/zookeeper", f"--timeout={TIMEOUT}s", namespace=NAMESPACE)
     helm("upgrade", RELEASE, CHART, values={**EVERYTHING, "podMonitor": {"enabled": True}})
     manifest = helm("get", "manifest", RELEASE)
     eventually("the upgrade grants a permission", lambda: can_i("zoobridge", NAMESPACE, "list", "nodes"))

@@ -3,76 +3,28 @@
 import re
 import socket
 import ssl
-import threading
-import time
 
 import pytest
 import yaml
-from kazoo.exceptions import KazooException, NoAuthError
+from kazoo.exceptions import NoAuthError
 from kazoo.security import OPEN_ACL_UNSAFE
 
 from e2e import pages
 from e2e.chart import CHART, RELEASE, RELEASE_0_2, chart_at, chart_image, create_restricted_namespace, helm, try_helm
 from e2e.registry import addresses, stats, wait_for_ready
+from e2e.running_chart import ORDERS, Consumer, is_ready, pod_log, publish_orders
 from e2e.service import Service
 from e2e.workloads import DRILL, NAMESPACE, members, pod_ids
 from framework.kubernetes import items, kubectl, ready_set
 from framework.pages import Page
-from framework.process import TIMEOUT, cleanup, eventually
+from framework.process import TIMEOUT, eventually
 from framework.programs import ROOT, TESTS, build
 from framework.zookeeper import connect
 
 pytestmark = pytest.mark.long(name="chart")
 
-ORDERS = "/services/shop.orders"
 OWN = "/zoobridge/kubernetes"
 INVALID_RULE = {"config": {"rules": [{"formats": ["curator"], "names": ["{namspace}.*"]}]}}
-
-
-class Consumer:
-    """Reads the published endpoints without a pause. Neither they nor its session may change."""
-
-    def __init__(self, ready):
-        self.client = connect(Service(NAMESPACE, "zookeeper", "client").address, timeout=40)
-        eventually("the endpoints are published", lambda: addresses(self.client, ORDERS) == ready)
-        self.session, self.znodes = self.client.client_id[0], stats(self.client, ORDERS)
-        self.reads, self.stopped = [], False
-        cleanup.callback(setattr, self, "stopped", True)
-        threading.Thread(target=self.read, daemon=True).start()
-
-    def read(self):
-        while not self.stopped:
-            try:
-                znodes = stats(self.client, ORDERS)
-                self.reads.append(znodes == self.znodes)
-            except KazooException:
-                pass  # Its member is restarting.
-            time.sleep(0.1)
-
-    def is_undisturbed(self, after):
-        before = len(self.reads)
-        eventually(f"the consumer reads after {after}", lambda: len(self.reads) > before)
-        assert all(self.reads), f"{after}: the znodes changed"
-        assert eventually("it is connected", lambda: self.client.client_id)[0] == self.session, f"{after}: the session expired"
-
-
-def publish_orders():
-    kubectl("create", "namespace", "shop")
-    kubectl("create", "deployment", "orders", "--image=nginx", "--port=80", "--replicas=2", namespace="shop")
-    kubectl("expose", "deployment", "orders", namespace="shop")
-    kubectl("annotate", "service", "orders", "zoobridge.io/curator=shop.orders", namespace="shop")
-    return wait_for_ready("shop", "orders", "", 2)
-
-
-def pod_log(cluster):
-    """The output of all containers."""
-    return "".join(path.read_text(errors="replace") for path in cluster.glob("**/kubelet*.log"))
-
-
-def is_ready(pod):
-    return {"type": "Ready", "status": "True"}.items() <= next(
-        (one for one in pod["status"].get("conditions", []) if one["type"] == "Ready"), {}
-    ).items()
 
 
 def presented_certificates(directory):

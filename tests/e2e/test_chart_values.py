@@ -43,6 +43,8 @@ INVALID_VALUES = [
     ({"server": {"enabled": False, "tls": {"secretName": "a"}}, "config": EXTERNAL}, "server.tls.secretName: it has no effect"),
     ({"server": {"enabled": False}, "backup": {"enabled": True}, "config": EXTERNAL}, "backup.enabled: it has no effect"),
     ({"backup": {"schedule": "0 3 * * *"}}, "backup.schedule: it has no effect"),
+    ({"server": {"service": {"nodePort": 32181}}}, "server.service.nodePort: it has no effect"),
+    ({"podMonitor": {"interval": "30s"}}, "podMonitor.interval: it has no effect"),
     ({"backup": {"keep": 7}}, "backup.keep: it has no effect"),
     ({"alerts": {"runbookUrl": "https://wiki.example"}}, "alerts.runbookUrl: it has no effect"),
 ]
@@ -75,7 +77,8 @@ def test_invalid_value_is_refused_by_name(values, message):
 def test_rendering_is_repeatable_and_every_object_has_namespace_and_labels():
     documents = rendered({**ALL_OBJECTS, "commonLabels": {"team": "a"}, "commonAnnotations": {"owner": "b"}})
     assert documents == rendered({**ALL_OBJECTS, "commonLabels": {"team": "a"}, "commonAnnotations": {"owner": "b"}})
-    assert not [path for path in (CHART / "templates").iterdir() if "lookup " in path.read_text()]
+    readers = {path.name for path in (CHART / "templates").iterdir() if "lookup " in path.read_text()}
+    assert readers == {"_installed.tpl", "_upgrade.tpl"}
     for one in documents:
         metadata = one["metadata"]
         assert one["kind"] != "Secret"
@@ -147,6 +150,32 @@ def test_bridge_and_servers_have_separate_pod_settings():
         assert all(spec[key] == wanted[key] for key in ("nodeSelector", "affinity", "topologySpreadConstraints"))
         assert spec["priorityClassName"] == "high"
     assert "affinity" not in found["zoobridge-check"]["spec"]
+
+
+def test_usual_values():
+    names = {"hostAliases": [{"ip": "192.0.2.1", "hostnames": ["zk1"]}], "dnsConfig": {"searches": ["example"]}}
+    sidecar = {"name": "sidecar", "image": "sidecar"}
+    values = {**ALL_OBJECTS, **names, "replicaCount": 3, "imagePullSecrets": [{"name": "pull"}], "extraContainers": [sidecar]}
+    values |= {"serviceAccount": {"name": "own", "annotations": {"a": "b"}}, "podMonitor": {"enabled": True, "interval": "30s"}}
+    values |= {"server": {"service": {"type": "NodePort", "nodePort": 32181}}, "config": {"bindByLabel": True}}
+    documents = rendered(values)
+    specs = {app: template["spec"] for app, template in pods(documents).items()}
+    assert find(documents, "Deployment", "zoobridge")["spec"]["replicas"] == 3
+    assert all(spec["imagePullSecrets"] == [{"name": "pull"}] for spec in specs.values())
+    assert [app for app, spec in specs.items() if sidecar in spec["containers"]] == ["zoobridge"]
+    assert all(specs[app].items() >= names.items() for app in ("zoobridge", "zoobridge-test", "zoobridge-uninstall"))
+    assert find(documents, "ServiceAccount", "own")["metadata"]["annotations"] == {"a": "b"}
+    accounts = {subject["name"] for one in documents for subject in one.get("subjects", [])}
+    assert accounts == {spec.get("serviceAccountName") for spec in specs.values()} - {None} == {"own", "zoobridge-operator"}
+    assert find(documents, "Service", "zookeeper")["spec"]["ports"][0]["nodePort"] == 32181
+    assert {one["interval"] for one in find(documents, "PodMonitor", "zoobridge")["spec"]["podMetricsEndpoints"]} == {"30s"}
+
+    documents = rendered({**values, "rbac": {"create": False}, "serviceAccount": {"create": False, "name": "own"}})
+    assert not [one for one in documents if "Role" in one["kind"] or one["metadata"]["name"] == "own"]
+
+
+def test_rendered_manifests_warn_about_ignored_global_values():
+    assert "`global` are ignored" in helm("template", RELEASE, CHART, values={**PLAIN, "global": {"storageClass": "fast"}})
 
 
 def test_spread_constraint_without_a_selector_counts_the_pods_of_its_workload() -> None:

@@ -20,6 +20,12 @@
 {{- if not .Values.alerts.enabled }}
 {{- include "zoobridge.refuse" (list "alerts." (pick .Values.alerts "runbookUrl") "alerts.enabled is false") }}
 {{- end }}
+{{- if not .Values.podMonitor.enabled }}
+{{- include "zoobridge.refuse" (list "podMonitor." (pick .Values.podMonitor "interval") "podMonitor.enabled is false") }}
+{{- end }}
+{{- if eq (toString (.Values.serviceAccount).create) "false" }}
+{{- include "zoobridge.refuse" (list "serviceAccount." (pick .Values.serviceAccount "annotations") "serviceAccount.create is false") }}
+{{- end }}
 {{- if $server.enabled }}
 {{- include "zoobridge.checkServer" . }}
 {{- else }}
@@ -55,7 +61,7 @@
 {{- end }}
 {{- end }}
 {{- if not (dig "leaderElection" "enabled" true $config) }}
-{{- fail "config.leaderElection.enabled: remove it, since the chart runs two replicas" }}
+{{- fail "config.leaderElection.enabled: remove it, since the chart runs several replicas, at least during an upgrade" }}
 {{- end }}
 {{- range $section, $key := dict "http" "address" "leaderElection" "namespace" "sessions" "namespace" }}
 {{- if dig $section $key "" $config }}
@@ -98,7 +104,12 @@
 {{- include "zoobridge.refuse" (list "server.service." (pick $service "loadBalancerClass" "loadBalancerSourceRanges") "server.service.type is not LoadBalancer") }}
 {{- end }}
 {{- if eq ($service.type | default "ClusterIP") "ClusterIP" }}
-{{- include "zoobridge.refuse" (list "server.service." (pick $service "externalTrafficPolicy") "server.service.type is ClusterIP") }}
+{{- include "zoobridge.refuse" (list "server.service." (pick $service "externalTrafficPolicy" "nodePort" "tlsNodePort") "server.service.type is ClusterIP") }}
+{{- end }}
+{{- if $tls.only }}
+{{- include "zoobridge.refuse" (list "server.service." (pick $service "nodePort") "server.tls.only is true") }}
+{{- else if not $tls.secretName }}
+{{- include "zoobridge.refuse" (list "server.service." (pick $service "tlsNodePort") "server.tls.secretName is not set") }}
 {{- end }}
 {{- if eq (toString (.Values.networkPolicy).enabled) "false" }}
 {{- include "zoobridge.refuse" (list "server." (pick $server "clients") "networkPolicy.enabled is false") }}

@@ -1,11 +1,21 @@
 {{- /* What follows from the values. A template returns text, so lists are JSON. */}}
 
-{{- /*
-The values below `global`. Release 0.2 ignored them, and a StorageClass cannot change in an upgrade, so they apply only
-if `image` is a map, which 0.2 did not accept.
-*/}}
+{{- /* The values below `global`, if its registry and StorageClasses apply. */}}
 {{- define "zoobridge.global" -}}
-{{- and (kindIs "map" .Values.image) .Values.global | default dict | toJson }}
+{{- and .Values.global (include "zoobridge.usesGlobal" .) .Values.global | default dict | toJson }}
+{{- end }}
+
+{{- /* A warning if they are set and do not. */}}
+{{- define "zoobridge.ignoredGlobal" -}}
+{{- $global := .Values.global | default dict }}
+{{- if and (or $global.imageRegistry $global.storageClass $global.defaultStorageClass) (not (include "zoobridge.usesGlobal" .)) -}}
+The registry and the StorageClasses in `global` are ignored, as in earlier releases. To apply them, set image.repository instead of image.
+{{- end }}
+{{- end }}
+
+{{- /* Not empty if the chart creates roles and their bindings. */}}
+{{- define "zoobridge.createsRbac" -}}
+{{- if ne (toString (.Values.rbac).create) "false" }}yes{{ end }}
 {{- end }}
 
 {{- /* The Secrets with the sessions, one for each ensemble. */}}

@@ -15,6 +15,11 @@ templates read them as `(.Values.a).b`, and apply their defaults themselves.
 {{- .Values.server.fullnameOverride | default "zookeeper" }}
 {{- end }}
 
+{{- /* The name of the bridge's ServiceAccount. */}}
+{{- define "zoobridge.account" -}}
+{{- (.Values.serviceAccount).name | default (include "zoobridge.name" .) }}
+{{- end }}
+
 {{- /* The name of the Secret with the passwords; empty if they are disabled. */}}
 {{- define "zoobridge.passwords" -}}
 {{- if (.Values.passwords).enabled }}

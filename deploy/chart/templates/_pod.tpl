@@ -1,5 +1,5 @@
 {{- /*
-A pod template with one container. It takes:
+A pod template. It takes:
   root, component, app   the root context, and the labels app.kubernetes.io/component and app
   values                 the user's settings: the top level for the bridge, `server` for the servers
   container, spec        the fields that are specific to the workload
@@ -60,20 +60,20 @@ Files are annotations of the pod, not a ConfigMap. Each revision thus keeps its 
 {{- end }}
 {{- $_ := set $spec "topologySpreadConstraints" $spread }}
 {{- end }}
-{{- $placement := pick $values "nodeSelector" "tolerations" "affinity" "priorityClassName" "topologySpreadConstraints" | deepCopy }}
+{{- $placement := pick $values "nodeSelector" "tolerations" "affinity" "priorityClassName" "topologySpreadConstraints" "hostAliases" "dnsConfig" | deepCopy }}
 {{- /* A constraint without a selector would count no pods, and so have no effect. */}}
 {{- range $placement.topologySpreadConstraints }}{{ $_ := set . "labelSelector" (.labelSelector | default $selector) }}{{ end }}
 {{- range list $all.podSpec $placement }}
 {{- range $key, $value := . }}{{ if $value }}{{ $_ := set $spec $key $value }}{{ end }}{{ end }}
 {{- end }}
 {{- $_ := set $spec "securityContext" (mergeOverwrite $security (deepCopy (($all.podSpec).securityContext | default dict)) ($values.podSecurityContext | default dict)) }}
-{{- range (include "zoobridge.global" .root | fromJson).imagePullSecrets }}
+{{- range concat ($all.imagePullSecrets | default list) (($all.global).imagePullSecrets | default list) }}
 {{- $secret := kindIs "map" . | ternary . (dict "name" .) }}
 {{- $_ := set $spec "imagePullSecrets" (append ($spec.imagePullSecrets | default list) $secret | uniq) }}
 {{- end }}
 {{- $_ := set $spec "enableServiceLinks" false }}
 {{- if not $spec.serviceAccountName }}{{ $_ := set $spec "automountServiceAccountToken" false }}{{ end }}
-{{- $_ := set $spec "containers" (list $container) -}}
+{{- $_ := set $spec "containers" (prepend ($values.extraContainers | default list) $container) -}}
 
 metadata:
   labels: {{- mergeOverwrite (include "zoobridge.labels" . | fromYaml) ($values.podLabels | default dict) (dict "app" .app) | toYaml | nindent 4 }}
@@ -95,6 +95,9 @@ spec: {{- toYaml $spec | nindent 2 }}
 {{- with (.root.Values.global).imageRegistry | default $image.registry }}{{ . }}/{{ end }}
 {{- $image.repository }}:{{ $image.tag | default .root.Chart.AppVersion }}
 {{- with $image.digest }}@{{ . }}{{ end }}
+{{- else if and $text (include "zoobridge.global" .root | fromJson).imageRegistry }}
+{{- /* The first part of a name is a registry if it looks like a host. */}}
+{{- .root.Values.global.imageRegistry }}/{{ regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" $text "" }}
 {{- else }}
 {{- $text }}
 {{- end }}
@@ -150,7 +153,7 @@ A pod with the bridge's configuration and credentials: the bridge itself, or a J
 {{- if eq .component "bridge" }}
 {{- include "zoobridge.pod" (set (set . "app" $name) "values" $all.AsMap) }}
 {{- else }}
-{{- include "zoobridge.jobPod" (set . "values" (pick $all.AsMap "extraEnv" "extraVolumes" "extraVolumeMounts")) }}
+{{- include "zoobridge.jobPod" (set . "values" (pick $all.AsMap "extraEnv" "extraVolumes" "extraVolumeMounts" "hostAliases" "dnsConfig")) }}
 {{- end }}
 {{- end }}
 
@@ -183,6 +186,18 @@ A pod with the bridge's configuration and credentials: the bridge itself, or a J
 {{- $_ := set . "spec" (dict "terminationGracePeriodSeconds" 60 "volumes" .volumes) }}
 {{- $_ := set . "files" (dict "/etc/zookeeper/zoo.cfg" (include "zoobridge.zooCfg" (dict "root" .root "secure" true))) }}
 {{- include "zoobridge.pod" (set (set (set . "secrets" $secrets) "values" $server) "hasData" true) }}
+{{- end }}
+
+{{- /* The pod of a member. Its name says which member it is. */}}
+{{- define "zoobridge.memberPod" -}}
+{{- $server := .Values.server }}
+{{- $name := include "zoobridge.serverName" . }}
+{{- $args := list "server" "--config" "/etc/zookeeper/zoo.cfg" "--log-format" "json" "--set" "pod=$(ZOOBRIDGE_POD)" }}
+{{- $env := list
+  (dict "name" "MEMBERS" "value" (toString $server.members))
+  (dict "name" "ZOOBRIDGE_POD" "value" (printf "$(POD_NAME).%s-headless.$(NAMESPACE).svc:$(MEMBERS)" $name))
+  (dict "name" "ZOOBRIDGE_DIGEST_FILE" "value" "/data/superuser") }}
+{{- include "zoobridge.serverPod" (dict "root" . "component" "server" "app" $name "args" $args "env" $env) }}
 {{- end }}
 
 {{- /* The client ports, as a Service lists them. */}}

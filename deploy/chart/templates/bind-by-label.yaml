@@ -1,11 +1,13 @@
 {{- if .Values.config.bindByLabel }}
-{{- $account := include "zoobridge.name" . }}
-{{- $name := printf "%s-configmaps" .Release.Name }}
+{{- $account := include "zoobridge.account" . }}
+{{- $prefix := include "zoobridge.clusterName" . }}
+{{- $name := printf "%s-configmaps" $prefix }}
 {{- $metadata := include "zoobridge.metadata" (dict "root" . "name" $name "component" "bridge" "clusterWide" true) }}
 {{- $written := list }}
 {{- range .Values.config.bindings }}
 {{- if and .configMap (ne .direction "to-zookeeper") }}{{ $written = append $written (printf "%s/%s" .namespace .configMap) }}{{ end }}
 {{- end }}
+{{- if include "zoobridge.createsRbac" . }}
 # RBAC cannot select by label, so this covers all ConfigMaps. The admission policy limits the writes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -21,6 +23,7 @@ kind: ClusterRoleBinding
 metadata: {{- $metadata | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}}
 subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ .Release.Namespace | quote }}}]
+{{- end }}
 {{- if ne (toString .Values.configMapPolicy) "false" }}
 {{- if semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version }}
 {{- fail (printf "configMapPolicy: it needs Kubernetes 1.30, not %s; set it to false to let the bridge write every ConfigMap, or remove config.bindByLabel" .Capabilities.KubeVersion.Version) }}

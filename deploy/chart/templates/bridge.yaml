@@ -1,5 +1,7 @@
 {{- include "zoobridge.check" . }}
+{{- include "zoobridge.checkUpgrade" . }}
 {{- $name := include "zoobridge.name" . }}
+{{- $selector := include "zoobridge.selector" (dict "root" . "app" $name) }}
 {{- $metadata := include "zoobridge.metadata" (dict "root" . "name" $name "component" "bridge") }}
 {{- if .Values.reloadRules }}
 apiVersion: v1
@@ -10,12 +12,16 @@ data:
     {{- include "zoobridge.config" . | nindent 4 }}
 ---
 {{- end }}
-# One replica publishes, the other stands by.
+# One replica publishes, the others stand by.
+{{- with include "zoobridge.ignoredGlobal" . }}
+# {{ . }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
-metadata: {{- $metadata | nindent 2 }}
+{{- $annotations := and (include "zoobridge.usesGlobal" .) (dict "chart.zoobridge.io/uses-global" "true") }}
+metadata: {{- include "zoobridge.metadata" (dict "root" . "name" $name "component" "bridge" "annotations" $annotations) | nindent 2 }}
 spec:
-  replicas: 2
+  replicas: {{ .Values.replicaCount | default 2 }}
   # A bridge that ends at once, as with a mistake in its configuration, does not replace one that works.
   minReadySeconds: 10
   strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
@@ -29,7 +35,7 @@ spec:
       "ports" (list (dict "name" "http" "containerPort" 9464))
       "livenessProbe" (dict "httpGet" (dict "path" "/live" "port" "http") "periodSeconds" 10 "timeoutSeconds" 5)
       "readinessProbe" (dict "httpGet" (dict "path" "/ready" "port" "http") "periodSeconds" 2 "timeoutSeconds" 5) }}
-    {{- include "zoobridge.bridgePod" (dict "root" . "component" "bridge" "container" $container "spec" (dict "serviceAccountName" $name)) | nindent 4 }}
+    {{- include "zoobridge.bridgePod" (dict "root" . "component" "bridge" "container" $container "spec" (dict "serviceAccountName" (include "zoobridge.account" .))) | nindent 4 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -39,4 +45,4 @@ spec:
   # A pod that is not ready serves nobody: it must not hold up the drain of its node.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
-    matchLabels: {app: {{ $name }}}
+    matchLabels: {{ $selector }}

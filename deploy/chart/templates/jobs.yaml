@@ -1,11 +1,17 @@
 {{- /*
-A Job. Takes `root`, `component`, `pod`, `backoffLimit` and optionally `hook`.
+The name of a Job or a test pod. Takes `root`, `component`, `pod` and optionally `hook`.
 
-The template of a Job is immutable, and `helm template | kubectl apply` applies hooks like any other object. The name
-therefore ends in a hash of the template.
+Their pods are immutable, and `helm template | kubectl apply` applies hooks like any other object, so the name ends in a
+hash. If Helm runs the hook, the name is constant, so that each run deletes the previous one.
 */}}
+{{- define "zoobridge.jobName" -}}
+{{- include "zoobridge.name" .root }}-{{ .component }}
+{{- if not (and .hook (include "zoobridge.isConnected" .root)) }}-{{ sha256sum .pod | trunc 8 }}{{ end }}
+{{- end }}
+
+{{- /* A Job. Takes the same, and `backoffLimit`. */}}
 {{- define "zoobridge.job" -}}
-{{- $name := printf "%s-%s-%s" (include "zoobridge.name" .root) .component (sha256sum .pod | trunc 8) }}
+{{- $name := include "zoobridge.jobName" . }}
 {{- $hook := dict
   "helm.sh/hook" .hook
   "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded"
@@ -15,12 +21,15 @@ kind: Job
 metadata: {{- include "zoobridge.metadata" (dict "root" .root "name" $name "component" .component "annotations" (and .hook $hook)) | nindent 2 }}
 spec:
   backoffLimit: {{ .backoffLimit }}
+  {{- if .hook }}
+  ttlSecondsAfterFinished: 3600
+  {{- end }}
   template: {{- .pod | nindent 4 }}
 {{- end }}
 
-{{- $name := include "zoobridge.name" . }}
 {{- $server := .Values.server }}
-# Fails an upgrade, before anything changes, if a configuration is invalid or a voter would lose its pod.
+# Fails before anything changes if a configuration is invalid, a voter would lose its pod, or the servers would restart
+# while a voter is down.
 {{- $files := dict "/etc/zoobridge/zoobridge.yaml" (include "zoobridge.config" .) }}
 {{- $container := dict "args" (list "config" "check" "/etc/zoobridge/zoobridge.yaml") }}
 {{- if $server.enabled }}
@@ -33,22 +42,27 @@ spec:
   (dict "name" "ZOOBRIDGE_ZOO_CFG" "value" "/etc/zoobridge/zoo.cfg")
   (dict "name" "ZOOBRIDGE_HEADLESS_SERVICE" "value" $headless)
   (dict "name" "ZOOBRIDGE_REPLICAS" "value" ($server.replicas | default $server.members | toString))) }}
+{{- if and (include "zoobridge.restartsMembers" .) (not (include "zoobridge.isForced" .)) }}
+{{- $_ := set $container "env" (append $container.env (dict "name" "ZOOBRIDGE_RESTARTING_REVISION" "value" (toString .Release.Revision))) }}
+{{- end }}
+{{- /* A new ensemble has no members to ask. */}}
+{{- if and .Release.IsInstall (include "zoobridge.isConnected" .) }}{{ $_ := set $container "env" (slice $container.env 0 1) }}{{ end }}
 {{- end }}
 {{- $pod := include "zoobridge.jobPod" (dict "root" . "component" "check" "container" $container "files" $files) }}
-{{ include "zoobridge.job" (dict "root" . "component" "check" "pod" $pod "backoffLimit" 0 "hook" "pre-upgrade") }}
+{{ include "zoobridge.job" (dict "root" . "component" "check" "pod" $pod "backoffLimit" 0 "hook" "pre-install,pre-upgrade") }}
 ---
 # For `helm test`. Its option --logs needs a Pod, not a Job, and one that still exists.
-{{- $pod = include "zoobridge.bridgePod" (dict "root" . "component" "test" "container" (dict "args" (list "doctor")) "spec" (dict "serviceAccountName" $name)) }}
+{{- $pod = include "zoobridge.bridgePod" (dict "root" . "component" "test" "container" (dict "args" (list "doctor")) "spec" (dict "serviceAccountName" (include "zoobridge.account" .))) }}
 {{- $test := fromYaml $pod }}
 {{- $annotations := merge (dict "helm.sh/hook" "test") ($test.metadata.annotations | default dict) }}
 apiVersion: v1
 kind: Pod
-metadata: {{- include "zoobridge.metadata" (dict "root" . "name" (printf "%s-test-%s" $name (sha256sum $pod | trunc 8)) "component" "test" "labels" $test.metadata.labels "annotations" $annotations) | nindent 2 }}
+metadata: {{- include "zoobridge.metadata" (dict "root" . "name" (include "zoobridge.jobName" (dict "root" . "component" "test" "pod" $pod "hook" "test")) "component" "test" "labels" $test.metadata.labels "annotations" $annotations) | nindent 2 }}
 spec: {{- toYaml $test.spec | nindent 2 }}
 {{- if and (.Values.passwords).enabled (not .Values.passwords.existingSecret) }}
 ---
 # Creates the Secret with the passwords, unless it exists. Pods that mount it wait for that.
 {{- $container = dict "args" (list "config" "passwords" (include "zoobridge.passwords" .)) }}
-{{- $pod = include "zoobridge.jobPod" (dict "root" . "component" "passwords" "container" $container "spec" (dict "serviceAccountName" $name)) }}
+{{- $pod = include "zoobridge.jobPod" (dict "root" . "component" "passwords" "container" $container "spec" (dict "serviceAccountName" (include "zoobridge.account" .))) }}
 {{ include "zoobridge.job" (dict "root" . "component" "passwords" "pod" $pod "backoffLimit" 6) }}
 {{- end }}

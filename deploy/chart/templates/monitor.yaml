@@ -6,8 +6,17 @@ kind: PodMonitor
 metadata: {{- include "zoobridge.metadata" (dict "root" . "name" $name "component" "monitoring" "labels" .Values.podMonitor.labels) | nindent 2 }}
 spec:
   selector:
+    {{- with include "zoobridge.releaseSelector" . | fromJson }}
+    matchLabels: {{ toJson . }}
+    {{- end }}
     matchExpressions: [{key: app, operator: In, values: [{{ $name }}, {{ $server }}, {{ $server }}-observer]}]
-  podMetricsEndpoints: [{port: http}, {port: metrics}]
+  podMetricsEndpoints:
+    {{- range list "http" "metrics" }}
+    - port: {{ . }}
+      {{- with $.Values.podMonitor.interval }}
+      interval: {{ . }}
+      {{- end }}
+    {{- end }}
 {{- end }}
 {{- if .Values.alerts.enabled }}
 ---

@@ -1,12 +1,13 @@
 {{- if ne (toString (.Values.networkPolicy).enabled) "false" }}
 {{- $name := include "zoobridge.name" . }}
 {{- $server := include "zoobridge.serverName" . }}
+{{- $release := include "zoobridge.releaseSelector" . | fromJson }}
 # The bridge serves only metrics and its probes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {{- include "zoobridge.metadata" (dict "root" . "name" $name "component" "bridge") | nindent 2 }}
 spec:
-  podSelector: {matchLabels: {app: {{ $name }}}}
+  podSelector: {matchLabels: {{ merge (dict "app" $name) $release | toJson }}}
   policyTypes: [Ingress]
   ingress:
     - ports: [{port: http}]
@@ -18,7 +19,11 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {{- include "zoobridge.metadata" (dict "root" . "name" $server "component" "server") | nindent 2 }}
 spec:
-  podSelector: &members {matchExpressions: [{key: app, operator: In, values: [{{ $server }}, {{ $server }}-observer]}]}
+  podSelector: &members
+    {{- with $release }}
+    matchLabels: {{ toJson . }}
+    {{- end }}
+    matchExpressions: [{key: app, operator: In, values: [{{ $server }}, {{ $server }}-observer]}]
   policyTypes: [Ingress]
   ingress:
     # Without passwords or certificates, a program that connects to the ports for members can change all data.
@@ -35,6 +40,9 @@ spec:
     - ports: [{port: client}, {port: client-tls}]
       from:
         - podSelector:
+            {{- with $release }}
+            matchLabels: {{ toJson . }}
+            {{- end }}
             matchExpressions:
               - key: app
                 operator: In

@@ -1,12 +1,13 @@
 {{- if and .Values.server.enabled .Values.server.observers.enabled }}
 {{- $members := include "zoobridge.serverName" . }}
 {{- $name := printf "%s-observer" $members }}
+{{- $selector := include "zoobridge.selector" (dict "root" . "app" $name) }}
 {{- $metadata := include "zoobridge.metadata" (dict "root" . "name" $name "component" "observer") }}
 apiVersion: v1
 kind: Service
 metadata: {{- $metadata | nindent 2 }}
 spec:
-  selector: {app: {{ $name }}}
+  selector: {{ $selector }}
   ports: {{ include "zoobridge.clientPorts" . }}
 ---
 # Servers that follow the ensemble without a vote, as many as their clients need. docs/server/autoscaling.md explains it.
@@ -52,5 +53,5 @@ spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
-    matchLabels: {app: {{ $name }}}
+    matchLabels: {{ $selector }}
 {{- end }}

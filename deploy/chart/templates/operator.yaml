@@ -1,13 +1,15 @@
 {{- if .Values.operator }}
+{{- $prefix := include "zoobridge.clusterName" . }}
 {{- $name := printf "%s-operator" (include "zoobridge.name" .) }}
 # An account for the operators' tools. To give people the same rights, bind these roles to them.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $name "component" "operator") | nindent 2 }}
+{{- if include "zoobridge.createsRbac" . }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator" $.Release.Name) "component" "operator" "clusterWide" true) | nindent 2 }}
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator" $prefix) "component" "operator" "clusterWide" true) | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [services], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
@@ -26,8 +28,8 @@ rules:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator" $.Release.Name) "component" "operator" "clusterWide" true) | nindent 2 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ .Release.Name }}-operator}
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator" $prefix) "component" "operator" "clusterWide" true) | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $prefix }}-operator}
 subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -47,13 +49,13 @@ subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Name
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator-binding-%s" $.Release.Name $binding.name) "component" "operator" "namespace" $binding.namespace) | nindent 2 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $.Release.Name }}-operator-binding-{{ $binding.name }}}
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator-binding-%s" $prefix $binding.name) "component" "operator" "namespace" $binding.namespace) | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $prefix }}-operator-binding-{{ $binding.name }}}
 subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.Release.Namespace | quote }}}]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator-binding-%s" $.Release.Name $binding.name) "component" "operator" "namespace" $binding.namespace) | nindent 2 }}
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator-binding-%s" $prefix $binding.name) "component" "operator" "namespace" $binding.namespace) | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [{{ $binding.secret | empty | ternary "configmaps" "secrets" }}], resourceNames: [{{ $binding.secret | default $binding.configMap | quote }}], verbs: [get]}
 {{- end }}
@@ -61,16 +63,17 @@ rules:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator-imports" $.Release.Name) "component" "operator" "namespace" $namespace) | nindent 2 }}
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator-imports" $prefix) "component" "operator" "namespace" $namespace) | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [services], verbs: [delete]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [delete]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator-imports" $.Release.Name) "component" "operator" "namespace" $namespace) | nindent 2 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $.Release.Name }}-operator-imports}
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator-imports" $prefix) "component" "operator" "namespace" $namespace) | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $prefix }}-operator-imports}
 subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.Release.Namespace | quote }}}]
+{{- end }}
 {{- end }}
 ---
 # The template for `kubectl create job --from=cronjob/zoobridge-uninstall`. It never runs by itself: it is suspended,

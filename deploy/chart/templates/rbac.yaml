@@ -1,12 +1,17 @@
+{{- $prefix := include "zoobridge.clusterName" . }}
 {{- $name := include "zoobridge.name" . }}
-# What the bridge may do. docs/operations/deployment.md says what each right is for.
+{{- $account := include "zoobridge.account" . }}
+{{- if ne (toString (.Values.serviceAccount).create) "false" }}
 apiVersion: v1
 kind: ServiceAccount
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $name "component" "bridge") | nindent 2 }}
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $account "component" "bridge" "annotations" (.Values.serviceAccount).annotations) | nindent 2 }}
+{{- end }}
+{{- if include "zoobridge.createsRbac" . }}
 ---
+# What the bridge may do. docs/operations/deployment.md says what each right is for.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $.Release.Name "component" "bridge" "clusterWide" true) | nindent 2 }}
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $prefix "component" "bridge" "clusterWide" true) | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [services], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
@@ -27,9 +32,9 @@ rules:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $.Release.Name "component" "bridge" "clusterWide" true) | nindent 2 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ .Release.Name }}}
-subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}]
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $prefix "component" "bridge" "clusterWide" true) | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $prefix }}}
+subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ .Release.Namespace | quote }}}]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -45,12 +50,12 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $name "component" "bridge") | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
-subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}]
+subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ .Release.Namespace | quote }}}]
 {{- range $binding := include "zoobridge.bindingsWithRoles" . | fromJsonArray }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-binding-%s" $.Release.Name $binding.name) "component" "bridge" "namespace" $binding.namespace) | nindent 2 }}
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-binding-%s" $prefix $binding.name) "component" "bridge" "namespace" $binding.namespace) | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [{{ $binding.secret | empty | ternary "configmaps" "secrets" }}], resourceNames: [{{ $binding.secret | default $binding.configMap | quote }}], verbs: [get, list, watch{{ if ne $binding.direction "to-zookeeper" }}, patch{{ end }}]}
   {{- if and $binding.configMap (ne $binding.direction "to-zookeeper") }}
@@ -59,15 +64,15 @@ rules:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-binding-%s" $.Release.Name $binding.name) "component" "bridge" "namespace" $binding.namespace) | nindent 2 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $.Release.Name }}-binding-{{ $binding.name }}}
-subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.Release.Namespace | quote }}}]
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-binding-%s" $prefix $binding.name) "component" "bridge" "namespace" $binding.namespace) | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $prefix }}-binding-{{ $binding.name }}}
+subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ $.Release.Namespace | quote }}}]
 {{- end }}
 {{- range $namespace := include "zoobridge.importNamespaces" . | fromJsonArray }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-imports" $.Release.Name) "component" "bridge" "namespace" $namespace) | nindent 2 }}
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-imports" $prefix) "component" "bridge" "namespace" $namespace) | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [services], verbs: [create, patch, delete]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [create, patch, delete]}
@@ -77,7 +82,8 @@ rules:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-imports" $.Release.Name) "component" "bridge" "namespace" $namespace) | nindent 2 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $.Release.Name }}-imports}
-subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.Release.Namespace | quote }}}]
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-imports" $prefix) "component" "bridge" "namespace" $namespace) | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $prefix }}-imports}
+subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ $.Release.Namespace | quote }}}]
+{{- end }}
 {{- end }}

@@ -12,7 +12,7 @@ spec:
     matchLabels: {app: zoobridge}
   template:
     metadata:
-      labels: {app: zoobridge}
+      labels: {app: zoobridge, app.kubernetes.io/part-of: zoobridge}
     spec:
       serviceAccountName: zoobridge
       # Services of this namespace, imported ones too, must not become environment variables of the bridge.

@@ -5,7 +5,7 @@ metadata:
 spec:
   replicas: 3
   # All start at once: the first one alone is no quorum, so it would never be ready, and the second would wait for it.
-  # An update still goes member by member. A member is ready when it follows or leads, so the next one waits for that.
+  # An update still goes member by member, but starts even if one is down; see docs/operations/upgrade.md.
   podManagementPolicy: Parallel
   template:
     spec:

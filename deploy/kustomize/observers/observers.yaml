@@ -18,7 +18,7 @@ spec:
     matchLabels: {app: zookeeper-observer}
   template:
     metadata:
-      labels: {app: zookeeper-observer}
+      labels: {app: zookeeper-observer, app.kubernetes.io/part-of: zoobridge}
       # Its data are a copy, so they do not keep a node alive.
       annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "true"}
     spec:

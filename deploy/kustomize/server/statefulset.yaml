@@ -33,7 +33,7 @@ spec:
     matchLabels: {app: zookeeper}
   template:
     metadata:
-      labels: {app: zookeeper}
+      labels: {app: zookeeper, app.kubernetes.io/part-of: zoobridge}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

@@ -1,0 +1,131 @@
+{{- /*
+Refuses an upgrade that endangers the running installation.
+
+These checks are not left to the hook: a failure here records no revision, so `--rollback-on-failure` rolls nothing back.
+Each of the templates that it includes prints one line for each risk.
+*/}}
+{{- define "zoobridge.checkUpgrade" -}}
+{{- if and .Release.IsUpgrade (not (include "zoobridge.isForced" .)) }}
+{{- $message := "" }}
+{{- with print (include "zoobridge.droppedNames" .) (include "zoobridge.droppedFromBridge" .) (include "zoobridge.droppedFromServers" .) }}
+{{- $message = printf "\nThe new values lack settings of the running installation:%s\nPass all your values files, or --reset-then-reuse-values." . }}
+{{- end }}
+{{- with include "zoobridge.votersDown" . }}
+{{- $message = printf "%s\nThe servers would restart while voters are down:%s\nRepair them first, or the ensemble can lose its majority." $message . }}
+{{- end }}
+{{- if $message }}
+{{- fail (printf "nothing was changed.%s\nTo upgrade anyway, add --set forceRevision=%d" $message .Release.Revision) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The override names a revision, so that it has no effect when a later upgrade reuses the values. */}}
+{{- define "zoobridge.isForced" -}}
+{{- if eq (int .Values.forceRevision) .Release.Revision }}yes{{ end }}
+{{- end }}
+
+{{- /* A workload that returned to its default name would replace the running one. */}}
+{{- define "zoobridge.droppedNames" -}}
+{{- $defaults := list }}
+{{- if not (or .Values.fullnameOverride .Values.nameOverride) }}
+{{- $defaults = append $defaults (dict "kind" "Deployment" "component" "bridge" "name" "zoobridge" "value" "fullnameOverride") }}
+{{- end }}
+{{- if and .Values.server.enabled (not .Values.server.fullnameOverride) }}
+{{- $defaults = append $defaults (dict "kind" "StatefulSet" "component" "server" "name" "zookeeper" "value" "server.fullnameOverride") }}
+{{- end }}
+{{- range $default := $defaults }}
+{{- if not (lookup "apps/v1" .kind $.Release.Namespace .name) }}
+{{- range (lookup "apps/v1" .kind $.Release.Namespace "").items }}
+{{- if and
+  (eq (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name)
+  (eq (dig "labels" "app.kubernetes.io/component" "" .metadata) $default.component)
+  (regexMatch (printf "^%s-[0-9]" $.Chart.Name) (dig "labels" "helm.sh/chart" "" .metadata)) }}
+  - {{ $default.value }}: {{ .metadata.name }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "zoobridge.droppedFromBridge" -}}
+{{- with lookup "apps/v1" "Deployment" .Release.Namespace (include "zoobridge.name" .) }}
+{{- $old := include "zoobridge.installedFile" (dict "workload" . "file" "zoobridge.yaml") | fromYaml }}
+{{- $new := include "zoobridge.config" $ | fromYaml }}
+{{- $before := $old.zookeeper | default dict }}
+{{- $isBundled := regexMatch (printf "^%s(-headless)?(\\.%s(\\.svc[^:,]*)?)?:2[12]81$" (include "zoobridge.serverName" $) $.Release.Namespace) ($before.connect | default "") }}
+{{- if and $before.connect (not ($.Values.config.zookeeper).connect) (not $isBundled) }}
+  - config.zookeeper.connect: {{ $before.connect }}
+{{- end }}
+{{- if and (ne ($old.cluster | default "kubernetes") "kubernetes") (not $new.cluster) }}
+  - config.cluster: {{ $old.cluster }}
+{{- end }}
+{{- /* To remove an ensemble on purpose, one stops the bridge first. */}}
+{{- if and $old.ensembles (not (hasKey $new "ensembles")) .spec.replicas }}
+  - config.ensembles
+{{- end }}
+{{- range $key, $what := dict
+  "digestFile" "the bridge's password (passwords.enabled or config.zookeeper.digestFile)"
+  "saslFile" "the bridge's SASL user (config.zookeeper.saslFile)"
+  "tls" "the bridge's TLS (server.tls or config.zookeeper.tls)" }}
+{{- if and (not (kindIs "invalid" (index $before $key))) (not (hasKey $new.zookeeper $key)) }}
+  - {{ $what }}
+{{- end }}
+{{- end }}
+{{- if and ($before.tls).certFile (not ($new.zookeeper.tls).certFile) }}
+  - the bridge's certificate (server.tls.bridgeSecretName or config.zookeeper.tls.certFile)
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* A key that the new values switch off explicitly, as the mode `accept` does, is not dropped. */}}
+{{- define "zoobridge.droppedFromServers" -}}
+{{- $name := include "zoobridge.serverName" . }}
+{{- with and .Values.server.enabled (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
+{{- $old := include "zoobridge.installedFile" (dict "workload" . "file" "zoo.cfg") }}
+{{- $new := include "zoobridge.zooCfg" (dict "root" $ "secure" true) }}
+{{- if not (or ($.Values.server.tls).clientAuth (get ($.Values.server.config | default dict) "ssl.clientAuth")) }}
+{{- $new = replace "ssl.clientAuth=none" "" $new }}
+{{- end }}
+{{- range $key, $what := dict
+  "secureClientPort" "TLS for clients (server.tls)"
+  "ssl.clientAuth" "client certificates (server.tls.clientAuth)"
+  "sslQuorum" "TLS between members (server.quorumTls)"
+  "quorum.auth.learnerRequireSasl" "the members' password (passwords.enabled)"
+  "java.security.auth.login.config" "SASL for clients (server.sasl)"
+  "sessionRequireClientSASLAuth" "sessionRequireClientSASLAuth (server.config)"
+  "enforce.auth.enabled" "enforce.auth.enabled (server.config)" }}
+{{- $line := printf "(?m)^%s=" (regexQuoteMeta $key) }}
+{{- if and (regexMatch $line $old) (not (regexMatch (print $line "(false|none)$") $old)) (not (regexMatch $line $new)) }}
+  - {{ $what }}
+{{- end }}
+{{- end }}
+{{- $ports := dig "spec" "ports" list (lookup "v1" "Service" $.Release.Namespace $name) }}
+{{- if and (eq (len $ports) 1) (eq (first $ports).name "client-tls") (not ($.Values.server.tls).only) }}
+  - server.tls.only
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /*
+The first voters whose pods are not ready. The hook asks the ensemble itself, so it also finds voters that were added
+later, and failures that Kubernetes has not noticed yet. If no pod is ready, there is no majority to lose.
+*/}}
+{{- define "zoobridge.votersDown" -}}
+{{- if include "zoobridge.restartsMembers" . }}
+{{- $name := include "zoobridge.serverName" . }}
+{{- $replicas := dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
+{{- $count := min $replicas .Values.server.members | int }}
+{{- $down := list }}
+{{- range until $count }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .) }}
+{{- $isReady := false }}
+{{- range dig "status" "conditions" list $pod }}{{ if eq .type "Ready" }}{{ $isReady = eq .status "True" }}{{ end }}{{ end }}
+{{- if or (not $isReady) $pod.metadata.deletionTimestamp }}{{ $down = append $down . }}{{ end }}
+{{- end }}
+{{- if lt (len $down) $count }}
+{{- range $down }}
+  - {{ $name }}-{{ . }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,98 @@
+"""What the chart concludes from the objects in the cluster. No container runs."""
+
+import json
+import re
+
+import pytest
+
+from e2e.chart import CHART, RELEASE, RELEASE_0_3, chart_at, helm, try_helm
+from e2e.workloads import NAMESPACE
+from framework.kubernetes import can_i, kubectl, ready_set
+from framework.process import eventually
+
+PLAIN = {"image": "registry.example/zoobridge:1"}
+INSTALL = ("install", RELEASE, CHART, "--create-namespace", "--no-hooks")
+UPGRADE = ("upgrade", RELEASE, CHART, "--no-hooks")
+
+
+def refusal(*arguments, values=PLAIN, namespace=NAMESPACE):
+    """A refusal must record no revision, to which Helm could roll back."""
+    history = helm("history", RELEASE, namespace=namespace)
+    done = try_helm(*UPGRADE, "--rollback-on-failure", *arguments, values=values, namespace=namespace)
+    assert done.returncode != 0 and helm("history", RELEASE, namespace=namespace) == history, done
+    return done.stderr
+
+
+def test_upgrade_refuses_dropped_values_and_a_restart_while_a_voter_is_down(cluster):
+    secret = {"secretName": "secret"}
+    tls = {**secret, "clientAuth": "need", "bridgeSecretName": "secret", "only": True}
+    helm(*INSTALL, values={**PLAIN, "passwords": {"enabled": True}, "server": {"tls": tls, "quorumTls": secret, "sasl": secret}})
+    error = refusal()
+    for dropped in (
+        "digestFile",
+        "members' password",
+        "(server.tls)",
+        "clientAuth",
+        "certFile",
+        "tls.only",
+        "quorumTls",
+        "server.sasl",
+    ):
+        assert dropped in error
+    assert "Grow a volume" in refusal("--reuse-values", "--set=server.storage=20Gi")
+
+    eventually("all servers are ready", lambda: len(ready_set(NAMESPACE, "zookeeper")) == 3)
+    kubectl("annotate", "pod", "zookeeper-0", "controlplane.test/ready=false", namespace=NAMESPACE)
+    eventually("one is down", lambda: len(ready_set(NAMESPACE, "zookeeper")) == 2)
+    helm(*UPGRADE, "--reuse-values", "--set=replicaCount=3,server.storage=10240Mi")
+    # The restarted pod stays unready, which stops the rollout.
+    change = {"server": {"podAnnotations": {"controlplane.test/ready": "false"}}}
+    error = refusal("--reuse-values", values=change)
+    assert "voters are down:\n  - zookeeper-0\n" in error
+    helm(*UPGRADE, "--reuse-values", *re.search(r"--set \S+", error)[0].split(), values=change)
+    assert "voters are down" in refusal("--reuse-values", "--set=image=other")
+
+
+@pytest.mark.long(name="chart")
+def test_releases_of_one_name_keep_their_ensembles_and_object_names(cluster):
+    config = {
+        "cluster": "shop",
+        "zookeeper": {"connect": "zk:2181"},
+        "ensembles": [{"name": "b", "zookeeper": {"connect": "b:2181"}}],
+    }
+    external = {"server": {"enabled": False}, "config": config}
+    lost = ["connect: zk:2181", "cluster: shop", "config.ensembles"]
+    cases = {
+        "external": (external, lost),
+        "reloading": ({**external, "reloadRules": True}, lost),
+        "renamed": (
+            {"fullnameOverride": "a", "server": {"fullnameOverride": "b"}},
+            ["- fullnameOverride: a", "server.fullnameOverride: b"],
+        ),
+    }
+    for namespace, (values, reasons) in cases.items():
+        helm(*INSTALL, values={**PLAIN, **values}, namespace=namespace)
+        error = refusal(namespace=namespace)
+        assert all(reason in error for reason in reasons), error
+        helm(*UPGRADE, "--reset-then-reuse-values", values=PLAIN, namespace=namespace)
+    assert all(can_i("zoobridge", namespace, "list", "services", "-A") for namespace in ("external", "reloading"))
+
+
+@pytest.mark.long(name="chart")
+def test_global_values_apply_to_a_new_installation_and_change_no_existing_claim(cluster, tmp_path):
+    values = {**PLAIN, "global": {"storageClass": "fast", "imageRegistry": "mirror.example"}}
+
+    def image_and_class(namespace):
+        kubectl("rollout", "status", "statefulset/zookeeper", namespace=namespace)
+        spec = json.loads(kubectl("get", "statefulset/zookeeper", "-o=json", namespace=namespace))["spec"]
+        return spec["template"]["spec"]["containers"][0]["image"], spec["volumeClaimTemplates"][0]["spec"].get("storageClassName")
+
+    helm("install", RELEASE, chart_at(RELEASE_0_3, tmp_path), "--create-namespace", values=values, namespace="old")
+    assert image_and_class("old") == (PLAIN["image"], None)
+    assert "`global` are ignored" in helm(*UPGRADE, values=values, namespace="old")
+    assert image_and_class("old") == (PLAIN["image"], None)
+    helm(*UPGRADE, values={**values, "image": {"repository": "zoobridge", "tag": "1"}}, namespace="old")
+    assert image_and_class("old") == ("mirror.example/zoobridge:1", None)
+    for command in (INSTALL, UPGRADE):
+        helm(*command, values=values, namespace="new")
+        assert image_and_class("new") == ("mirror.example/zoobridge:1", "fast")

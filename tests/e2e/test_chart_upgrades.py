@@ -1,0 +1,204 @@
+"""Upgrades, their accidents and the loss of the cluster, with running pods and a reading consumer."""
+
+import json
+import os
+import re
+import shutil
+import signal
+
+import pytest
+
+from e2e import pages
+from e2e.chart import CHART, RELEASE, RELEASE_0_2, RELEASE_0_3, chart_at, chart_image, create_restricted_namespace, helm, try_helm
+from e2e.prometheus import scrape
+from e2e.running_chart import Consumer, is_ready, pod_log, publish_orders
+from e2e.workloads import DRILL, NAMESPACE, members, pod_ids
+from framework.kubernetes import items, kubectl
+from framework.process import TIMEOUT, attempt, eventually, run
+from framework.programs import ROOT, TESTS, build, kubernetes_program
+from framework.zookeeper import connect
+
+pytestmark = pytest.mark.long(name="chart")
+
+TAG = "0.4.0-dev"
+SECURE = {"passwords": {"enabled": True}}
+UPGRADE = ("upgrade", RELEASE, CHART, "--reset-then-reuse-values")
+
+
+def pod(name):
+    return next((one for one in items("pods", NAMESPACE) if one["metadata"]["name"] == name), None)
+
+
+def signal_container(name, how):
+    for pid in run("ip", "netns", "pids", f"zb-{pod(name)['metadata']['uid'][:8]}").split():
+        os.kill(int(pid), how)
+
+
+def ready_bridges():
+    return {one["metadata"]["name"] for one in items("pods", NAMESPACE, "app=zoobridge") if is_ready(one)}
+
+
+def override(done):
+    """The option that a refusal prints."""
+    assert done.returncode != 0, done
+    return re.search(r"--set forceRevision=\d+", done.stderr)[0].split()
+
+
+def tool(*arguments):
+    return attempt(kubernetes_program("kubectl"), "-n", NAMESPACE, "exec", "deploy/zoobridge", "--", "zoobridge", *arguments).stdout
+
+
+@pytest.mark.parametrize(
+    ("release", "commit", "values"), [("0.2", RELEASE_0_2, {}), ("0.3", RELEASE_0_3, SECURE)], ids=["0.2", "0.3"]
+)
+def test_upgrade_guide(zoobridge, cluster, page, tmp_path, release, commit, values):
+    old = chart_image(cluster, build(TESTS / "releases/build", release), release)
+    new = chart_image(cluster, zoobridge, TAG)
+    create_restricted_namespace()
+    helm("install", RELEASE, chart_at(commit, tmp_path), "--wait", values={**values, "image": old})
+    consumer = Consumer(publish_orders())
+    guide = page(pages.UPGRADE)
+    if values:
+        guide.run("If the upgrade is refused")
+    for section in ("Without Helm's checks", "Upgrade from 0.2" if release == "0.2" else "Back up", "Upgrade"):
+        guide.run(section)
+    assert {one["spec"]["containers"][0]["image"] for one in items("pods", NAMESPACE) if is_ready(one)} == {new}
+    consumer.is_undisturbed("the upgrade")
+
+    def are_narrow():
+        return {"app.kubernetes.io/instance" in one["spec"]["selector"] for one in items("services", NAMESPACE)}
+
+    assert are_narrow() == {release != "0.2"}
+    before = pod_ids(NAMESPACE), ready_bridges()
+    guide.run("Upgrade")
+    assert are_narrow() == {True} and (pod_ids(NAMESPACE), ready_bridges()) == before
+    consumer.is_undisturbed("its repetition")
+
+
+def test_dropped_values_and_lost_passwords_beside_another_zookeeper(zoobridge, cluster, page):
+    image = chart_image(cluster, zoobridge, TAG)
+    kubectl("create", "namespace", NAMESPACE)
+    container = {"name": "server", "image": image, "ports": [{"name": "client", "containerPort": 2181}]}
+    container["args"] = ["server", "--set=dataDir=/tmp/kafka", "--set=clientPort=2181"]
+    spec = {"securityContext": {"runAsUser": 65532, "runAsGroup": 65532}, "containers": [container]}
+    foreign = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": "kafka-zookeeper-0", "labels": {"app": "zookeeper"}},
+        "spec": spec,
+    }
+    eventually("pods can be created", lambda: items("serviceaccounts", NAMESPACE))
+    kubectl("create", "-f-", namespace=NAMESPACE, stdin=json.dumps(foreign))
+
+    install = ("upgrade", "--install", RELEASE, CHART, "--wait")
+    error = try_helm(
+        *install, values={"image": image, "config": {"rules": [{"formats": ["curator"], "names": ["{namspace}.*"]}]}}
+    ).stderr
+    assert "pre-install" in error and "namspace" in error, error
+    assert "namspace" in kubectl("logs", "job/zoobridge-check", namespace=NAMESPACE)
+    helm(*install, values={**SECURE, "image": image})
+    eventually("no pod of the hook is left", lambda: not items("pods", NAMESPACE, "app=zoobridge-check"))
+    consumer = Consumer(publish_orders())
+    address = f"{pod('kafka-zookeeper-0')['status']['podIP']}:2181"
+    assert address not in members() and connect(address).get_children("/") == ["zookeeper"]
+    assert kubectl("get", "pdb/zookeeper", "-o=jsonpath={.status.currentHealthy}", namespace=NAMESPACE) == "3"
+
+    def rollout_stops(start):
+        working = ready_bridges()
+        refusals = pod_log(cluster).count("give it the leader's identity")
+        start()
+        eventually("a new replica names the cause", lambda: pod_log(cluster).count("give it the leader's identity") > refusals)
+        rollout = ("-n", NAMESPACE, "rollout", "status", "deployment/zoobridge", "--timeout=20s")
+        assert attempt(kubernetes_program("kubectl"), *rollout).returncode != 0 and ready_bridges() == working
+        consumer.is_undisturbed("a rollout without the identity")
+
+    dropping = ("upgrade", RELEASE, CHART, f"--set=image={image}")
+    rollout_stops(lambda: helm(*dropping, *override(try_helm(*dropping))))
+    helm(*UPGRADE, "--wait", *override(try_helm(*UPGRADE, values=SECURE)), values=SECURE)
+    consumer.is_undisturbed("the repair")
+
+    guide = page(pages.CLUSTER_LOSS)
+    guide.run("Prepare now")
+    kubectl("delete", "secret", "zoobridge-passwords", namespace=NAMESPACE)
+    rollout_stops(lambda: helm(*UPGRADE, "--set=jobs.podLabels.run=second,podLabels.run=second"))
+    guide.run_block("sh", "", re.search("`(kubectl [^`]* replace [^`]*)`", (ROOT / pages.SECURE).read_text())[1])
+    kubectl("delete", "pod", "-l", "app=zoobridge,run=second", namespace=NAMESPACE)
+    kubectl("rollout", "status", "deployment/zoobridge", f"--timeout={TIMEOUT}s", namespace=NAMESPACE)
+    consumer.is_undisturbed("the restored passwords")
+
+
+def test_upgrade_while_a_voter_is_down(zoobridge, cluster, page):
+    helm(
+        "install", RELEASE, CHART, "--create-namespace", "--wait", values={**SECURE, "image": chart_image(cluster, zoobridge, TAG)}
+    )
+    consumer = Consumer(publish_orders())
+    servers = pod_ids(NAMESPACE)
+    claim = kubectl("get", "pvc/data-zookeeper-0", "-o=jsonpath={.metadata.uid}", namespace=NAMESPACE)
+    data = cluster / "volumes" / claim / "version-2"
+    mode = data.stat().st_mode
+    data.chmod(0)
+    signal_container("zookeeper-0", signal.SIGKILL)
+    eventually("it is in a crash loop", lambda: pod("zookeeper-0")["status"]["containerStatuses"][0]["restartCount"] > 1)
+
+    error = try_helm(*UPGRADE, "--rollback-on-failure", "--set=server.tls.secretName=missing").stderr
+    assert "voters are down:\n  - zookeeper-0\n" in error, error
+    guide = page(pages.UPGRADE)
+    [(_, _, check)] = guide.blocks("Without Helm's checks")
+    guide.run_block("sh", "exit 1", check)
+    helm(*UPGRADE, "--set=replicaCount=3")
+    data.chmod(mode)
+    eventually("its next restart succeeds", lambda: len(members()) == 3)
+    assert pod_ids(NAMESPACE) == servers
+    consumer.is_undisturbed("the refused upgrade")
+
+
+def test_hook_finds_an_added_voter_that_is_down_although_clients_need_sasl(zoobridge, cluster):
+    values = {"image": chart_image(cluster, zoobridge, TAG), "replicaCount": 1, "server": {"replicas": 4}}
+    helm("install", RELEASE, CHART, "--create-namespace", "--wait", values=values)
+    kubectl("exec", "zookeeper-0", "--", "zoobridge", "server", "members", "--add=zookeeper-3", namespace=NAMESPACE)
+    users = 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_orders="secret"; };'
+    kubectl("create", "secret", "generic", "users", f"--from-literal=jaas.conf={users}", namespace=NAMESPACE)
+    helm(*UPGRADE, "--set=server.sasl.secretName=users,server.config.sessionRequireClientSASLAuth=true")
+    kubectl("rollout", "status", "statefulset/zookeeper", "--timeout=10m", namespace=NAMESPACE)
+    assert "would remove the voters zookeeper-3" in try_helm(*UPGRADE, "--set=server.replicas=3").stderr
+
+    servers = pod_ids(NAMESPACE)
+    signal_container("zookeeper-3", signal.SIGSTOP)
+    leads = lambda: any("zoobridge_server_leading 1" in scrape(7000, member.split(":")[0]) for member in members())  # noqa: E731
+    eventually("the others have a leader", lambda: len(members()) == 3 and leads())
+    change = (*UPGRADE, "--set=server.podLabels.changed=yes")
+    refused = try_helm(*change)
+    assert "pre-upgrade hooks failed" in refused.stderr and "not serving: zookeeper-3." in refused.stderr, refused
+    assert pod_ids(NAMESPACE) == servers
+    helm(*change, *override(refused))
+
+
+def test_restore_into_a_new_cluster(zoobridge, cluster, page):
+    values = {"image": chart_image(cluster, zoobridge, TAG)}
+    helm("install", RELEASE, CHART, "--create-namespace", "--wait", values={**SECURE, **values})
+    consumer = Consumer(publish_orders())
+    history = json.loads(tool("history", "shop/orders", "-o=json"))
+    guide = page(pages.BACKUP)
+    guide.run("Back up from Kubernetes")
+    restore = guide.blocks("Restore an ensemble")[1:]
+    (guide.directory / "values.yaml").write_text(json.dumps(values))
+    consumer.is_undisturbed("the backup")
+    consumer.stopped = consumer.service.stopped = True
+
+    run(TESTS / "controlplane/run", "down", cluster)
+    shutil.rmtree(cluster)
+    run(TESTS / "controlplane/run", "up", cluster)
+    chart_image(cluster, zoobridge, TAG)
+    ready = publish_orders()
+    guide.path = ROOT / pages.CLUSTER_LOSS
+    guide.run("Install in the new cluster")
+    eventually("the empty servers run", lambda: len(members()) == 3)
+    for language, directive, text in restore:
+        guide.run_block(language, directive, re.sub(".*rollout status deployment.*", "", text.replace(DRILL, NAMESPACE)))
+    eventually("the bridge names the remedy", lambda: "zoobridge take-over" in pod_log(cluster))
+    guide.run("Hand the name to the new cluster")
+    consumer = Consumer(ready)
+    guide.run("Check the result")
+    kept = json.loads(tool("history", "shop/orders", "-o=json"))
+    assert history and all(entry in kept for entry in history)
+    consumer.is_undisturbed("the takeover")
