@@ -308,10 +308,11 @@ def test_admission_names_the_kubernetes_that_it_needs():
     [
         ({"passwords": {"enabled": True}, "server": {"tls": {"secretName": "a"}, "quorumTls": {"secretName": "b"}}}, ""),
         ({"server": {"config": {"java.security.auth.login.config": "/extra/jaas.conf"}}}, ""),
+        ({"server": {"sasl": {"secretName": "a"}, "config": {"sessionRequireClientSASLAuth": True}}}, ""),
         ({"config": {"rules": [{"formats": ["curator"], "names": ["{namspace}.*"]}]}}, "namspace"),
         ({"server": {"config": {"tickTime": "soon"}}}, "tickTime"),
     ],
-    ids=["secure", "mounted-login-file", "rule", "zoo.cfg"],
+    ids=["secure", "mounted-login-file", "required-sasl", "rule", "zoo.cfg"],
 )
 def test_hook_validates_both_files(zoobridge, tmp_path, values, error):
     for name, text in files(pods(rendered({**PLAIN, **values}))["zoobridge-check"]).items():

@@ -65,10 +65,9 @@
 {{- $_ := set $keys "quorum.auth.learnerRequireSasl" (ne $mode "accept") }}
 {{- $_ := set $keys "quorum.auth.serverRequireSasl" (eq $mode "require") }}
 {{- end }}
-{{- if and .secure ($server.sasl).secretName }}
-{{- $_ := merge $keys (dict
-  "java.security.auth.login.config" "/etc/secrets/sasl/jaas.conf"
-  "authProvider.sasl" "org.apache.zookeeper.server.auth.SASLAuthenticationProvider") }}
+{{- if ($server.sasl).secretName }}
+{{- $_ := set $keys "authProvider.sasl" "org.apache.zookeeper.server.auth.SASLAuthenticationProvider" }}
+{{- if .secure }}{{ $_ := set $keys "java.security.auth.login.config" "/etc/secrets/sasl/jaas.conf" }}{{ end }}
 {{- end }}
 {{- range $key, $value := $server.config }}
 {{- $_ := set $keys $key $value }}
