@@ -100,7 +100,8 @@ func (r runtime) command(pod *core.Pod, image string) ([]string, error) {
 // variables returns the environment as NAME=VALUE, and what replaces $(NAME) in arguments.
 func variables(pod *core.Pod, container *core.Container) ([]string, *strings.Replacer, error) {
 	fields := map[string]string{"metadata.name": pod.Name, "metadata.namespace": pod.Namespace}
-	environment, pairs := []string{"PATH=/usr/local/bin", "HOSTNAME=" + pod.Name}, []string{}
+	// Without RESOLV_MULTI, glibc returns only the first address of a name in /etc/hosts, unlike a cluster's DNS.
+	environment, pairs := []string{"PATH=/usr/local/bin", "RESOLV_MULTI=on", "HOSTNAME=" + pod.Name}, []string{}
 	for _, variable := range container.Env {
 		// A value may have the variables before it.
 		value := strings.NewReplacer(pairs...).Replace(variable.Value)
