@@ -113,6 +113,7 @@ nav:
       - Server configuration: reference/zoo-cfg.md
       - Helm values: reference/helm-values.md
       - reference/limits.md
+      - reference/deletion-guard.md
       - reference/server-limits.md
       - glossary.md
       - reference/compatibility.md
