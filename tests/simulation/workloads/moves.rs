@@ -3,7 +3,7 @@
 //!
 //! - There is no loop: a cluster publishes only its own pods.
 //! - No imported Service is deleted, and one that was taken over only loses the bridge's labels and annotations.
-//! - In both clusters, each Service reaches exactly what is registered. The exception is one that was taken over, has lost
+//! - In both clusters, each Service reaches exactly what is registered. The exception is one that has a selector, has lost
 //!   its last foreign instance, and does not ask for the import: it has no slice of the bridge.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,13 +190,14 @@ impl Moves {
         let endpoints = slices.iter().flat_map(|slice| slice["endpoints"].as_array().into_iter().flatten());
         let found: BTreeSet<_> = endpoints.filter_map(|endpoint| endpoint["addresses"][0].as_str()).collect();
         let wanted = if site == Site::Home { self.wanted(name, cluster) } else { registered(name, cluster) };
-        let has_ended = is_released && provider.was_empty && !provider.asks_for_import && slices.is_empty();
+        let has_selector = service["spec"]["selector"].is_object();
+        let has_ended = has_selector && provider.was_empty && !provider.asks_for_import && slices.is_empty();
         if found != wanted && !has_ended {
             return Err(format!("{name} at {site:?} reaches {found:?}, and not {wanted:?}"));
         }
         let port = service["spec"]["ports"][0]["name"].as_str().unwrap_or_default();
         let has_port = |slice: &&Value| slice["ports"][0]["name"].as_str().unwrap_or_default() == port;
-        if !slices.iter().all(has_port) || is_released && wanted.is_empty() && !slices.is_empty() {
+        if !slices.iter().all(has_port) || has_selector && wanted.is_empty() && !slices.is_empty() {
             return Err(format!("{name} at {site:?} has a slice that is of no use"));
         }
         Ok(())

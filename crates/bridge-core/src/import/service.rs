@@ -325,7 +325,8 @@ impl<'a> Planning<'a> {
             let backends = sharing.get(&index);
             if backends.is_some() || registry.is_known() {
                 let name = &registry.import().name;
-                let by = By { import: name, is_owner: owner == Some(name) };
+                let is_owner = owner == Some(name);
+                let by = By { import: name, is_owner, keeps_empty_slice: is_owner };
                 let backends = backends.unwrap_or(&none);
                 self.plan.changes.extend(slices(self.key, &service.uid, by, layout, backends, self.state));
             }

@@ -25,10 +25,11 @@ pub(super) struct By<'a> {
     pub(super) import: &'a str,
     /// Whether the Service belongs to it.
     pub(super) is_owner: bool,
+    /// Whether one empty slice stays when it has no endpoints.
+    pub(super) keeps_empty_slice: bool,
 }
 
-/// Plans the slices that one import has for a Service. Each address family, port and protocol has its own slices. If a
-/// Service has no endpoints at all, one empty slice stays.
+/// Plans the slices that one import has for a Service. Each address family, port and protocol has its own slices.
 pub(super) fn slices(
     key: &ServiceKey,
     service_uid: &Arc<str>,
@@ -61,7 +62,7 @@ pub(super) fn slices(
     }
     let prefix = if by.is_owner { key.name.to_string() } else { format!("{}.{}", key.name, by.import) };
     let (mut changes, mut wanted) = (Vec::new(), BTreeSet::new());
-    let mut keep = by.is_owner && backends.is_empty();
+    let mut keep = by.keeps_empty_slice && backends.is_empty();
     for ((family, port, protocol), Group { there, members }) in groups {
         let names = (0..).map(|number| names::slice_name(&prefix, family, port, number));
         let packed = pack(&there, &members, keep, names.filter(|name| !taken.contains(name)));

@@ -2,6 +2,8 @@
 //!
 //! The Service loses the bridge's labels and annotations, and is not written after that. Each of the bridge's slices names
 //! its import instead. An import adds its instances while it has a slice there, or while the Service asks for it.
+//!
+//! Without a selector, the Service has no other endpoints. An empty slice then stays, so that instances can return.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,7 +112,7 @@ impl Planning<'_> {
         let import = self.import(index);
         let uid = &service.version.uid;
         if !import.election {
-            let by = By { import: &import.name, is_owner: false };
+            let by = By { import: &import.name, is_owner: false, keeps_empty_slice: !service.has_selector };
             return self.plan.changes.extend(slices(self.key, uid, by, layout, backends, self.state));
         }
         election::limit(self.state, backends);
