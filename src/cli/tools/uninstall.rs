@@ -76,6 +76,7 @@ async fn remove(args: &Args, config: &Config, client: &Client, namespace: &str) 
     let mut left = Leftovers::read(&session, &own, &ids).await?;
     all_known(config, &left, &ids)?;
     let mut changed = BTreeMap::new();
+    let mut forbidden = BTreeMap::new();
     if args.yes {
         let remover = match left.is_nothing() {
             true => None,
@@ -89,14 +90,17 @@ async fn remove(args: &Args, config: &Config, client: &Client, namespace: &str) 
             all_known(config, &left, &BTreeSet::new())?;
             changed = remover.remove(&left).await?;
         }
-        imported.delete(client).await?;
+        forbidden = imported.delete_permitted(client).await?;
     }
     let _ = session.close().await;
 
     let mut to_remove: Vec<_> = imported.services().map(|service| format!("Service {service}")).collect();
-    to_remove.extend(imported.slices().map(|slice| format!("EndpointSlice {slice}")));
+    let slices = imported.slices().filter(|slice| !forbidden.contains_key(slice));
+    to_remove.extend(slices.map(|slice| format!("EndpointSlice {slice}")));
     to_remove.extend(store.remains());
     let to_keep = imported.kept().iter().map(|(service, why)| (format!("Service {service}"), why.clone()));
+    let to_keep =
+        to_keep.chain(forbidden.into_iter().map(|(slice, why)| (format!("EndpointSlice {slice}"), why)));
     if args.yes {
         store.remove().await?;
     }

@@ -1,6 +1,6 @@
 //! Finds and deletes all Services that a bridge has imported, for `uninstall`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -12,7 +12,7 @@ use zoobridge_io::kubernetes::api_error::said;
 use zoobridge_io::kubernetes::decode::{MANAGED_BY, OUR_SLICES};
 
 use super::objects::ImportOwner;
-use super::write::delete;
+use super::write::delete_version;
 
 /// Our imported Services as last read. They own their slices and `Endpoints`, so the garbage collector
 /// deletes those.
@@ -125,16 +125,39 @@ impl Imported {
     /// # Errors
     /// See [`ImportedError`]. The objects before the failed one are deleted.
     pub async fn delete(&self, client: &Client) -> Result<(), ImportedError> {
+        for (slice, why) in self.delete_permitted(client).await? {
+            tracing::warn!(slice, "an EndpointSlice stays: {why}");
+        }
+        Ok(())
+    }
+
+    /// Like [`Imported::delete`]. Returns those of [`Imported::slices`] that this account may not delete, each with the
+    /// remedy. Roles that were written for release 0.3 allow only the deletion of Services.
+    #[doc(hidden)]
+    pub async fn delete_permitted(&self, client: &Client) -> Result<BTreeMap<String, String>, ImportedError> {
         let failed =
             |service: &ServiceKey, reason: String| ImportedError::Delete { service: service.clone(), reason };
         for (service, version) in &self.services {
-            let deleted = delete::<Service>(client, service, &service.name, version).await;
-            deleted.map_err(|error| failed(service, error.to_string()))?;
+            let deleted = delete_version::<Service>(client, service, &service.name, version).await;
+            deleted.map_err(|error| failed(service, said(&error)))?;
         }
+        let mut forbidden = BTreeMap::new();
         for (service, name, version) in &self.slices {
-            let deleted = delete::<EndpointSlice>(client, service, name, version).await;
-            deleted.map_err(|error| failed(service, format!("its EndpointSlice {name}: {error}")))?;
+            match delete_version::<EndpointSlice>(client, service, name, version).await {
+                Ok(()) => {}
+                Err(kube::Error::Api(status)) if status.code == 403 => {
+                    let namespace = &service.namespace;
+                    let why = format!(
+                        "this account may not delete it, and it no longer follows the registry; run \
+                         `kubectl -n {namespace} delete endpointslice {name}`"
+                    );
+                    forbidden.insert(format!("{namespace}/{name}"), why);
+                }
+                Err(error) => {
+                    return Err(failed(service, format!("its EndpointSlice {name}: {}", said(&error))));
+                }
+            }
         }
-        Ok(())
+        Ok(forbidden)
     }
 }

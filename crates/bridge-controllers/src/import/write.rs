@@ -86,6 +86,7 @@ pub(super) async fn execute(
     change: &Change,
 ) -> Result<Answer, WriteError> {
     let body = || owner.body(key, change).unwrap_or_default();
+    let gone = |deleted: kube::Result<()>| deleted.map(|()| Answer::Gone).map_err(|error| failed(&error));
     match change {
         Change::Service { was, service } if service.is_release() => {
             let api = Api::<Service>::namespaced(client.clone(), &key.namespace);
@@ -105,9 +106,13 @@ pub(super) async fn execute(
         Change::Endpoints { was, .. } => {
             apply(client, key, &key.name, was.as_ref(), body()).await.map(Box::new).map(Answer::Endpoints)
         }
-        Change::DeleteService { was } => delete::<Service>(client, key, &key.name, was).await,
-        Change::DeleteEndpoints { was } => delete::<Endpoints>(client, key, &key.name, was).await,
-        Change::DeleteSlice { was, name } => delete::<EndpointSlice>(client, key, name, was).await,
+        Change::DeleteService { was } => gone(delete_version::<Service>(client, key, &key.name, was).await),
+        Change::DeleteEndpoints { was } => {
+            gone(delete_version::<Endpoints>(client, key, &key.name, was).await)
+        }
+        Change::DeleteSlice { was, name } => {
+            gone(delete_version::<EndpointSlice>(client, key, name, was).await)
+        }
     }
 }
 
@@ -143,12 +148,12 @@ fn with_precondition(mut body: Value, was: Option<&Version>) -> Value {
     body
 }
 
-pub(super) async fn delete<K>(
+pub(super) async fn delete_version<K>(
     client: &Client,
     key: &ServiceKey,
     name: &str,
     was: &Version,
-) -> Result<Answer, WriteError>
+) -> kube::Result<()>
 where
     K: Resource<DynamicType = (), Scope = kube::core::NamespaceResourceScope>
         + Clone
@@ -161,10 +166,10 @@ where
     };
     let parameters = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() };
     match Api::<K>::namespaced(client.clone(), &key.namespace).delete(name, &parameters).await {
-        Ok(_) => Ok(Answer::Gone),
+        Ok(_) => Ok(()),
         // The garbage collector has already deleted it.
-        Err(kube::Error::Api(status)) if status.is_not_found() => Ok(Answer::Gone),
-        Err(error) => Err(failed(&error)),
+        Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
+        Err(error) => Err(error),
     }
 }
 
