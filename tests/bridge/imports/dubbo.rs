@@ -176,3 +176,16 @@ async fn services_can_be_headless_and_have_an_app_protocol() {
     world.register("carts", "10.1.0.2:80").await;
     world.until("carts", Some(&["10.1.0.1:80", "10.1.0.2:80"])).await;
 }
+
+#[tokio::test]
+async fn rules_that_the_bridge_may_not_list_have_an_event() {
+    let world = Imports::new(config(ROOT, "")).await;
+    directories(&world.eye, "/dubbo/config").await;
+    let closed = vec!["world:anyone:cdwa".parse().unwrap()];
+    world.eye.create("/dubbo/config/dubbo", "", closed, CreateMode::Persistent).await.unwrap();
+    let world = world.succeeded_with(|_| {}).await;
+    world.provide("dubbo", 1, "").await;
+    let name = zoobridge_core::import::service_name("a.B");
+    world.until(&name, Some(&["10.1.0.1:80"])).await;
+    event(&world.local.client, &name, "RuleNotEvaluated", "grant its identity READ").await;
+}

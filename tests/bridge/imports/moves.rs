@@ -113,6 +113,13 @@ async fn a_service_that_helm_adopts_is_released_and_uninstall_removes_only_its_s
     bridge.kill().await;
     let found = Imported::find(&client, &config.owner("default")).await.unwrap();
     assert_eq!(Vec::from_iter(found.slices()), ["default/carts-ipv4-80-0"]);
+    // The operators' Role of release 0.3.
+    let (restricted, refusing) = crate::webhook::behind_webhook(client.clone());
+    *refusing.lock().unwrap() = Some(("endpointslices", 403));
+    let kept = found.delete_permitted(&restricted).await.unwrap();
+    assert!(
+        kept["default/carts-ipv4-80-0"].contains("kubectl -n default delete endpointslice carts-ipv4-80-0")
+    );
     found.delete(&client).await.unwrap();
     let slices = Api::<EndpointSlice>::default_namespaced(client.clone());
     assert!(slices.get_opt("carts-ipv4-80-0").await.unwrap().is_none());
@@ -185,4 +192,50 @@ async fn published_pods_outside_the_addresses_have_an_event_if_their_service_exi
     event(&world.local.client, "carts", "AddressNotAllowed", "add the range of its network").await;
     world.until("carts", Some(&["10.1.0.1:8080"])).await;
     world.until_status(|status| status.refused_instances == 1 && status.pending == 0).await;
+}
+
+#[tokio::test]
+async fn a_released_service_without_a_selector_follows_its_only_vm_through_a_restart() {
+    let world = Imports::new(config(ROOT, "endpoints: true")).await;
+    world.register("carts", "10.1.0.1:80").await;
+    world.until("carts", Some(&["10.1.0.1:80"])).await;
+    let endpoints: Api<Endpoints> = Api::default_namespaced(world.local.client.clone());
+    let has = async |ip| json!(endpoints.get_opt("carts").await.unwrap()).to_string().contains(ip);
+    eventually(async || has("10.1.0.1").await).await;
+    let mark = json!({"argocd.argoproj.io/tracking-id": "shop:/Service:default/carts"});
+    world.patch("carts", json!({"metadata": {"annotations": mark}})).await;
+    eventually(async || world.marks("carts").await.is_empty()).await;
+
+    world.eye.delete("/registry/carts/10.1.0.1:80", -1).await.unwrap();
+    world.eye.delete("/registry/carts", -1).await.unwrap();
+    world.until("carts", Some(&[])).await;
+    let world = world.succeeded_with(|_| {}).await;
+    world.until_status(|status| status.known && status.pending == 0).await;
+    world.register("carts", "10.1.0.2:81").await;
+    world.until("carts", Some(&["10.1.0.2:81"])).await;
+    eventually(async || has("10.1.0.2").await).await;
+
+    world.eye.delete("/registry/carts/10.1.0.2:81", -1).await.unwrap();
+    world.until("carts", Some(&[])).await;
+    world.take_over("carts").await;
+    let ours = ListParams::default().labels("endpointslice.kubernetes.io/managed-by=zoobridge.io");
+    eventually(async || world.slices().list(&ours).await.unwrap().items.is_empty()).await;
+}
+
+#[tokio::test]
+async fn published_pods_that_stop_together_are_not_held() {
+    let world = Imports::new(shared("names: [carts, orders]")).await;
+    for (name, hosts) in [("carts", [1, 2]), ("orders", [3, 4])] {
+        let service = format!("new-{name}");
+        crate::world::service(&world.local.client, &service, &[("curator", name)]).await;
+        crate::world::slice(&world.local.client, &service, &hosts).await;
+        eventually(async || world.endpoints(name).await.is_some_and(|all| all.len() == 2)).await;
+    }
+    for service in ["new-carts", "new-orders"] {
+        crate::world::slice(&world.local.client, service, &[]).await;
+    }
+    for name in ["carts", "orders"] {
+        until(&world.eye, &format!("/services/{name}"), &[]).await;
+        world.until(name, Some(&[])).await;
+    }
 }

@@ -29,6 +29,8 @@ pub(super) struct Guarding {
     departures: Departures,
     /// Services whose instances have changed since their departures were recorded.
     pub(super) uncounted: BTreeSet<ServiceKey>,
+    /// The published pods of each Service, and those that have left but are still in its slices.
+    pods: BTreeMap<ServiceKey, BTreeSet<SocketAddr>>,
     /// Imports in which a Service has become empty since their hosts were counted.
     emptied: BTreeSet<String>,
     /// The earliest time at which hosts are counted again.
@@ -209,15 +211,28 @@ impl Planner {
         for key in std::mem::take(&mut self.guarding.uncounted) {
             // Its instances leave because its pods have replaced them.
             if self.cluster.has_selector(&key) {
+                self.guarding.pods.remove(&key);
                 continue;
             }
-            let loss = self.loss(&key, &self.cluster.state(&key), false);
+            let mut loss = self.loss(&key, &self.cluster.state(&key), false);
+            self.omit_pods(&key, &mut loss.gone);
             if self.guarding.guard.protection(&key).is_some() && loss.is_empty {
                 continue;
             }
             self.guarding.departures.record(&key, &loss.gone, self.now);
             let imports = loss.gone.into_values().map(|endpoint| endpoint.import);
             self.guarding.emptied.extend(imports.filter(|_| loss.is_empty));
+        }
+    }
+
+    /// Removes published pods from the endpoints that a Service has lost. The bridge itself has unpublished them, so they
+    /// are no evidence that the registry is wrong.
+    fn omit_pods(&mut self, key: &ServiceKey, gone: &mut Endpoints) {
+        let mut pods = self.guarding.pods.remove(key).unwrap_or_default();
+        pods.retain(|address| gone.remove(address).is_some());
+        pods.extend(self.claims.published(key).values().flat_map(BTreeMap::keys));
+        if !pods.is_empty() {
+            self.guarding.pods.insert(key.clone(), pods);
         }
     }
 
@@ -264,7 +279,7 @@ impl Planner {
     fn has_only_a_backup(&self, key: &ServiceKey) -> bool {
         let cause = self.guarding.guard.protection(key).map(|protection| protection.cause);
         let Some(HoldCause::DataLoss { backup }) = cause else { return false };
-        let mut claims = self.claims.of(key).keys();
+        let mut claims = self.claims.of(key).keys().chain(self.claims.published(key).keys());
         backup != Zxid::ZERO
             && !claims
                 .any(|claim| has_registered_since(&self.registries[claim.import], &claim.source, backup))

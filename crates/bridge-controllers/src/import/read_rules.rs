@@ -33,12 +33,7 @@ pub(super) async fn read_rules(session: &Session) -> Result<DubboRules, RequestE
     let mut rules = DubboRules::default();
     let names = match retried(|| session.children(DUBBO_RULES)).await {
         Ok(children) => children.unwrap_or_default().0,
-        Err(RequestError::Refused(ErrorCode::NoAuth)) => {
-            tracing::warn!(
-                "the bridge may not read {DUBBO_RULES}, so imports ignore Dubbo's rules; grant its identity READ"
-            );
-            Vec::new()
-        }
+        Err(RequestError::Refused(ErrorCode::NoAuth)) => return Ok(DubboRules::unreadable()),
         Err(error) => return Err(error),
     };
     let names = names.into_iter().filter(|name| DubboRules::is_rule(name)).collect();

@@ -31,6 +31,8 @@ pub struct DubboRules {
     of_applications: BTreeMap<String, Vec<Rule>>,
     /// The applications of each interface that has a rule.
     mapping: BTreeMap<String, BTreeSet<String>>,
+    /// Whether the bridge may not list the rules.
+    is_unreadable: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -73,6 +75,16 @@ pub(super) enum Verdict {
 }
 
 impl DubboRules {
+    /// The rules of an ensemble that does not let the bridge list them.
+    #[must_use]
+    pub fn unreadable() -> Self {
+        DubboRules { is_unreadable: true, ..DubboRules::default() }
+    }
+
+    pub(super) fn is_unreadable(&self) -> bool {
+        self.is_unreadable
+    }
+
     /// Whether a znode with this name is a rule.
     #[must_use]
     pub fn is_rule(name: &str) -> bool {

@@ -90,6 +90,12 @@ impl Registry {
     }
 
     fn rule_problem(&self, source: &Source) -> Option<String> {
+        if self.rules.is_unreadable() {
+            return Some(format!(
+                "the bridge may not read {DUBBO_RULES}, so the Service may reach providers of {source} that consumers of \
+                 the registry do not call; grant its identity READ"
+            ));
+        }
         let mut verdicts = self.verdicts(&source.directory);
         verdicts.retain(|(_, registered, verdict)| {
             registered.service == source.service && *verdict != Verdict::Excluded
