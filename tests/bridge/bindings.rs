@@ -328,10 +328,10 @@ async fn a_binding_without_a_grant_is_neither_read_nor_written() {
     bound.until(&[("a", "1")]).await;
 }
 
-/// Invariant (bindings): A new key that one side rejects blocks no other key.
+/// Invariant (bindings): With `both`, a new key that one side rejects blocks no other key.
 #[tokio::test]
 async fn a_key_that_cannot_be_written_blocks_no_other_key() {
-    let bound = Bound::new("direction: to-zookeeper").await;
+    let bound = Bound::new("direction: both, wins: kubernetes").await;
     bound.set("locked", "theirs").await;
     let read_only = vec![Acl::world(zk_wire::acl::perms::READ)];
     let set = zk_wire::request::SetAclRequest { path: format!("{ROOT}/locked"), acl: read_only, version: -1 };

@@ -13,9 +13,10 @@ from e2e.chart import helm
 from e2e.test_teams import LABELS, Team, prefixed
 from framework.installation import Installation
 from framework.kubernetes import items, kubectl
-from framework.process import attempt, eventually
+from framework.network import free_port
+from framework.process import attempt, eventually, run
 from framework.programs import TESTS, build, java, zoobridge
-from framework.zookeeper import connect
+from framework.zookeeper import Server, connect
 
 PATH = "/config/shop.orders"
 EXPANDED = {"path": PATH, "form": "properties", "expand": "true"}
@@ -61,6 +62,12 @@ class Releases(Installation):
 
     def count(self, name, reason):
         return sum(one.get("series", {}).get("count", 1) for one in self.events(name, reason))
+
+    def follow(self, name, reason, advice, remedy):
+        assert advice in self.note(name, reason)
+        before = self.count(name, "Synced")
+        remedy()
+        eventually(f"{name} is synced after {reason}", lambda: self.count(name, "Synced") > before)
 
     def seen(self):
         return re.findall(r"^shown is (.*)\n", self.processes.log("spring"), re.MULTILINE)
@@ -131,37 +138,31 @@ def test_a_team_follows_the_advice_of_events(cluster, processes, server):
     shop = team.shop
     team.start_bridge()
 
-    def follow(name, reason, advice, remedy):
-        assert advice in team.note(name, reason)
-        before = team.count(name, "Synced")
-        remedy()
-        eventually(f"{name} is synced after {reason}", lambda: team.count(name, "Synced") > before)
-
     def case(name, data, **annotations):
         shop.apply(name, data, **{"path": f"/config/shop.{name}", **annotations})
 
     shop.apply("pathless", {"a": "1"})
-    follow("pathless", "BadAnnotation", "set it to the znode to bind", lambda: case("pathless", {"a": "1"}))
+    team.follow("pathless", "BadAnnotation", "set it to the znode to bind", lambda: case("pathless", {"a": "1"}))
     case("denied", {"a": "1"}, path="/config/billing.a")
-    follow("denied", "NotGranted", "use a granted one", lambda: case("denied", {"a": "1"}))
+    team.follow("denied", "NotGranted", "use a granted one", lambda: case("denied", {"a": "1"}))
     case("keys", {"shop.a": "1", "billing.a": "1"}, path="/shared")
-    follow("keys", "KeyNotGranted", "delete the key", lambda: case("keys", {"shop.a": "1"}, path="/shared"))
+    team.follow("keys", "KeyNotGranted", "delete the key", lambda: case("keys", {"shop.a": "1"}, path="/shared"))
     case("rival", {"shop.b": "1"}, path="/shared")
-    follow("rival", "Overlap", "delete the other one", lambda: shop.kubectl("delete", "configmap", "keys"))
+    team.follow("rival", "Overlap", "delete the other one", lambda: shop.kubectl("delete", "configmap", "keys"))
     team.note("keys", "Unbound")
     assert list(team.znodes("/shared")) == ["shop.b"]
     shop.kubectl("create", "configmap", "long", f"--from-file=a={long_file(team)}")
     shop.kubectl("annotate", "configmap", "long", "zoobridge.io/path=/config/shop.long")
     shop.kubectl("label", "configmap", "long", "zoobridge.io/bind=true")
-    follow("long", "TooLong", "shorten it", lambda: shop.kubectl("patch", "configmap", "long", "-p", '{"data": {"a": "1"}}'))
+    team.follow("long", "TooLong", "shorten it", lambda: shop.kubectl("patch", "configmap", "long", "-p", '{"data": {"a": "1"}}'))
     case("reader", {}, direction="to-kubernetes")
-    follow("reader", "Missing", "until you create it", lambda: case("creator", {"a": "1"}, path="/config/shop.reader"))
+    team.follow("reader", "Missing", "until you create it", lambda: case("creator", {"a": "1"}, path="/config/shop.reader"))
 
     expanded, document = {"form": "properties", "expand": "true"}, "spring.config.activate.on-profile: prod\nlimit: 5"
     case("base", {"application.yml": f"limit: 1000\n---\n{document}"}, **expanded)
     path = re.search(r"move it to a ConfigMap that is bound to (\S+)", team.note("base", "KeyNotBound"))[1]
     case("prod", {"application.yml": document}, **expanded, path=path)
-    follow("base", "KeyNotBound", "move it", lambda: case("base", {"application.yml": "limit: 1000"}, **expanded))
+    team.follow("base", "KeyNotBound", "move it", lambda: case("base", {"application.yml": "limit: 1000"}, **expanded))
     team.has("/config/shop.base,prod/limit", "5")
 
     case("held", {"a": "1", "b": "1"})
@@ -175,7 +176,7 @@ def test_a_team_follows_the_advice_of_events(cluster, processes, server):
     team.kazoo.create("/config/shop.both/a", b"theirs", makepath=True)
     case("both", {"a": "ours"}, direction="both")
     wins = ("annotate", "configmap", "both", "zoobridge.io/wins=kubernetes")
-    follow("both", "Undecided", "set the annotation zoobridge.io/wins to kubernetes", lambda: shop.kubectl(*wins))
+    team.follow("both", "Undecided", "set the annotation zoobridge.io/wins to kubernetes", lambda: shop.kubectl(*wins))
     assert "repeat it in the ConfigMap" in team.note("both", "ChangeReplaced")
     shop.kubectl("patch", "configmap", "both", "-p", '{"data": {"a": "theirs"}}')
     team.has("/config/shop.both/a", "theirs")
@@ -193,26 +194,26 @@ def test_a_team_follows_the_advice_of_events(cluster, processes, server):
     for _ in range(4):
         team.has("/config/shop.contested/a", "ours")
         team.kazoo.set("/config/shop.contested/a", b"theirs")
-    follow("contested", "OtherWriter", "give both writers the same value", lambda: case("contested", {"a": "theirs"}))
+    team.follow("contested", "OtherWriter", "give both writers the same value", lambda: case("contested", {"a": "theirs"}))
 
     reader = {"direction": "to-kubernetes"}
     team.kazoo.create("/config/shop.closed/open", b"1", makepath=True)
     team.kazoo.create("/config/shop.closed/password", b"1", acl=[make_digest_acl("bridge", "secret", all=True)])
     case("closed", {}, **reader)
-    follow("closed", "Restricted", "exclude them with zoobridge.io/keys", lambda: case("closed", {}, **reader, keys="open"))
+    team.follow("closed", "Restricted", "exclude them with zoobridge.io/keys", lambda: case("closed", {}, **reader, keys="open"))
     assert shop.config_maps()["closed"] == {"open": "1"}
 
     # An export with the mark of a history that ZooKeeper has lost.
     exported = {**reader, "binding": "shop.orphan/1/1"}
     team.kazoo.create("/config/shop.orphan/a", b"1", makepath=True)
     case("orphan", {"a": "1", "lost": "1"}, **exported)
-    follow("orphan", "Orphaned", "delete the key", lambda: case("orphan", {"a": "1"}, **exported))
+    team.follow("orphan", "Orphaned", "delete the key", lambda: case("orphan", {"a": "1"}, **exported))
 
     large = {"application.yml": f"a: &a {'x' * 8_000}\nb: [{', '.join(['*a'] * 99)}]"}
     case("large", large, **expanded)
     team.note("large", "Synced")
     case("larger", large, **expanded)
-    follow("larger", "OverBudget", "delete another one", lambda: shop.kubectl("delete", "configmap", "large"))
+    team.follow("larger", "OverBudget", "delete another one", lambda: shop.kubectl("delete", "configmap", "large"))
 
     for name in ("first", "second"):
         case(name, {"a": name}, **{"path": "/config/shop.hashed", "binding-name": "hashed"})
@@ -235,7 +236,78 @@ def test_a_team_follows_the_advice_of_events(cluster, processes, server):
         case(name, {"a": name}, **{"path": "/config/shop.twice", "binding-name": "twice"})
     team.start_bridge()
     team.note("one", "Ambiguous")
-    follow("two", "Ambiguous", "delete all but one", lambda: shop.kubectl("delete", "configmap", "one"))
+    team.follow("two", "Ambiguous", "delete all but one", lambda: shop.kubectl("delete", "configmap", "one"))
+    team.end_bridges()
+
+
+@pytest.mark.long(name="bindings")
+def test_the_advice_about_refused_writes_works(cluster, processes):
+    """The team does what it can itself. `administrator` does what an Event tells the team to ask for."""
+    directory = processes.directory
+    request = ("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes")
+    run(*request, "-subj", "/CN=ca", "-keyout", directory / "ca.key", "-out", directory / "ca.crt")
+    extensions = ("-addext", "basicConstraints=CA:FALSE", "-addext", "subjectAltName=DNS:zookeeper")
+    issuer = ("-CA", directory / "ca.crt", "-CAkey", directory / "ca.key")
+    (directory / "server.pem").write_text(run(*request, "-subj", "/CN=zookeeper", *extensions, *issuer, "-keyout", "-"))
+    (directory / "hash-key").write_text("k" * 32)
+    port = free_port()
+    tls = (f"secureClientPort={port}", "secureClientPortAddress=127.0.0.1", f"ssl.keyStore.location={directory}/server.pem")
+    team = Releases(processes, Server(processes, "ours", *tls, "ssl.clientAuth=none").start().address)
+    team.zookeeper = f"127.0.0.1:{port}"
+    secret = (
+        f"name: login, namespace: shop, secret: login, hashKeyFile: {directory}/hash-key, path: /login, direction: to-zookeeper"
+    )
+    team.configure(
+        "{namespaces: [shop], formats: [], bindings: {paths: [/config, /login], secrets: [login]}}",
+        zookeeper=f"sessionTimeout: 20s, digestFile: {directory}/digest, tls: {{caFile: {directory}/ca.crt, serverName: zookeeper}}",
+        more=f"bindByLabel: true\npolicy: upsert-only\nbindings: [{{{secret}}}]",
+    )
+    kubectl("create", "secret", "generic", "login", "--from-literal=password=1", namespace="shop")
+    kubectl("create", "role", "login", "--verb=get,list,watch", "--resource=secrets", namespace="shop")
+    kubectl("create", "rolebinding", "login", "--role=login", "--serviceaccount=test:zoobridge", namespace="shop")
+    administrator = team.kazoo
+    administrator.add_auth("digest", "bridge:secret")
+    administrator.create("/login/password", b"0", makepath=True)
+    team.start_bridge()
+
+    def case(name, data, **annotations):
+        team.shop.apply(name, data, path=f"/config/{name}", **annotations)
+
+    def permit(*paths, **permissions):
+        for path in paths:
+            administrator.set_acls(path, [make_digest_acl("bridge", "secret", read=True, admin=True, **permissions)])
+
+    team.follow("login", "Exposed", "ask an administrator to change the ACL", lambda: permit("/login", "/login/password", all=True))
+    team.has("/login/password", "1")
+
+    for name in ("withheld", "rejected", "failing"):
+        case(name, {"a": "1", "b": "1"})
+        team.note(name, "Synced")
+    case("withheld", {"a": "1"})
+    team.follow("withheld", "Withheld", "give the key the znode's value again", lambda: case("withheld", {"a": "1", "b": "1"}))
+
+    permit("/config/rejected")
+    case("rejected", {"a": "2", "b": "1", "c": "1"})
+    team.note("rejected", "Rejected")
+    assert administrator.get("/config/rejected/a")[0] == b"1"
+    team.follow("rejected", "Rejected", "revert this one", lambda: case("rejected", {"a": "2", "b": "1"}))
+    team.has("/config/rejected/a", "2")
+
+    texts = "/zoobridge/test/bindings/shop.failing/texts"
+    permit(texts)
+    case("failing", {"a": "2", "b": "1"})
+    team.follow("failing", "Failing", "tell an administrator", lambda: permit(texts, all=True))
+    team.has("/config/failing/a", "2")
+
+    def recreate():
+        team.shop.kubectl("delete", "configmap", "immutable")
+        case("immutable", {}, direction="to-kubernetes")
+
+    case("immutable", {}, direction="to-kubernetes")
+    team.shop.kubectl("patch", "configmap", "immutable", "-p", '{"immutable": true}')
+    administrator.create("/config/immutable/a", b"1", makepath=True)
+    team.follow("immutable", "Rejected", "re-create it without that field", recreate)
+    eventually("the value arrives", lambda: team.shop.config_maps()["immutable"] == {"a": "1"})
     team.end_bridges()
 
 

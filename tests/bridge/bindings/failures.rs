@@ -81,7 +81,7 @@ async fn a_throttled_write_is_retried_and_is_no_rejection() {
 
 #[tokio::test]
 async fn many_refused_znodes_have_one_event_and_block_no_removal() {
-    let bound = Bound::new("direction: to-zookeeper").await;
+    let bound = Bound::new("direction: both").await;
     bound.create(json!({"y": "1", "z": "1"})).await;
     bound.until(&[("y", "1"), ("z", "1")]).await;
     set_acl(&bound.eye, ROOT, "world:anyone:drwa").await;
@@ -90,11 +90,27 @@ async fn many_refused_znodes_have_one_event_and_block_no_removal() {
     bound.patch(change).await;
     assert!(bound.event("Rejected").await.contains("199 more such keys"));
     assert_eq!(json!(bound.znodes().await), json!({"y": "1"}));
-    until_explained(&bound.files("direction: to-zookeeper"), "NoAuth").await;
+    until_explained(&bound.files("direction: both"), "NoAuth").await;
     set_acl(&bound.eye, ROOT, "world:anyone:cdrwa").await;
     bound.patch(json!({"y": "2"})).await;
     eventually(async || bound.znodes().await.len() == 201).await;
     assert_eq!(bound.events("Rejected").await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_new_key_that_is_refused_or_too_long_holds_the_whole_edit() {
+    let bound = Bound::new("direction: to-zookeeper").await;
+    bound.create(json!({"y": "1", "z": "1"})).await;
+    bound.until(&[("y", "1"), ("z", "1")]).await;
+    set_acl(&bound.eye, ROOT, "world:anyone:drwa").await;
+    for (value, reason) in [("1".to_owned(), "Rejected"), ("x".repeat(1_000_001), "TooLong")] {
+        bound.patch(json!({"new": value, "y": "2", "z": null})).await;
+        let note = bound.event(reason).await;
+        assert_eq!(json!(bound.znodes().await), json!({"y": "1", "z": "1"}));
+        assert!(note.contains("no other key is changed either"), "{note}");
+    }
+    bound.patch(json!({"new": null})).await;
+    bound.until(&[("y", "2")]).await;
 }
 
 #[tokio::test]

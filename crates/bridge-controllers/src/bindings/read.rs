@@ -29,7 +29,8 @@ pub(super) enum ReadError {
     Large,
     /// A znode of a Secret is accessible to every client.
     #[error(
-        "the ACL of {0} grants permissions to everyone, so no Secret is bound there; change the ACL or delete the znode"
+        "the ACL of {0} grants permissions to everyone, so no Secret is bound there; ask an administrator to change the \
+         ACL or delete the znode"
     )]
     Exposed(String),
     /// A znode has disappeared between two requests.

@@ -98,7 +98,9 @@ impl Reporter {
     /// Adds an error that keeps recurring to the current problems.
     pub(super) fn failing(&mut self, error: &RoundError) {
         let mut problems = self.reported.clone();
-        let text = format!("{error}; both sides are left unchanged, and the bridge retries");
+        let text = format!(
+            "{error}; both sides are left unchanged, and the bridge retries; if this lasts, tell an administrator"
+        );
         problems.insert(Subject::caused(Cause::Failing, None), text);
         self.problems(problems, false);
     }

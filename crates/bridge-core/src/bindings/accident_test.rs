@@ -514,7 +514,14 @@ fn an_edit_of_the_source_is_applied_in_one_transaction_however_many_keys_it_remo
 #[test]
 fn an_edit_that_cannot_be_applied_whole_changes_nothing() {
     type Edit = fn(&mut World);
-    let edits: [(Edit, &str); 3] = [
+    let edits: [(Edit, &str); 4] = [
+        (
+            |world| {
+                world.edit(Side::Kubernetes, |values| *values = numbered(MAX_KEYS + 1));
+                world.set(Side::Kubernetes, "k0", "new");
+            },
+            "TooLong",
+        ),
         (|world| world.create_object([("k0".to_owned(), "new".into())].into()), "DeletionsHeld"),
         (|world| world.edit(Side::Kubernetes, Values::clear), "DeletionsHeld"),
         (
@@ -669,4 +676,14 @@ fn a_change_that_undoes_the_other_sides_last_change_is_detected() {
     }
     world.edit(z, |values| values.extend(numbered(1_000)));
     assert_eq!(world.round(false).checkpoint.edits.len(), 64);
+}
+
+#[test]
+fn a_foreign_znode_that_is_too_long_holds_no_edit() {
+    let mut world = World::new(Direction::ToZookeeper, Wins::Kubernetes, numbered(2));
+    world.settle();
+    world.set(Side::Zookeeper, "foreign", &"x".repeat(MAX_VALUE + 1));
+    world.set(Side::Kubernetes, "k0", "new");
+    world.settle();
+    assert_eq!(world.values(Side::Zookeeper)["k0"], "new");
 }

@@ -142,6 +142,12 @@ pub(super) fn plan_within(
     planner.finish()
 }
 
+/// Whether an object exceeds the limits on keys by itself, so that no deletion can make room for it.
+pub(super) fn has_too_many_keys(object: &Object) -> bool {
+    let bytes: usize = object.values.keys().map(|key| KEY_BYTES + key.len()).sum();
+    object.values.len() > MAX_KEYS || bytes > MAX_KEYS_BYTES
+}
+
 impl Compared<'_> {
     /// Whether the key would be added to the agreed state.
     fn is_new(&self) -> bool {
@@ -241,7 +247,13 @@ impl<'a> Planner<'a> {
         let kind = self.binding.kind();
         let (reason, why) = match &self.refusals.object {
             _ if written().next().is_none() => return,
-            Some(answer) => (Reason::Rejected, format!("Kubernetes refuses to change the {kind}: {answer}")),
+            Some(answer) => (
+                Reason::Rejected,
+                format!(
+                    "Kubernetes refuses to change the {kind}: {answer}; if it is immutable, re-create it without \
+                     that field, or else ask an administrator"
+                ),
+            ),
             None if bytes > MAX_OBJECT => (
                 Reason::TooLong,
                 format!(
@@ -335,7 +347,7 @@ impl<'a> Planner<'a> {
         let Some((path, reader)) = path.and_then(|path| exposed.get_key_value(&path)) else { return false };
         let why = format!(
             "{reader} can read {}/{path} and is not a reader in the binding's acl, so the znode gets no new value; \
-             add the reader to acl, or remove it from the znode's ACL",
+             ask an administrator to add the reader to acl, or to remove it from the znode's ACL",
             self.binding.path
         );
         self.problem(Reason::Exposed, key, why);
@@ -423,7 +435,8 @@ impl<'a> Planner<'a> {
         };
         if there.is_some() && self.terms.policy >= forbidden_from {
             let why = format!(
-                "the policy does not allow the bridge to {verb} znodes; {verb} it manually, or set policy: sync"
+                "the policy does not allow the bridge to {verb} znodes; give the key the znode's value again, or ask an \
+                 administrator to {verb} the znode or to set policy: sync"
             );
             self.problem(Reason::Withheld, key, why);
             return false;

@@ -9,7 +9,7 @@ use super::contention::Contention;
 use super::digest::Digest;
 use super::guard::{Debounce, Pending, Removal, Verdict};
 use super::inheritance::Target;
-use super::planner::{Limits, plan_within};
+use super::planner::{Limits, has_too_many_keys, plan_within};
 use super::problem::{Cause, Reason, Subject};
 use super::revision::{Agreed, Change, Revision};
 use super::spec::Spec;
@@ -239,7 +239,7 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     }
     let is_held_whole = observed.is_source()
         && !failpoints::is_active("edits-are-split")
-        && hold_whole(&mut plan, &verdict, &agreed);
+        && hold_whole(&mut plan, &verdict, &agreed, object);
     forget_restricted(&mut plan, observed.restricted);
     if let Verdict::Hold(held) = &verdict {
         let revision = observed.last_in_scope().filter(|_| !observed.spec.expands).map(|last| last.number);
@@ -291,13 +291,20 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     Decision { plan, checkpoint, verdict, accident, undoing, is_split }
 }
 
-/// Drops all writes if a key that the binding owns cannot follow the edit. Returns whether it did.
-fn hold_whole(plan: &mut Plan, verdict: &Verdict, agreed: &Agreed) -> bool {
+/// Drops all writes if a part of the edit cannot be written. Returns whether it did.
+fn hold_whole(plan: &mut Plan, verdict: &Verdict, agreed: &Agreed, object: Option<&Object>) -> bool {
     let mut is_held = matches!(verdict, Verdict::Hold(_));
+    // A foreign znode can be too long as well.
+    let is_owned =
+        |key| agreed.contains_key(key) || object.is_some_and(|object| object.values.contains_key(key));
     for (subject, why) in &mut plan.problems {
-        let is_owned = subject.key.as_ref().is_some_and(|key| agreed.contains_key(key));
-        if is_owned && matches!(subject.reason, Reason::TooLong | Reason::Rejected) {
+        if subject.key.as_ref().is_some_and(is_owned)
+            && matches!(subject.reason, Reason::TooLong | Reason::Rejected)
+        {
             *why += "; no other key is changed either, until you correct or revert this one";
+            is_held = true;
+        } else if subject.cause == Some(Cause::KeyCount) && object.is_some_and(has_too_many_keys) {
+            *why += "; until then, no key is changed or deleted either";
             is_held = true;
         }
     }
