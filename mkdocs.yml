@@ -114,6 +114,8 @@ nav:
       - Helm values: reference/helm-values.md
       - reference/limits.md
       - reference/deletion-guard.md
+      - reference/imports.md
+      - reference/bindings.md
       - reference/server-limits.md
       - glossary.md
       - reference/compatibility.md

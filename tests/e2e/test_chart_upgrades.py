@@ -12,7 +12,7 @@ from e2e import pages
 from e2e.chart import CHART, RELEASE, RELEASE_0_2, RELEASE_0_3, chart_at, chart_image, create_restricted_namespace, helm, try_helm
 from e2e.prometheus import scrape
 from e2e.running_chart import Consumer, is_ready, pod_log, publish_orders
-from e2e.workloads import DRILL, NAMESPACE, members, pod_ids
+from e2e.workloads import NAMESPACE, members, pod_ids
 from framework.kubernetes import items, kubectl
 from framework.process import TIMEOUT, attempt, eventually, run
 from framework.programs import ROOT, TESTS, build, kubernetes_program
@@ -180,7 +180,6 @@ def test_restore_into_a_new_cluster(zoobridge, cluster, page):
     history = json.loads(tool("history", "shop/orders", "-o=json"))
     guide = page(pages.BACKUP)
     guide.run("Back up from Kubernetes")
-    restore = guide.blocks("Restore an ensemble")[1:]
     (guide.directory / "values.yaml").write_text(json.dumps(values))
     consumer.is_undisturbed("the backup")
     consumer.stopped = consumer.service.stopped = True
@@ -193,8 +192,7 @@ def test_restore_into_a_new_cluster(zoobridge, cluster, page):
     guide.path = ROOT / pages.CLUSTER_LOSS
     guide.run("Install in the new cluster")
     eventually("the empty servers run", lambda: len(members()) == 3)
-    for language, directive, text in restore:
-        guide.run_block(language, directive, re.sub(".*rollout status deployment.*", "", text.replace(DRILL, NAMESPACE)))
+    guide.run("Restore the data")
     eventually("the bridge names the remedy", lambda: "zoobridge take-over" in pod_log(cluster))
     guide.run("Hand the name to the new cluster")
     consumer = Consumer(ready)

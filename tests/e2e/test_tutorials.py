@@ -242,8 +242,9 @@ def test_provider_moves_to_pods_in_both_ways_and_back_without_a_failed_call(zook
         ("shop", "Publish pods of another namespace", "Move back"),
         ("legacy", "Take over the Service", "Move back again"),
     ]:
-        start_pods, stop_vms = tutorial.blocks(there)
-        tutorial.run_block(*start_pods)
+        *start_pods, stop_vms = tutorial.blocks(there)
+        for block in start_pods:
+            tutorial.run_block(*block)
         pods = {pod["status"]["podIP"] for pod in items("pods", namespace, "app=billing")}
         assert len(pods) == 2
         wait_for_calls(vms | pods)
