@@ -39,7 +39,9 @@ impl Config {
         let of_root = roots
             .find_map(|(key, root)| Some(format!("overlaps {key}{}", root_conflict(&key, &root, binding)?)));
         match of_root.or_else(|| self.misplaced(binding)) {
-            Some(reason) => Placement::Invalid(format!("the path {path} {reason}")),
+            Some(reason) => {
+                Placement::Invalid(zoobridge_core::format::printable(&format!("the path {path} {reason}")))
+            }
             None => Placement::Here,
         }
     }

@@ -2,6 +2,7 @@
 
 use zk_wire::acl::Acl;
 use zoobridge_core::bindings::Readers;
+use zoobridge_core::format::HARMLESS_DUBBO_PARAMETERS;
 use zoobridge_core::rules::{Pattern, Rule};
 
 use super::Config;
@@ -13,8 +14,12 @@ impl Config {
     pub(crate) fn cautions(&self) -> Vec<String> {
         let mut cautions = Vec::new();
         for (index, rule) in self.rules.list.iter().enumerate() {
-            let of_rule = shared_patterns(rule).into_iter().chain(idle_selectors(rule));
+            let of_rule =
+                shared_patterns(rule).into_iter().chain(idle_selectors(rule)).chain(idle_denial(rule));
             cautions.extend(of_rule.map(|caution| format!("rules[{index}].{caution}")));
+        }
+        for (index, format) in self.paths.custom.iter().enumerate() {
+            cautions.extend(format.cautions().iter().map(|caution| format!("formats[{index}].{caution}")));
         }
         cautions.extend(self.shared_readers());
         cautions
@@ -90,6 +95,12 @@ fn is_delimited(characters: impl Iterator<Item = char>, names_have_dots: bool) -
     false
 }
 
+fn idle_denial(rule: &Rule) -> Option<String> {
+    let mut denied = rule.parameters.iter().filter_map(|pattern| pattern.text().strip_prefix('!'));
+    let name = denied.find(|name| HARMLESS_DUBBO_PARAMETERS.contains(name))?;
+    Some(format!("parameters: Dubbo's parameter {name} needs no grant, so a rule cannot deny it"))
+}
+
 fn idle_selectors(rule: &Rule) -> Option<String> {
     let has_selectors =
         !rule.labels.is_empty() || !rule.services.iter().map(Pattern::text).any(|text| text == "*");
@@ -130,6 +141,8 @@ mod tests {
         }
         for (rule, count) in [
             ("{formats: [curator]}", 0),
+            ("{formats: [dubbo], parameters: ['*', '!mock']}", 0),
+            ("{formats: [dubbo], parameters: ['*', '!weight']}", 1),
             ("{formats: [curator], names: ['{name}.{namespace}.*']}", 0),
             ("{formats: [curator], names: ['{namespace}-*']}", 1),
             ("{formats: [], bindings: {paths: [/dubbo/config/dubbo], keys: ['{namespace}.*']}}", 0),
@@ -138,6 +151,16 @@ mod tests {
             ("{formats: [curator], labels: {owner: [platform]}, bindings: {paths: [/config]}}", 1),
         ] {
             assert_eq!(cautions(rule).len(), count, "{rule}");
+        }
+    }
+
+    #[test]
+    fn placeholders_of_other_template_languages_have_a_caution() {
+        for (data, count) in [("{host}", 0), ("${host}", 1), ("{{host}}", 1), ("{ host }", 1)] {
+            let format =
+                format!("{{name: raw, root: /raw, znode: {{name: '{{host}}:{{port}}', data: '{data}'}}}}");
+            let yaml = format!("{{zookeeper: {{connect: zk}}, rules: [], formats: [{format}]}}");
+            assert_eq!(Config::parse(&yaml).unwrap().cautions().len(), count, "{data}");
         }
     }
 

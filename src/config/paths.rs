@@ -93,7 +93,7 @@ impl schemars::JsonSchema for Paths {
         schemars::json_schema!({
             "type": "object",
             "description": "Root paths, below the chroot. They must not overlap, except that `curator`, `spring` and \
-                `dubbo3` may be equal. Dubbo 3's mapping and metadata are below `dubbo`.",
+                `dubbo3` may be equal, or `dubbo` and `dubbo3`. Dubbo 3's mapping and metadata are below `dubbo`.",
             "properties": properties,
             "additionalProperties": false,
         })
@@ -121,6 +121,8 @@ impl Paths {
         for (index, (key, this)) in paths.iter().enumerate() {
             for (other_key, that) in &paths[..index] {
                 let may_be_one = match (*key, *other_key) {
+                    // The layout of a Dubbo registry with a group.
+                    (PathKey::Format(Format::Dubbo3), PathKey::Format(Format::Dubbo)) => true,
                     (PathKey::Format(this), PathKey::Format(that)) => this.may_share_a_root(that),
                     _ => false,
                 };

@@ -63,10 +63,11 @@ impl Shop {
     }
 
     /// Applies the Services that `adopt` prints. Returns its output, and the keys for the configuration.
-    async fn adopt(&self) -> (String, String) {
+    async fn adopt(&self, option: &str) -> (String, String) {
         let files = self.files("rules: []");
-        let ((code, text), (_, report)) = (files.run(&["adopt"]).await, files.json(&["adopt"]).await);
-        let (_, keys) = files.run(&["adopt", "--rules"]).await;
+        let (code, text) = files.run(&["adopt", option]).await;
+        let (_, report) = files.json(&["adopt", option]).await;
+        let (_, keys) = files.run(&["adopt", option, "--rules"]).await;
         assert_eq!(code, 0, "{text}");
         assert_eq!(serde_saphyr::from_str::<Value>(&keys).unwrap(), report["config"], "{keys}");
         let documents = text.split("\n---\n").skip(1).map(|it| serde_saphyr::from_str::<Value>(it).unwrap());
@@ -174,22 +175,18 @@ async fn the_bridge_publishes_the_same_after_the_output_is_applied() {
     assert_eq!(state().await, before, "it writes nothing");
     let [carts, orders, _] = &report["services"].as_array().unwrap()[..] else { panic!("{report}") };
     assert_eq!(carts["manifest"]["spec"]["selector"], json!({"app": "carts", "track": "carts"}));
-    assert_eq!((&orders["exists"], &orders["manifest"]["spec"]), (&json!(true), &Value::Null));
-    let rules = report["config"]["rules"].as_array().unwrap();
-    let grants: Vec<_> =
-        rules.iter().map(|it| json!([it["formats"][0], it["names"], it["parameters"]])).collect();
-    let minimal = json!([
-        ["curator", ["c[*][[]1[]]", "no"], ["payload"]],
-        ["spring", ["carts"], ["a[*]"]],
-        ["dubbo", ["shop.A", "shop.B"], ["token"]],
-        ["dubbo3", ["orders", "shop.A", "shop.B"], ["token"]],
-        ["dubbo3", ["shop.S", "stock"], ["prefer.serialization"]],
-    ]);
-    assert_eq!(json!(grants), minimal);
+    assert_eq!(orders["manifest"]["metadata"]["name"], "orders-zk");
+    assert_eq!(orders["manifest"]["metadata"]["annotations"]["zoobridge.io/exports"], "registration");
+    let rule = json!({
+        "namespaces": ["default"], "formats": ["curator", "dubbo", "dubbo3", "spring"], "shared": true,
+        "names": ["c[*][[]1[]]", "carts", "no", "orders", "shop.A", "shop.B", "shop.S", "stock"],
+        "parameters": ["*", "!filter", "!listener", "!local", "!mock", "!router", "!stub"],
+    });
+    assert_eq!(report["config"]["rules"], json!([rule]));
     let (_, elsewhere) = shop.files("rules: []").json(&["adopt", "kube-system"]).await;
     assert_eq!(elsewhere["services"], json!([]));
 
-    let (text, keys) = shop.adopt().await;
+    let (text, keys) = shop.adopt("--annotations").await;
     assert!(text.contains("# not adopted: 192.0.2.1:20880 matches no pod (shop.A)"), "{text}");
     assert!(!text.contains(['\u{1b}', '\u{9b}', '\u{ffff}']), "{text:?}");
     let (bridge, files) = (shop.bridge(&keys).await, shop.files(&keys));
@@ -228,8 +225,12 @@ async fn pods_that_differ_are_adopted_by_their_registrations() {
     };
     let pods = register("/dubbo").await;
     let expected = shop.exports().await;
-    let (text, keys) = shop.adopt().await;
+    let (text, keys) = shop.adopt("default").await;
     assert_eq!(text.matches("zoobridge.io/exports: registration").count(), 2, "{text}");
+    assert!(!text.contains(TOKEN), "{text}");
+    assert_eq!(text.matches("# Then patch deployment").count(), 3, "{text}");
+    let (text, _) = shop.adopt("--annotations").await;
+    assert!(!text.contains("-zk2"), "{text}");
     for part in ["dubbo.tag of shop.A differs", "token of shop.S is specific to a pod", "group=staging/dubbo"]
     {
         assert!(text.contains(part), "{text}");
@@ -242,10 +243,8 @@ async fn pods_that_differ_are_adopted_by_their_registrations() {
 }
 
 #[tokio::test]
-async fn host_names_match_and_applied_fields_stay() {
-    let applied = json!({"metadata": {"name": "orders"}, "spec": {"selector": {"app": "old"}, "ports": []}});
-    let shop =
-        Shop::new(json!({"kubectl.kubernetes.io/last-applied-configuration": applied.to_string()})).await;
+async fn host_names_match_and_the_service_of_the_team_stays() {
+    let shop = Shop::new(json!({})).await;
     let ((name, ip), pod) =
         (shop.run("orders", "orders", 1).await.remove(0), session(shop.sides.zookeeper()).await);
     instance(&pod, "orders", json!({"address": name, "port": 20880, "payload": {"@class": SPRING}})).await;
@@ -254,13 +253,13 @@ async fn host_names_match_and_applied_fields_stay() {
     let files = shop.files("rules: []");
     let (_, report) = files.json(&["adopt"]).await;
     let manifest = &report["services"][0]["manifest"];
-    let annotations = json!({"zoobridge.io/spring": "orders", "zoobridge.io/spring-port": "80"});
+    let annotations = json!({"zoobridge.io/spring": "orders", "zoobridge.io/spring-port": "20880"});
     assert_eq!(manifest["metadata"]["annotations"], annotations, "{report}");
     assert_eq!(
         (&manifest["spec"]["selector"]["app"], &manifest["spec"]["ports"][0]["port"]),
-        (&json!("orders"), &json!(80))
+        (&json!("orders"), &json!(20880))
     );
-    assert_eq!(manifest["spec"].as_object().unwrap().len(), 2, "{manifest}");
+    assert_eq!(manifest["metadata"]["name"], "orders-zk", "{manifest}");
     for part in
         ["register host names", "a{name} cannot be reproduced", "neither interfaces nor remote metadata"]
     {
@@ -270,6 +269,49 @@ async fn host_names_match_and_applied_fields_stay() {
     let annotations = &report["services"][0]["manifest"]["metadata"]["annotations"];
     assert_eq!(*annotations, json!({"zoobridge.io/exports": "registration"}));
     assert_eq!(report["config"]["paths"]["staging"], "/staging");
+}
+
+#[tokio::test]
+async fn an_application_without_interfaces_or_labels_of_its_own_is_adopted() {
+    let shop = Shop::new(json!({})).await;
+    let (_, ip) = shop.run("stock", "stock", 1).await.remove(0);
+    let (_, orders) = shop.run("orders", "orders", 1).await.remove(0);
+    let job = json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "job", "labels": {"app": "stock", "track": "stock"}},
+        "spec": {"containers": [{"name": "c", "image": "i"}]},
+    });
+    let pods = Api::<Pod>::default_namespaced(shop.sides.client.clone());
+    pods.patch("job", &PatchParams::apply("test"), &Patch::Apply(job)).await.unwrap();
+    eventually(async || pods.get("job").await.unwrap().status.is_some()).await;
+    application(&shop.reader, "stock", &ip, None).await;
+    create(&shop.reader, "/dubbo/mapping/com.acme.stock.Stock", "old,stock", CreateMode::Persistent).await;
+    provider(
+        &shop.reader,
+        "/dubbo",
+        "com.acme.Orders",
+        &format!("dubbo://{orders}:20880/com.acme.Orders?pay.mock=true&release=3.3.6"),
+    )
+    .await;
+    provider(&shop.reader, "/dubbo", "com.acme.Bank", "dubbo://192.0.2.1:20880/com.acme.Bank").await;
+    let files = shop.files("readinessGates: true\nrules: []");
+    let (_, report) = files.json(&["adopt"]).await;
+    let rule = &report["config"]["rules"][0];
+    assert_eq!(rule["names"], json!(["com.acme.Orders", "com.acme.stock.*", "stock"]));
+    assert_eq!(rule["parameters"], json!(["*", "!filter", "!listener", "!local", "!router", "!stub"]));
+    let stock = &report["services"][1];
+    let label = json!({"zoobridge.io/service": "stock-zk"});
+    assert_eq!(stock["manifest"]["spec"]["selector"], label);
+    assert_eq!(stock["patches"][0]["patch"]["spec"]["template"]["metadata"]["labels"], label);
+
+    let (_, patch) = files.run(&["adopt", "--patch", "orders", "--registry", "main"]).await;
+    for part in [
+        "-Ddubbo.registries.main.address=zookeeper://127.0.0.1:",
+        "path: \"/ready\"",
+        "zoobridge.io/registered",
+    ] {
+        assert!(patch.contains(part), "{patch}");
+    }
+    assert_eq!(files.run(&["adopt", "--patch", "job"]).await.0, 1);
 }
 
 #[tokio::test]

@@ -224,3 +224,77 @@ async fn the_readiness_gate_waits_for_a_registration() {
     shop.pod(|pod| gate(pod) == Some("True")).await;
     shop.until_provider(&pod, "timeout=5").await;
 }
+
+#[tokio::test]
+async fn a_withheld_interface_closes_the_gate_and_fails_verify() {
+    let shop = Shop::new(json!({"zoobridge.io/exports": "registration"})).await;
+    let keys = format!("readinessGates: true\n{STAGING}\n{RULES}");
+    let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), &keys);
+    let fails_with = async |part: &str| {
+        let (code, text) = files.run(&["verify", "--within", "0s"]).await;
+        code == 3 && text.contains(part)
+    };
+    shop.deploy(json!({}), json!([{"conditionType": GATE}])).await;
+    let pod = shop.pod(|_| true).await;
+    eventually(async || fails_with("no usable registration").await).await;
+    let _granted = shop.register("/staging/dubbo", &pod, "shop.A", "").await;
+    let _foreign = shop.register("/staging/dubbo", &pod, "bank.A", "").await;
+    let _withheld = shop.register("/staging/dubbo", &pod, "shop.B", "payload=1").await;
+    let _bridge = shop.bridge(&keys).await;
+    shop.pod(|pod| gate(pod) == Some("False") && pod.to_string().contains("payload")).await;
+    assert!(fails_with("the interface is withheld").await);
+
+    let _corrected = shop.register("/staging/dubbo", &pod, "shop.B", "").await;
+    shop.pod(|pod| gate(pod) == Some("True")).await;
+    let (code, text) = files.run(&["verify", "default/orders"]).await;
+    assert_eq!(code, 0, "{text}");
+    let (_, explained) = files.json(&["explain", "default/orders"]).await;
+    assert_eq!(explained["ignored"][0]["name"], "bank.A", "{explained}");
+}
+
+#[tokio::test]
+async fn a_pod_that_still_registers_itself_passes() {
+    let shop = Shop::new(json!({"zoobridge.io/exports": "registration"})).await;
+    let keys = format!("readinessGates: true\n{STAGING}\n{RULES}");
+    let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), &keys);
+    let _bridge = shop.bridge(&keys).await;
+    shop.deploy(json!({}), json!([{"conditionType": GATE}])).await;
+    let _session = shop.register("/dubbo", &shop.pod(|_| true).await, "shop.A", "").await;
+    shop.pod(|pod| gate(pod) == Some("True")).await;
+    let (code, text) = files.run(&["verify", "default/orders"]).await;
+    assert_eq!(code, 0, "{text}");
+    let (_, explained) = files.json(&["explain", "default/orders"]).await;
+    assert!(explained.to_string().contains("still register themselves"), "{explained}");
+}
+
+#[tokio::test]
+async fn verify_fails_for_a_named_service_that_is_missing_or_refused() {
+    let shop = Shop::new(json!({"zoobridge.io/dubbo": "bank.A"})).await;
+    let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), RULES);
+    for (selection, expected, part) in [
+        ("default/orders", 3, "no rule grants"),
+        ("default/ordres", 3, "no such Service"),
+        ("--namespace=defautl", 3, "has no Services"),
+        ("--namespace=default", 0, "1 Service refused"),
+    ] {
+        let (code, text) = files.run(&["verify", "--within", "0s", selection]).await;
+        assert!(code == expected && text.contains(part), "{selection}: {code} {text}");
+    }
+}
+
+#[tokio::test]
+async fn a_registry_group_has_interfaces_and_applications_below_one_root() {
+    let annotations =
+        json!({"zoobridge.io/exports": "registration", "zoobridge.io/dubbo": "", "zoobridge.io/dubbo3": ""});
+    let shop = Shop::new(annotations).await;
+    let keys = "paths: {staging: /staging, dubbo: /prod, dubbo3: /prod}\nrules: [{formats: [dubbo, dubbo3], names: ['*']}]";
+    let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), keys);
+    let bridge = shop.bridge(keys).await;
+    shop.deploy(json!({}), json!([])).await;
+    let _session = shop.register("/staging/dubbo", &shop.pod(|_| true).await, "shop.A", "").await;
+    eventually(async || bridge.status().znodes == 2).await;
+    let (code, report) = files.json(&["verify"]).await;
+    let seen: Value =
+        report.as_array().unwrap().iter().map(|one| json!([one["directory"], one["seen"]])).collect();
+    assert_eq!((code, seen), (0, json!([["/prod/orders", 1], ["/prod/shop.A/providers", 1]])));
+}

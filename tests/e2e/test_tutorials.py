@@ -141,6 +141,7 @@ def test_dubbo_consumers_behave_alike_through_migration_and_rollback(zookeeper, 
     properties.write_text(REGISTRY.removeprefix("-D"))
     keys = [f"{ORDERS}?timeout=5000&retries=0&create.timeout=30000&token=true", REFUNDS]
     provider = dubbo("dubbo3", "orders", f"-Ddubbo.properties.file={properties}", provide=keys)
+    provider.remove("-Ddubbo.application.qos.enable=false")
     deploy("orders", provider, port=8080, annotations={"controlplane.test/terminate-after": "15s"}, minReadySeconds=10)
     eventually("the pod registers itself", lambda: children(zookeeper, "/services/orders"))
     consumers = [Consumer(processes, module, [ORDERS, REFUNDS]) for module in ("dubbo2", "dubbo3")]
@@ -148,7 +149,7 @@ def test_dubbo_consumers_behave_alike_through_migration_and_rollback(zookeeper, 
         consumer.require(ORDERS, REFUNDS)
 
     tutorial = Tutorial(page(pages.DUBBO), capfd)
-    tutorial.run_through("Annotate the Service")
+    tutorial.run_through("Create the Service")
     original = verify(by_bridge=False)
     tutorial.run_through("Call the provider")
     assert verify(by_bridge=True) != original

@@ -25,18 +25,21 @@ services:
     meaning: No rule grants this kind of address. The endpoints of a Service without a selector are of kind `custom`.
     remedy: Add another rule for the name, with the kind in `addresses`.
   - reason: ParameterNotGranted
-    meaning: No rule grants this Dubbo parameter, key of Spring metadata, `payload` or `uriSpec`.
+    meaning: >-
+      No rule grants this Dubbo parameter, key of Spring metadata, `payload` or `uriSpec`. The Event says whether the
+      parameter is omitted or the export withheld.
     remedy: Remove it, or add another rule for the name, with the parameter in `parameters`.
   - reason: ExportsUnknown
     meaning: >-
       The Service takes its [exports](../guides/exports.md) from pods, and the configuration does not enable that, or a pod
-      has been ready for 30 s without a registration. Its existing znodes stay.
+      has been ready for 30 s without a registration below the staging root. Its existing znodes stay. The Event says if
+      the pod still registers itself.
     remedy: Set the key that the Event names, or make the pod register below the staging root with its IP address.
   - reason: RegistrationDiffers
     meaning: >-
       Pods still register themselves, with interfaces or settings that differ from what the bridge would publish for them.
       Consumers are affected only when the pods stop registering.
-    remedy: Use the annotations that [`zoobridge adopt`](../guides/exports.md#adopting-a-live-registry) prints.
+    remedy: Use the annotations that [`zoobridge adopt --annotations`](../guides/exports.md#adopting-a-live-registry) prints.
   - reason: HostNotAllowed
     meaning: The host name is invalid, or resolves differently for each consumer, as `localhost` does.
     remedy: Use [another name](../guides/addresses.md#hostnames).
@@ -267,18 +270,18 @@ pods:
 
 conditions:
   - reason: Registered
-    meaning: All znodes of the pod are in ZooKeeper.
+    meaning: All znodes of the pod are in ZooKeeper, or it registers itself.
     remedy: Nothing.
     type: "True"
   - reason: NotPublished
     meaning: >-
-      Nothing is to be published for the pod: no Service requests it, no rule grants it, or only other addresses are
-      published.
+      Nothing is to be published for the pod: no Service requests it, no rule grants the Service's annotations, or only other
+      addresses are published.
     remedy: Nothing, unless the pod should be published.
     type: "True"
   - reason: Refused
     meaning: >-
       The znodes cannot be written, for example because the annotations have never been valid, or another client owns
-      the znode.
+      the znode. Or the pod's own [exports](../guides/exports.md#gates-and-verify) are unknown or withheld.
     remedy: Follow the message, and the Event on the Service.
     type: "False"

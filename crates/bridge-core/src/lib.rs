@@ -11,6 +11,7 @@ pub mod format;
 pub mod groups;
 pub mod guard;
 pub mod import;
+mod list;
 pub mod metric_label;
 pub mod model;
 pub mod owner;

@@ -14,6 +14,7 @@ use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::zookeeper::{FailedWrite, ForeignZnode, stored_failures};
 
 use super::bindings::{self, Bound};
+use super::ignored::{self, Ignored};
 use super::imports::Imported;
 use super::kept::KeptZnode;
 use super::members::explain_members;
@@ -34,6 +35,9 @@ pub(super) struct Explanation {
     pub(super) kept: Vec<KeptZnode>,
     /// The result of its import, or what it would be without refusals.
     pub(super) import: Option<Imported>,
+    /// The registrations of its ready pods that are not published.
+    #[serde(skip_serializing_if = "Ignored::is_empty")]
+    pub(super) ignored: Ignored,
 }
 
 #[derive(Serialize)]
@@ -164,7 +168,8 @@ fn explain(
     refusals.extend(failing_writes(key, !waiting.is_empty(), observed));
     let imported = matches!(observed.store.get(key), Known::Known((Some(service), _)) if service.is_imported);
     let (service, publications) = (key.to_string(), publications.collect());
-    let explanation = Explanation { service, imported, publications, refusals, kept, import };
+    let ignored = observed.dry_run.ignored(&observed.store, key);
+    let explanation = Explanation { service, imported, publications, refusals, kept, import, ignored };
     Ok(explanation.into())
 }
 
@@ -220,7 +225,7 @@ fn itself(path: ZnodePath) -> (Option<bool>, String, Option<String>) {
 }
 
 fn human(
-    Explanation { service, imported, publications, refusals, kept, import }: &Explanation,
+    Explanation { service, imported, publications, refusals, kept, import, ignored }: &Explanation,
 ) -> std::io::Result<()> {
     let mut out = std::io::stdout();
     if let Some(import) = import {
@@ -230,7 +235,7 @@ fn human(
             out,
             "{service} was imported from ZooKeeper; its annotation zoobridge.io/source has the source"
         )?;
-    } else if publications.is_empty() && refusals.is_empty() && kept.is_empty() {
+    } else if publications.is_empty() && refusals.is_empty() && kept.is_empty() && ignored.is_empty() {
         writeln!(
             out,
             "{service} does not request publication, and no rule publishes it automatically. The annotations and \
@@ -256,6 +261,7 @@ fn human(
     for kept in kept.iter().filter(|kept| !shown.contains(&kept.path)) {
         writeln!(out, "{} is {}", printable(&kept.path), kept.describe())?;
     }
+    ignored::print(ignored)?;
     for Refused { reason, message } in refusals {
         writeln!(out, "refused ({reason}): {}", printable(message))?;
     }

@@ -82,6 +82,7 @@ pub(super) fn explain_members(
         refusals,
         kept: Vec::new(),
         import: None,
+        ignored: Default::default(),
     }
     .into())
 }

@@ -13,6 +13,7 @@ mod each;
 mod explain;
 mod gc;
 mod history;
+mod ignored;
 mod imports;
 mod kept;
 mod members;

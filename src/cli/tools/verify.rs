@@ -2,6 +2,8 @@
 //! reads ZooKeeper with another client than the bridge's, which shares only the connection with it, and decodes leaves as
 //! the format's consumers do.
 
+mod services;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
@@ -12,7 +14,7 @@ use kube::Client;
 use registry_reader::{Directory, Reader};
 use serde::Serialize;
 use zoobridge_controllers::import::PlannedImport;
-use zoobridge_core::format::Format;
+use zoobridge_core::format::{Format, printable};
 use zoobridge_core::import::Import;
 use zoobridge_core::model::{Holds, ServiceKey, SharedZnode, ZnodePath};
 use zoobridge_core::publish::{Reason, Roots};
@@ -39,7 +41,7 @@ pub(in crate::cli) struct Args {
     anonymous: bool,
 }
 
-/// One directory.
+/// One directory, or without one, a Service that fails.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 struct Verified {
     directory: String,
@@ -62,6 +64,9 @@ struct Verified {
     /// first directory in which its pods register themselves.
     #[serde(rename = "registrationDiffers", skip_serializing_if = "Vec::is_empty")]
     registration_differs: Vec<String>,
+    /// Why the Service is not published, or not completely.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    unpublished: BTreeSet<String>,
 }
 
 /// All directories. JSON has only their list.
@@ -72,6 +77,9 @@ struct Report {
     /// Whether the deletion guard keeps znodes that should not exist.
     #[serde(skip)]
     is_held: bool,
+    /// The number of Services that have a refusal, and do not fail.
+    #[serde(skip)]
+    refused: usize,
 }
 
 /// The endpoints that consumers should see in one directory, and the Services that they belong to.
@@ -92,6 +100,7 @@ impl Verified {
             || !self.stale.is_empty()
             || self.unreadable.is_some()
             || !self.registration_differs.is_empty()
+            || !self.unpublished.is_empty()
     }
 }
 
@@ -115,18 +124,24 @@ async fn verify_within(
     let relay = Relay::to(config.zookeeper.ensemble()?, !args.anonymous).await?;
     let mut reader = Reader::new(relay.address()).asking_for(relay.asked_for());
     let began = Instant::now();
-    let (observed, verified) = loop {
+    let (observed, verified, refused) = loop {
         let observed = ObservedState::read_without_holds(config, client, namespace).await?;
-        let verified = verify(&args.some, config, &observed, &mut reader).await?;
+        let mut verified = verify(&args.some, config, &observed, &mut reader).await?;
+        let services::Problems { failed, refused } = services::problems(&args.some, &observed);
+        verified.extend(failed.into_iter().map(|(key, unpublished)| Verified {
+            services: vec![key.to_string()],
+            unpublished,
+            ..Verified::default()
+        }));
         if !verified.iter().any(Verified::differs) || began.elapsed() >= args.within {
-            break (observed, verified);
+            break (observed, verified, refused);
         }
         tokio::time::sleep(PAUSE).await;
     };
     // A directory that exists only because of a hold is in no plan, so it was not read.
     let is_held = observed.warn_of_holds()? && args.some.is_about_all();
     let differs = is_held || verified.iter().any(Verified::differs);
-    Ok(ToolResult { differs, ..Report { directories: verified, is_held }.into() })
+    Ok(ToolResult { differs, ..Report { directories: verified, is_held, refused }.into() })
 }
 
 async fn verify(
@@ -340,8 +355,10 @@ async fn decoded(reader: &mut Reader, format: Format, path: &str) -> Instances {
 }
 
 /// Prints the differences first, and a summary last.
-fn human(Report { directories, is_held }: &Report, args: &SomeArgs) -> std::io::Result<()> {
-    let (different, equal): (Vec<_>, Vec<_>) = directories.iter().partition(|of| of.differs());
+fn human(Report { directories, is_held, refused }: &Report, args: &SomeArgs) -> std::io::Result<()> {
+    let (directories, failed): (Vec<_>, Vec<_>) =
+        directories.iter().partition(|of| of.unpublished.is_empty());
+    let (different, equal): (Vec<_>, Vec<_>) = directories.iter().copied().partition(|of| of.differs());
     let list = |set: &BTreeSet<String>| set.iter().cloned().collect::<Vec<_>>().join(" ");
     let rows: Vec<_> = different
         .iter()
@@ -364,18 +381,30 @@ fn human(Report { directories, is_held }: &Report, args: &SomeArgs) -> std::io::
         })
         .collect();
     table(["DIRECTORY", "ENDPOINTS SEEN", "RESULT", "DETAILS"], &rows)?;
-    let sum = |of: fn(&Verified) -> usize| directories.iter().map(of).sum::<usize>();
+    for of in &failed {
+        for reason in &of.unpublished {
+            writeln!(std::io::stdout(), "FAILED {}: {}", of.services.join(" "), printable(reason))?;
+        }
+    }
+    let sum = |of: fn(&Verified) -> usize| directories.iter().copied().map(of).sum::<usize>();
     let mut summary = count(directories.len(), "directory", "directories");
     if let (Some(namespace), true) = (&args.within_namespace, args.services.is_empty()) {
         summary += &format!(" of Services in namespace {namespace}");
     }
     summary += &match different.len() {
+        0 if !failed.is_empty() => String::new(),
         0 => format!(", no differences: {} seen", count(sum(|of| of.seen), "endpoint", "endpoints")),
         different => {
             let missing = count(sum(|of| of.missing.len()), "endpoint", "endpoints");
             format!(", {different} with differences: {missing} missing, {} stale", sum(|of| of.stale.len()))
         }
     };
+    if !failed.is_empty() {
+        summary += &format!("; {} failed", count(failed.len(), "Service", "Services"));
+    }
+    if *refused > 0 {
+        summary += &format!("; {} refused, see `zoobridge diff`", count(*refused, "Service", "Services"));
+    }
     writeln!(std::io::stdout(), "{summary}{}", if *is_held { "; deletions are held" } else { "" })
 }
 

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use zk_wire::ids::SessionId;
-use zoobridge_core::exports::{ExportSources, RegistrationRoots};
+use zoobridge_core::exports::{ExportSources, IgnoredRegistration, RegistrationRoots};
 use zoobridge_core::groups::Groups;
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 use zoobridge_core::owner::Owner;
@@ -146,6 +146,18 @@ impl DryRun {
     #[must_use]
     pub fn explain(&self, store: &Store, key: &ServiceKey) -> Option<Vec<Explained>> {
         self.planner.explain(store, key, NOW)
+    }
+
+    /// Why consumers lack exports of a Service's ready pods.
+    #[doc(hidden)]
+    pub fn withheld(&self, store: &Store, key: &ServiceKey) -> BTreeSet<String> {
+        store.service(key).map(|service| self.planner.withheld(store, service, NOW)).unwrap_or_default()
+    }
+
+    /// The registrations at the addresses of a Service's ready pods that are none of their exports.
+    #[doc(hidden)]
+    pub fn ignored(&self, store: &Store, key: &ServiceKey) -> BTreeSet<IgnoredRegistration> {
+        store.service(key).map(|service| self.planner.ignored(store, service)).unwrap_or_default()
     }
 
     /// Plans and simulates until nothing is left to do. Does nothing before the store is complete.

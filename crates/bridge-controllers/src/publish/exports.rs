@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use zoobridge_core::exports::{
-    ExportProblem, ExportSources, Partition, PodSlice, RecordChange, Source, Tracker,
+    Comparison, ExportProblem, ExportSources, Grants, IgnoredRegistration, Partition, PodSlice, RecordChange,
+    Source, Tracker,
 };
 use zoobridge_core::guard::fingerprint;
 use zoobridge_core::model::{PodId, Service, ServiceKey, Slice};
@@ -25,12 +26,16 @@ pub(super) struct Exports {
     report_after: Duration,
     /// Since when the exports of these endpoints have been unknown.
     unknown: HashMap<ServiceKey, BTreeMap<IpAddr, Duration>>,
+    /// Those of them that register themselves where consumers read.
+    self_registered: HashMap<ServiceKey, BTreeMap<IpAddr, PodId>>,
     /// Records that are to be stored.
     changed: BTreeMap<RecordKey, Option<Bytes>>,
 }
 
 /// A pod may become ready a little before it registers.
 pub(super) const REPORT_AFTER: Duration = Duration::from_secs(30);
+/// After this time, the roots that consumers read are searched for such a pod. Reading them is expensive.
+const SEARCH_AFTER: Duration = Duration::from_secs(5);
 /// The prefix of the 16 directories with records.
 const DIRECTORIES: &str = "exports-";
 /// The number of addresses in a message.
@@ -81,25 +86,35 @@ impl Exports {
     pub(super) fn update(
         &mut self,
         store: &Store,
-        (service, slices): (&Service, &[&Slice]),
-        (rules, source): (&Rules, Source),
+        grants: &Grants<'_>,
+        slices: &[&Slice],
+        source: Source,
+        comparison: &mut Comparison,
         now: Duration,
     ) -> Option<Duration> {
+        let Grants { service, rules, .. } = *grants;
         let key = &service.key;
+        let pod_slices = with_pods(store, key, slices);
         let (changes, wake) = match source {
-            Source::Service => {
-                self.forget(key);
-                return None;
-            }
-            Source::Pod => (self.tracker.forget(key), None),
-            Source::Registration => self.tracker.update(service, &with_pods(store, key, slices), now),
+            Source::Service | Source::Pod => (self.tracker.forget(key), None),
+            Source::Registration => self.tracker.update(grants, &pod_slices, now),
         };
         self.record(key, changes);
         let before = self.unknown.remove(key).unwrap_or_default();
         let unknown = self.partition(store, (service, slices), (rules, source), now).unknown(slices);
         let since: BTreeMap<_, _> =
             unknown.into_iter().map(|ip| (ip, *before.get(&ip).unwrap_or(&now))).collect();
-        let reports = since.values().map(|since| *since + self.report_after).filter(|at| *at > now);
+        let search_after = SEARCH_AFTER.min(self.report_after);
+        self.self_registered.remove(key);
+        if source == Source::Registration {
+            let overdue = since.iter().filter(|(_, since)| now >= **since + search_after).map(|(ip, _)| *ip);
+            let found = comparison.self_registered(grants, &pod_slices, &overdue.collect());
+            self.self_registered.extend((!found.is_empty()).then(|| (key.clone(), found)));
+        }
+        let reports = since
+            .values()
+            .flat_map(|since| [*since + search_after, *since + self.report_after])
+            .filter(|at| *at > now);
         let wake = reports.chain(wake).min();
         if !since.is_empty() {
             self.unknown.insert(key.clone(), since);
@@ -110,6 +125,7 @@ impl Exports {
     /// Forgets a Service that is gone, or whose pods have no exports of their own.
     pub(super) fn forget(&mut self, key: &ServiceKey) {
         self.unknown.remove(key);
+        self.self_registered.remove(key);
         let changes = self.tracker.forget(key);
         self.record(key, changes);
     }
@@ -142,8 +158,7 @@ impl Exports {
                 Partition::of_pods(&with_pods(store, key, slices), |pod| store.pod_annotations(pod))
             }
             Source::Registration => {
-                let exports = |pod| self.tracker.exports(key, pod);
-                Partition::of_registrations(service, rules, &with_pods(store, key, slices), exports)
+                Partition::of_registrations(service, rules, &with_pods(store, key, slices), &self.tracker)
             }
         };
         partition.report(self.problem(key, source, now));
@@ -154,30 +169,49 @@ impl Exports {
     pub(super) fn problem(&self, key: &ServiceKey, source: Source, now: Duration) -> Option<ExportProblem> {
         let unknown = self.unknown.get(key).into_iter().flatten();
         let overdue = unknown.filter(|(_, since)| now >= **since + self.report_after);
-        let addresses: Vec<_> = overdue.take(NAMED).map(|(ip, _)| ip.to_string()).collect();
+        let registers_itself =
+            |ip: &&IpAddr| self.self_registered.get(key).is_some_and(|all| all.contains_key(ip));
+        let (self_registered, addresses): (Vec<_>, Vec<_>) =
+            overdue.map(|(ip, _)| ip).partition(registers_itself);
+        let named =
+            |all: &[&IpAddr]| all.iter().take(NAMED).map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let disabled = |key| Some(ExportProblem::Disabled { source_name: source.name(), key });
         match (source, self.sources.staging.clone()) {
             (Source::Pod, _) if !self.sources.pod_annotations => disabled("podAnnotations: true"),
             (Source::Registration, None) => disabled("paths.staging"),
-            _ if addresses.is_empty() => None,
-            (Source::Registration, Some(staging)) => {
-                Some(ExportProblem::Unregistered { addresses: addresses.join(", "), staging })
+            _ if addresses.is_empty() => {
+                (!self_registered.is_empty()).then(|| ExportProblem::SelfRegistered(named(&self_registered)))
             }
-            _ => Some(ExportProblem::UnknownPods(addresses.join(", "))),
+            (Source::Registration, Some(staging)) => {
+                Some(ExportProblem::Unregistered { addresses: named(&addresses), staging })
+            }
+            _ => Some(ExportProblem::UnknownPods(named(&addresses))),
         }
     }
 
-    /// Whether the exports of the pod at these addresses are unknown, or may still be incomplete.
-    pub(super) fn is_pending(
+    /// Whether a pod has registered so recently that more may follow.
+    pub(super) fn is_registering(&self, key: &ServiceKey, pod: PodId, now: Duration) -> bool {
+        self.tracker.is_registering(key, pod, now)
+    }
+
+    /// Whether a pod registers only where consumers read.
+    pub(super) fn registers_itself(&self, key: &ServiceKey, pod: PodId) -> bool {
+        self.self_registered.get(key).is_some_and(|all| all.values().any(|other| *other == pod))
+    }
+
+    /// See [`Tracker::ignored`].
+    pub(super) fn ignored(
         &self,
-        key: &ServiceKey,
-        pod: PodId,
-        addresses: &[IpAddr],
-        now: Duration,
-    ) -> bool {
-        let is_unknown =
-            self.unknown.get(key).is_some_and(|all| addresses.iter().any(|ip| all.contains_key(ip)));
-        is_unknown || self.tracker.is_registering(key, pod, now)
+        store: &Store,
+        grants: &Grants<'_>,
+        slices: &[&Slice],
+    ) -> BTreeSet<IgnoredRegistration> {
+        self.tracker.ignored(grants, &with_pods(store, &grants.service.key, slices))
+    }
+
+    /// See [`Tracker::take_due`].
+    pub(super) fn take_due(&mut self) -> BTreeSet<ServiceKey> {
+        self.tracker.take_due()
     }
 }
 

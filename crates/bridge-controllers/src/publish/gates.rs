@@ -15,7 +15,6 @@ use std::time::Duration;
 use kube::Client;
 use zoobridge_core::exports::Source;
 use zoobridge_core::model::{EnsembleName, GatedPod, PodId};
-use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::{LastGood, publications};
 use zoobridge_core::queue::{Backoff, Deadlines};
 use zoobridge_io::kubernetes::Store;
@@ -176,9 +175,9 @@ impl Gates {
                 !asked.wanted.is_empty() || !asked.unclear.is_empty() || has_pod_exports
             });
             let publishing: Vec<_> = publishing.map(|rules| rules.ensemble()).collect();
-            let desired = planner.desired(store, &Owner::Service(service.key.clone()), now);
+            let pods = planner.service_pods(store, service, now);
             for (id, _) in selected {
-                let registration = planner.registration(store, service, *id, &desired, now);
+                let registration = planner.registration(store, &pods, *id, now);
                 here.entry(*id).and_modify(|known| *known = registration.max(known.clone()));
                 elsewhere.entry(*id).or_default().extend(publishing.iter().copied().cloned());
             }

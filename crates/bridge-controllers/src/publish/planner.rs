@@ -13,6 +13,7 @@
 //!
 //! Two callers carry out its decisions: `controller.rs`, and `dry_run.rs`, which simulates the writes.
 
+mod pods;
 mod unready;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -21,10 +22,10 @@ use std::time::Duration;
 use zk_wire::codes::EventType;
 use zk_wire::ids::SessionId;
 use zk_wire::reply::WatcherEvent;
-use zoobridge_core::exports::{Comparison, Resolution, Source};
+use zoobridge_core::exports::{Comparison, Grants, Resolution, Source};
 use zoobridge_core::groups::Groups;
 use zoobridge_core::guard::{Hold, NO_SLICES, RELIST_TIMEOUT};
-use zoobridge_core::model::{Host, Known, PodId, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
+use zoobridge_core::model::{Known, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::budget::{Size, Usage};
 use zoobridge_core::publish::{
@@ -39,7 +40,6 @@ use zoobridge_io::zookeeper::{DirtyZnode, InheritedLeaves, LeafLists, PoolEvent,
 use super::audit::Audit;
 use super::directories::Directories;
 use super::exports::Exports;
-use super::gates::Registration;
 use super::guard::{Applied, Guard, Withdrawal};
 use super::ledger::{Change, Counts, Drift, LeafRead, Ledger};
 use super::limit::Limits;
@@ -381,23 +381,26 @@ impl Planner {
         now: Duration,
     ) -> Option<(Desired, KeptZnodes)> {
         let Known::Known((service, slices)) = store.get(key) else { return None };
+        let source = service.map_or(Source::Service, |service| self.guard.source(service, &self.rules));
         let wake = match service {
             // The pods are still there, and keep their exports.
             Some(service) if awaits_slices(service, &slices) && self.may_have_leaves(key, NO_SLICES, now) => {
                 None
             }
-            Some(service) => {
-                let source = self.guard.source(service, &self.rules);
+            Some(service) if source != Source::Service => {
                 let with_kept = self.slices_with_kept(store, key, now);
                 let slices =
                     with_kept.as_ref().map_or_else(|| slices.clone(), |slices| slices.iter().collect());
-                self.exports.update(store, (service, &slices), (&self.rules, source), now)
+                let grants = Grants::new(service, &self.rules, self.guard.held_rules(), store.nodes());
+                self.exports.update(store, &grants, &slices, source, &mut self.comparison, now)
             }
-            None => {
+            _ => {
                 self.exports.forget(key);
                 None
             }
         };
+        let due = self.exports.take_due();
+        self.observed(due.into_iter().map(Owner::Service));
         let found = service.map(|service| (service, self.resolve(store, service, &slices, now)));
         let resolution = found.as_ref().map(|(_, resolution)| resolution);
         let is_recreated =
@@ -410,7 +413,9 @@ impl Planner {
             .map(|(service, resolution)| self.desired_for(store, service, &slices, resolution, now))
             .unwrap_or_default();
         let mut kept = kept_publications.leaves(&desired, &self.roots);
-        self.compare(store, key, &slices, &mut desired, now);
+        if source != Source::Registration {
+            self.compare(store, key, &slices, &mut desired, now);
+        }
         if let Some(service) =
             service.filter(|_| !desired.undetermined.is_empty() && !failpoints::is_active("keeps-revoked"))
         {
@@ -479,10 +484,7 @@ impl Planner {
         desired: &mut Desired,
         now: Duration,
     ) {
-        let is_compared = |service: &&Service| {
-            !desired.theirs.is_empty() && self.guard.source(service, &self.rules) != Source::Registration
-        };
-        let alone = store.service(key).filter(is_compared).map(|service| {
+        let alone = store.service(key).filter(|_| !desired.theirs.is_empty()).map(|service| {
             let resolution = self.resolve(store, service, slices, now);
             self.with_context(store, key, now, |context| {
                 let beside = |_: &ZnodePath| Beside::nobody();
@@ -615,55 +617,6 @@ impl Planner {
                 resolution.explain(service, &slices, context, &desired)
             }),
         )
-    }
-
-    /// The registration state of a pod that the Service selects. `desired` is what the Service should have.
-    pub(super) fn registration(
-        &self,
-        store: &Store,
-        service: &Service,
-        pod: PodId,
-        desired: &Desired,
-        now: Duration,
-    ) -> Registration {
-        let slices = store.slices_of(&service.key).map(|(slice, _)| slice);
-        let addresses: Vec<_> = slices.flat_map(|slice| slice.addresses_of(pod)).collect();
-        let source = self.guard.source(service, &self.rules);
-        // Nothing is known about what the pod exports, or even whether the Service publishes anything.
-        if source != Source::Service
-            && (addresses.is_empty() || self.exports.is_pending(&service.key, pod, &addresses, now))
-        {
-            let problem = self.exports.problem(&service.key, source, now).filter(|_| !addresses.is_empty());
-            return problem.map_or(Registration::Waits, |it| Registration::Refused([it.to_string()].into()));
-        }
-        let hosts: BTreeSet<_> = addresses.into_iter().map(Host::Ip).collect();
-        let is_its =
-            |path: &ZnodePath| self.roots.endpoint_of(path).is_some_and(|(_, host)| hosts.contains(&host));
-        let reasons = || desired.refusals.iter().map(Refusal::to_string).collect();
-        if desired.companions.is_empty() && desired.undetermined.is_empty() {
-            return Registration::NotPublished(reasons());
-        }
-        // Kubernetes has not listed the pod yet, or the bridge does not know the directory's other instances yet.
-        if hosts.is_empty() || desired.waits {
-            return Registration::Waits;
-        }
-        // The leaves of older pods stay, but this pod would not get any.
-        if desired.undetermined.values().any(|kept| hosts.iter().any(|host| kept.has(host))) {
-            return Registration::Refused(reasons());
-        }
-        let leaves = || desired.leaves.keys().filter(|path| is_its(path));
-        let missing: Vec<_> = leaves().filter(|path| !self.ledger.is_settled(path)).collect();
-        let owner = Owner::Service(service.key.clone());
-        let refused = missing.iter().filter_map(|path| self.ledger.refusal_of(&owner, path));
-        let refused: BTreeSet<_> = refused.map(Refusal::to_string).collect();
-        match (refused.is_empty(), missing.is_empty()) {
-            (false, _) => Registration::Refused(refused),
-            (true, false) => Registration::Waits,
-            (true, true) if leaves().next().is_some() || desired.theirs.keys().any(is_its) => {
-                Registration::Registered
-            }
-            (true, true) => Registration::NotPublished(reasons()),
-        }
     }
 
     fn with_context<T>(

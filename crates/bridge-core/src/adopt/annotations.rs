@@ -1,29 +1,35 @@
 //! The annotations and grants that publish the exports of an application.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::providers::Provider;
 use super::{Adopted, Grants};
-use crate::exports::{ANNOTATION, Annotations, Source, behavior};
-use crate::format::{Asking, Export, Format, annotations_of, shortened};
+use crate::exports::{ADDRESS_ANNOTATION, ANNOTATION, Annotations, Source, behavior};
+use crate::format::{Asking, Export, Format, ServiceExport, annotations_of, shortened};
 use crate::model::{Host, Service, ServiceKey, ViewName};
 use crate::publish::MAX_VIEWS;
 
 /// An object can have 256 KiB of annotations, and `kubectl apply` stores them twice.
 const MAX_BYTES: usize = 120 << 10;
 
-/// `ports` has the Service's port for each registered port.
-pub(super) fn describe(
-    providers: &[&Provider<'_>],
-    ports: &BTreeMap<u16, u16>,
-    by_registration: bool,
-) -> Adopted {
+/// Everything about the Service of these providers, except its name and selector.
+pub(super) fn describe(providers: &[&Provider<'_>], preferred: Option<Source>) -> Adopted {
+    let exports = || providers.iter().flat_map(|provider| &provider.exports);
+    let mut adopted = Adopted {
+        ports: exports().flat_map(|export| export.ssl_port.into_iter().chain([export.port])).collect(),
+        has_host_ports: providers.iter().any(|provider| provider.has_host_port()),
+        workloads: providers.iter().map(|provider| provider.pod.workload.clone()).collect(),
+        release: exports().filter_map(release).min(),
+        ..Adopted::default()
+    };
+    let has_only_dubbo = exports().all(|export| matches!(export.format, Format::Dubbo | Format::Dubbo3));
+    let by_registration = preferred.map_or(has_only_dubbo, |source| source == Source::Registration);
     // A pod that starts or stops may have registered only a part.
     let has_ready = providers.iter().any(|it| it.pod.is_ready);
     let providers: Vec<_> = providers.iter().copied().filter(|it| it.pod.is_ready || !has_ready).collect();
-    let (mut adopted, mut valid) = (Adopted::default(), BTreeSet::new());
+    let mut valid = BTreeSet::new();
     for export in providers.iter().flat_map(|it| &it.exports).collect::<BTreeSet<_>>() {
-        match claims(export) {
+        match claims(export, Source::Registration) {
             Ok(Grants { names, parameters }) => {
                 let grants = adopted.grants.entry(export.format).or_default();
                 grants.names.extend(names);
@@ -36,19 +42,25 @@ pub(super) fn describe(
         }
     }
     let first = providers.iter().take(1).flat_map(|it| &it.exports).filter(|it| valid.contains(it));
-    let listed = why_pods_differ(&providers).map_or_else(|| listed(&Vec::from_iter(first), ports), Err);
+    let listed = why_pods_differ(&providers).map_or_else(|| listed(&Vec::from_iter(first)), Err);
     match listed {
         Ok(annotations) if !by_registration => adopted.annotations = annotations,
         listed => {
-            adopted
-                .notes
-                .extend(listed.err().map(|why| format!("annotations cannot describe its pods: {why}")));
+            adopted.notes.extend(
+                listed
+                    .err()
+                    .filter(|_| !by_registration)
+                    .map(|why| format!("annotations cannot describe its pods: {why}")),
+            );
             adopted.needs_staging = true;
             adopted.annotations.insert(ANNOTATION.to_owned(), Source::Registration.name().to_owned());
             if adopted.grants.contains_key(&Format::Dubbo3) {
                 adopted.annotations.extend(adopted.grants.keys().map(|it| (it.to_string(), String::new())));
             }
         }
+    }
+    if adopted.has_host_ports {
+        adopted.annotations.insert(ADDRESS_ANNOTATION.to_owned(), "node".to_owned());
     }
     let hosts = || providers.iter().flat_map(|it| &it.hosts);
     if hosts().any(Host::is_ipv6) {
@@ -62,17 +74,22 @@ pub(super) fn describe(
                     stops registering, and differences are not reported";
         adopted.notes.insert(note.to_owned());
     }
-    let applications: BTreeSet<_> = valid.iter().filter_map(|it| it.setting("application")).collect();
-    if applications.len() > 1 {
-        adopted
-            .notes
-            .insert("its pods have several Dubbo applications; each pod is published as one".to_owned());
-    }
     adopted
+}
+
+fn release(export: &Export) -> Option<[u32; 2]> {
+    let mut numbers = export.setting("release")?.split('.').map(|number| number.parse().ok());
+    Some([numbers.next()??, numbers.next()??])
 }
 
 /// Why no single list of exports is right for all these pods and their successors.
 fn why_pods_differ(providers: &[&Provider<'_>]) -> Option<String> {
+    if providers.iter().any(|provider| provider.has_host_port()) {
+        return Some("they register the addresses of their nodes".to_owned());
+    }
+    if providers.iter().any(|provider| provider.lacks_parameters) {
+        return Some("their parameters are not in ZooKeeper".to_owned());
+    }
     let mut first = None;
     for Provider { pod, exports, .. } in providers {
         let own: Vec<_> =
@@ -104,8 +121,12 @@ fn why_pods_differ(providers: &[&Provider<'_>]) -> Option<String> {
 }
 
 /// The annotations that list these exports of one pod. The error says why none can.
-fn listed(exports: &[&Export], ports: &BTreeMap<u16, u16>) -> Result<Annotations, String> {
-    let sets = sets(exports, |port| ports.get(&port).copied());
+fn listed(exports: &[&Export]) -> Result<Annotations, String> {
+    exports.iter().try_for_each(|export| claims(export, Source::Service).map(drop))?;
+    if exports.iter().filter_map(|export| export.setting("application")).collect::<BTreeSet<_>>().len() > 1 {
+        return Err("they have several Dubbo applications".to_owned());
+    }
+    let sets = sets(exports);
     let (mut all, mut views) = (Annotations::new(), 0);
     for (format, set) in &sets {
         // The unnamed view has defaults for the others, so several names of one format each get a named view.
@@ -121,36 +142,44 @@ fn listed(exports: &[&Export], ports: &BTreeMap<u16, u16>) -> Result<Annotations
 }
 
 /// Like [`annotations_of`], and also for the interfaces of Dubbo 3 applications.
-fn sets(exports: &[&Export], service_port: impl Fn(u16) -> Option<u16>) -> Vec<(Format, Annotations)> {
+fn sets(exports: &[&Export]) -> Vec<(Format, Annotations)> {
     let (dubbo3, others): (Vec<&Export>, Vec<&Export>) =
         exports.iter().partition(|it| it.format == Format::Dubbo3);
     let dubbo3: Vec<_> =
         dubbo3.into_iter().map(|it| Export { format: Format::Dubbo, ..it.clone() }).collect();
-    let mut sets = annotations_of(others, &service_port);
-    for (_, set) in annotations_of(&dubbo3, &service_port) {
+    let mut sets = annotations_of(others, Some);
+    for (_, set) in annotations_of(&dubbo3, Some) {
         let set = set.into_iter().map(|(name, value)| (name.replacen("dubbo", "dubbo3", 1), value));
         sets.push((Format::Dubbo3, set.collect()));
     }
     sets
 }
 
-/// What rules must grant for an export. The error says why the bridge would refuse it anyway.
-fn claims(export: &Export) -> Result<Grants, String> {
+/// What rules must grant for an export. The error says why the bridge would refuse it from this source.
+fn claims(export: &Export, source: Source) -> Result<Grants, String> {
     let (mut service, mut grants) = (Service::named(ServiceKey::new("namespace", "name")), Grants::default());
-    service.annotations = sets(&[export], Some).into_iter().flat_map(|(_, set)| set).collect();
+    service.annotations = sets(&[export]).into_iter().flat_map(|(_, set)| set).collect();
+    if source == Source::Registration {
+        service.annotations.remove("dubbo3-application");
+    }
     let value = service.annotations.get(export.format.name()).map_or("", String::as_str);
     if export.format == Format::Dubbo3 && export.setting("application").is_none() {
         return Err("it names no application".to_owned());
     }
-    for target in export.format.targets(&Asking { value, service: &service, view: &ViewName::UNNAMED }) {
+    let registered = (source == Source::Registration)
+        .then(|| ServiceExport { export: export.clone().into(), port: export.port });
+    for target in export
+        .format
+        .targets_with(&Asking { value, service: &service, view: &ViewName::UNNAMED }, registered.as_slice())
+    {
         let target = target.map_err(|bad| bad.reason.to_string())?;
-        if let Some(bad) = target.left_out().first() {
+        if let Some(bad) = target.left_out().first().filter(|_| registered.is_none()) {
             return Err(bad.reason.to_string());
         }
-        grants.names.extend(target.claims().iter().map(|claim| glob::Pattern::escape(claim.name)));
+        grants.names.extend(target.claims().iter().map(|claim| claim.name.to_owned()));
         let own = target.claimed_parameters().into_iter().map(|claim| claim.name);
         let all = target.parameters().iter().map(String::as_str).chain(own);
-        grants.parameters.extend(all.map(glob::Pattern::escape));
+        grants.parameters.extend(all.map(str::to_owned));
     }
     match grants.names.iter().any(|name| name.contains('{')) {
         true => Err("a rule cannot name it, since '{' begins a placeholder".to_owned()),

@@ -6,13 +6,15 @@
 
 mod annotations;
 mod providers;
+mod rules;
 mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use self::providers::Provider;
-use crate::exports::Annotations;
+pub use self::rules::NamespaceRule;
+use crate::exports::{Annotations, Source};
 use crate::format::Format;
 use crate::model::{ServiceKey, ZnodePath};
 use crate::publish::Roots;
@@ -46,8 +48,12 @@ pub struct Pod {
     pub is_host_network: bool,
     /// Whether it is ready and not terminating.
     pub is_ready: bool,
-    /// The declared ports, each with its name.
-    pub ports: Vec<(String, u16)>,
+    /// The declared ports.
+    pub ports: Vec<u16>,
+    /// The address of its node.
+    pub node_address: Option<IpAddr>,
+    /// Its ports at that address.
+    pub host_ports: Vec<u16>,
     /// Its labels.
     pub labels: Labels,
     /// The labels in the selector of its Deployment, which cannot change.
@@ -61,8 +67,8 @@ pub struct ExistingService {
     pub key: ServiceKey,
     /// Its selector; empty if it selects no pods.
     pub selector: Labels,
-    /// Its TCP ports, each with the number or the name of its target.
-    pub ports: Vec<(u16, String)>,
+    /// Whether an earlier run has printed it.
+    pub is_adopted: bool,
     /// The names of its annotations below `zoobridge.io/`.
     pub annotations: BTreeSet<String>,
 }
@@ -72,6 +78,8 @@ pub struct ExistingService {
 pub struct Adoption {
     /// One Service for each application.
     pub services: BTreeMap<ServiceKey, Adopted>,
+    /// One rule for each namespace.
+    pub rules: BTreeMap<String, NamespaceRule>,
     /// What is not adopted, and why. Notes contain text from the registry.
     pub notes: BTreeSet<String>,
 }
@@ -79,8 +87,20 @@ pub struct Adoption {
 /// The Service of one application.
 #[derive(Debug, Default)]
 pub struct Adopted {
-    /// The selector and the ports, if the Service must be created.
-    pub new: Option<(Labels, BTreeSet<u16>)>,
+    /// Whether it exists already.
+    pub exists: bool,
+    /// Its selector.
+    pub selector: Labels,
+    /// Whether the pods must first get the label in the selector.
+    pub needs_label: bool,
+    /// The registered ports.
+    pub ports: BTreeSet<u16>,
+    /// Whether pods register the addresses of their nodes, with a host port.
+    pub has_host_ports: bool,
+    /// The workloads of its pods.
+    pub workloads: BTreeSet<ServiceKey>,
+    /// The oldest release of Dubbo among its pods, as major and minor version.
+    pub release: Option<[u32; 2]>,
     /// Its annotations.
     pub annotations: Annotations,
     /// What rules must grant in each format.
@@ -91,7 +111,7 @@ pub struct Adopted {
     pub notes: BTreeSet<String>,
 }
 
-/// Patterns that match exactly what a Service claims.
+/// What a Service claims.
 #[derive(Debug, Clone, Default)]
 pub struct Grants {
     /// Services, applications and interfaces.
@@ -100,11 +120,13 @@ pub struct Grants {
     pub parameters: BTreeSet<String>,
 }
 
-/// Adopts all registrations of pods. With `by_registration`, every Service takes its exports from the staging root.
-pub fn adopt(live: &Live<'_>, by_registration: bool) -> Adoption {
+/// Adopts all registrations of pods. Without a `preferred` source, Dubbo applications use the staging root, and others
+/// annotations: Spring Cloud cannot register below one root and discover from another.
+pub fn adopt(live: &Live<'_>, preferred: Option<Source>) -> Adoption {
     let mut adoption = Adoption::default();
     let mut workloads = BTreeMap::<_, Vec<_>>::new();
-    for provider in providers::read(live, &mut adoption.notes) {
+    let (providers, users) = providers::read(live, &mut adoption.notes);
+    for provider in providers {
         workloads.entry(provider.pod.workload.clone()).or_default().push(provider);
     }
     // A canary is another workload of the same application.
@@ -114,41 +136,27 @@ pub fn adopt(live: &Live<'_>, by_registration: bool) -> Adoption {
         applications.entry((&workload.namespace, name)).or_default().push(providers.iter().collect());
     }
     for workloads in applications.into_values() {
-        if workloads.len() > 1 && adoption.add(live, &workloads.concat(), by_registration) {
-            continue;
-        }
-        for providers in workloads {
-            if !adoption.add(live, &providers, by_registration) {
-                let workload = &providers[0].pod.workload;
-                adoption
-                    .notes
-                    .insert(format!("{workload} is not adopted: no stable labels select only its pods"));
-            }
+        let together = workloads.concat();
+        if service::selector(live, &together).is_some() {
+            adoption.add(live, &together, preferred);
+        } else {
+            workloads.iter().for_each(|providers| adoption.add(live, providers, preferred));
         }
     }
+    adoption.rules = rules::rules(&adoption.services, &users);
     adoption
 }
 
 impl Adoption {
-    /// Adds a Service for these providers. Returns false if none can select them.
-    fn add(&mut self, live: &Live<'_>, providers: &[&Provider<'_>], by_registration: bool) -> bool {
-        let Some(chosen) = service::choose(live, providers, |key| self.services.contains_key(key)) else {
-            return false;
-        };
-        let mut adopted = annotations::describe(providers, &chosen.ports, by_registration);
-        let existing = chosen.existing.into_iter().flat_map(|it| &it.annotations);
-        for name in existing.filter(|name| !adopted.annotations.contains_key(*name)) {
-            adopted
-                .notes
-                .insert(format!("its annotation zoobridge.io/{name} still applies; check or remove it"));
-        }
-        adopted.notes.extend(chosen.notes);
-        adopted.new = chosen.selector.map(|selector| (selector, chosen.ports.into_keys().collect()));
-        if adopted.grants.is_empty() {
-            self.notes.extend(adopted.notes.iter().map(|note| format!("{}: {note}", chosen.key)));
+    /// Adds a Service for these providers, or the reasons why there is none.
+    fn add(&mut self, live: &Live<'_>, providers: &[&Provider<'_>], preferred: Option<Source>) {
+        let mut adopted = annotations::describe(providers, preferred);
+        let key = service::choose(live, providers, &mut adopted, |key| self.services.contains_key(key));
+        if let Some(key) = key.filter(|_| !adopted.grants.is_empty()) {
+            self.services.insert(key, adopted);
         } else {
-            self.services.insert(chosen.key, adopted);
+            let workload = &providers[0].pod.workload;
+            self.notes.extend(adopted.notes.iter().map(|note| format!("{workload} is not adopted: {note}")));
         }
-        true
     }
 }

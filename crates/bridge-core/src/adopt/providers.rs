@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use super::rules::Users;
 use super::{Live, Pod};
 use crate::exports::RegistrationRoots;
-use crate::format::{Export, Format, shortened};
+use crate::format::{Export, Format, release_of_instance, shortened};
 use crate::model::{Host, ZnodePath};
 
 /// A pod and what it has registered.
@@ -16,10 +17,24 @@ pub(super) struct Provider<'a> {
     /// The hosts in its registrations.
     pub(super) hosts: BTreeSet<Host>,
     /// A Dubbo 3 application of the pod whose metadata is not in ZooKeeper.
-    local_application: Option<String>,
+    local_application: Option<LocalApplication>,
+    /// Whether only the names of its interfaces are known.
+    pub(super) lacks_parameters: bool,
+}
+
+#[derive(Debug)]
+struct LocalApplication {
+    name: String,
+    ports: BTreeSet<u16>,
+    release: Option<String>,
 }
 
 impl Provider<'_> {
+    /// Whether it registers the address of its node, which is not its own.
+    pub(super) fn has_host_port(&self) -> bool {
+        self.hosts.iter().filter_map(Host::ip).any(|ip| !self.pod.addresses.contains(&ip))
+    }
+
     /// The name that equal providers share.
     pub(super) fn application(&self) -> Option<&str> {
         let dubbo = self.exports.iter().find_map(|it| it.setting("application"));
@@ -28,11 +43,13 @@ impl Provider<'_> {
 }
 
 /// The pods that have registered something. Adds a note about every other instance.
-pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> Vec<Provider<'a>> {
+pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec<Provider<'a>>, Users) {
+    let mut users = Users::new();
     let roots = RegistrationRoots::real(live.roots);
     let mut by_host = BTreeMap::<_, Vec<_>>::new();
     for (index, pod) in live.pods.iter().enumerate() {
-        for host in pod.addresses.iter().map(IpAddr::to_string).chain([pod.hostname.clone()]) {
+        let node = pod.node_address.filter(|_| !pod.is_host_network && !pod.host_ports.is_empty());
+        for host in pod.addresses.iter().chain(&node).map(IpAddr::to_string).chain([pod.hostname.clone()]) {
             by_host.entry(host).or_default().push((index, pod));
         }
     }
@@ -50,9 +67,18 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> Vec<
             _ => continue,
         };
         let format = exports.first().map_or(Format::Dubbo3, |it| it.format);
-        let port = root.registered(&service, path.name(), data).map_or(0, |it| it.port);
+        let port = root.instance(&service, path.name(), data).map_or(0, |it| it.port);
         let is_below = |root: &ZnodePath| path.is_below(root);
-        let why = match pod_at(&by_host, &host, port, format)[..] {
+        users.entry(service.clone()).or_default();
+        let application =
+            exports.first().and_then(|export| export.setting("application")).unwrap_or(&service);
+        let mut pods = pod_at(&by_host, &host, port, format);
+        if pods.is_empty() {
+            // With `dubbo.protocol.port=-1`, a pod in the network of its node cannot declare its port.
+            let at_host = by_host.get(&host.to_string()).into_iter().flatten();
+            pods.extend(at_host.filter(|(_, pod)| pod.is_host_network && *pod.workload.name == *application));
+        }
+        let why = match pods[..] {
             [] => "matches no pod".to_owned(),
             [_, _, ..] => "matches several pods".to_owned(),
             _ if !is_ephemeral => "is persistent, so it may be older than the pod at its address".to_owned(),
@@ -65,9 +91,15 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> Vec<
                     exports: BTreeSet::new(),
                     hosts: BTreeSet::new(),
                     local_application: None,
+                    lacks_parameters: false,
                 });
                 if exports.is_empty() {
-                    provider.local_application = Some(service.clone());
+                    let ports = Format::Dubbo3.protocols("", data).into_keys().chain([port]).collect();
+                    provider.local_application = Some(LocalApplication {
+                        name: service.clone(),
+                        ports,
+                        release: release_of_instance(data),
+                    });
                 }
                 provider.hosts.insert(host.clone());
                 let (disabled, enabled): (Vec<_>, Vec<_>) =
@@ -81,14 +113,22 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> Vec<
         };
         skipped.entry(format!("{} {why}", host.with_port(port))).or_default().insert(service);
     }
+    let mapping = mapping(live);
+    for interface in mapping.values().flatten() {
+        users.entry((*interface).to_owned()).or_default();
+    }
     for provider in providers.values_mut() {
         let Some(application) = provider.local_application.take() else { continue };
         let interfaces = provider.exports.iter().filter(|it| it.format == Format::Dubbo);
-        let interfaces: Vec<_> =
+        let mut interfaces: Vec<_> =
             interfaces.map(|it| Export { format: Format::Dubbo3, ..it.clone() }).collect();
         if interfaces.is_empty() {
-            let why = "registers neither interfaces nor remote metadata; set register-mode=all";
-            skipped.entry(format!("{} {why}", provider.pod.workload)).or_default().insert(application);
+            interfaces = application.exports(mapping.get(&*application.name).map_or(&[], Vec::as_slice));
+            provider.lacks_parameters = !interfaces.is_empty();
+        }
+        if interfaces.is_empty() {
+            let why = "registers neither interfaces nor remote metadata, and is in no mapping; set register-mode=all";
+            skipped.entry(format!("{} {why}", provider.pod.workload)).or_default().insert(application.name);
         }
         provider.exports.extend(interfaces);
     }
@@ -97,7 +137,36 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> Vec<
         names.extend((services.len() > 3).then(|| format!("and {} more", services.len() - 3)));
         notes.insert(format!("not adopted: {why} ({})", names.join(", ")));
     }
-    providers.into_values().filter(|it| !it.exports.is_empty()).collect()
+    for Provider { pod, exports, .. } in providers.values() {
+        for export in exports {
+            users.entry(export.claim().to_owned()).or_default().insert(pod.workload.namespace.to_string());
+        }
+    }
+    (providers.into_values().filter(|provider| !provider.exports.is_empty()).collect(), users)
+}
+
+/// The interfaces of each Dubbo 3 application, according to the directory `mapping`.
+fn mapping<'a>(live: &Live<'a>) -> BTreeMap<&'a str, Vec<&'a str>> {
+    let directory = live.roots.0.get(&Format::Dubbo).and_then(|root| root.child("mapping").ok());
+    let mut interfaces = BTreeMap::<_, Vec<_>>::new();
+    for (&path, &(data, _)) in live.znodes.iter().filter(|(path, _)| path.parent() == directory) {
+        for application in std::str::from_utf8(data).unwrap_or_default().split(',') {
+            interfaces.entry(application.trim()).or_default().push(path.name());
+        }
+    }
+    interfaces
+}
+
+impl LocalApplication {
+    /// Each of these interfaces at each port, without parameters.
+    fn exports(&self, interfaces: &[&str]) -> Vec<Export> {
+        let mut settings = BTreeMap::from([("application".to_owned(), self.name.clone())]);
+        settings.extend(self.release.clone().map(|release| ("release".to_owned(), release)));
+        let all = interfaces.iter().flat_map(|name| {
+            self.ports.iter().map(|port| Export::new(Format::Dubbo3, (*name).to_owned(), *port))
+        });
+        all.map(|export| export.with(settings.clone())).collect()
+    }
 }
 
 /// The pods that an instance may belong to. `by_host` has the pods by their addresses and host names.
@@ -119,7 +188,8 @@ fn pod_at<'a>(
         by_host.get(name).or_else(|| by_host.get(&name.replace('-', "."))).cloned().unwrap_or_default();
     pods.retain(|(_, pod)| {
         namespace.is_none_or(|namespace| namespace == &*pod.workload.namespace)
-            && (!pod.is_host_network || pod.ports.iter().any(|(_, declared)| *declared == port))
+            && (!pod.is_host_network || pod.ports.contains(&port))
+            && (host.ip().is_none_or(|ip| pod.addresses.contains(&ip)) || pod.host_ports.contains(&port))
     });
     pods
 }

@@ -1,78 +1,75 @@
-//! Chooses the Service of an application: an existing one that selects exactly its pods, or a new one.
+//! Chooses the name and the selector of an application's Service. It is never one that somebody else applies.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::providers::Provider;
-use super::{ExistingService, Labels, Live, Pod};
+use super::{Adopted, Labels, Live, Pod};
 use crate::model::ServiceKey;
 
-/// A Service for some providers.
-pub(super) struct Chosen<'a> {
-    pub(super) key: ServiceKey,
-    pub(super) existing: Option<&'a ExistingService>,
-    /// The selector of a new Service.
-    pub(super) selector: Option<Labels>,
-    /// The Service's port for each registered port.
-    pub(super) ports: BTreeMap<u16, u16>,
-    pub(super) notes: Vec<String>,
-}
-
+/// The label for pods that no other labels tell apart.
+const LABEL: &str = "zoobridge.io/service";
 /// A label whose name ends with one of these differs between the pods or the releases of a workload.
 const UNSTABLE: [&str; 7] = ["chart", "generation", "hash", "pod-index", "pod-name", "revision", "version"];
 /// Leaves room for a suffix in the 63 characters of a name.
 const MAX_NAME: usize = 56;
 
-/// `None` if every selector would also select other pods. `is_taken` has the Services of other applications.
-pub(super) fn choose<'a>(
-    live: &'a Live<'_>,
-    providers: &[&Provider<'_>],
-    is_taken: impl Fn(&ServiceKey) -> bool,
-) -> Option<Chosen<'a>> {
-    let workloads: BTreeSet<_> = providers.iter().map(|it| &it.pod.workload).collect();
-    let workload = workloads.iter().min_by_key(|it| it.name.len())?;
-    let selects = |selector: &Labels, pod: &Pod| {
-        pod.workload.namespace == workload.namespace
-            && selector.iter().all(|(name, value)| pod.labels.get(name) == Some(value))
-    };
-    let is_exact = |selector: &Labels| {
-        !selector.is_empty()
-            && providers.iter().all(|it| selects(selector, it.pod))
-            && live.pods.iter().all(|pod| !selects(selector, pod) || workloads.contains(&pod.workload))
-    };
-    let exports = providers.iter().flat_map(|it| &it.exports);
-    let registered: BTreeSet<_> = exports.flat_map(|it| it.ssl_port.into_iter().chain([it.port])).collect();
-    let existing = live.services.iter().filter(|it| it.key.namespace == workload.namespace);
-    let mut existing: Vec<_> = existing.filter(|it| is_exact(&it.selector)).collect();
-    existing.sort_by_key(|it| (it.annotations.is_empty(), it.key != **workload, &it.key));
-    let mut notes = Vec::new();
-    for service in existing {
-        let ports = registered
-            .iter()
-            .map(|&port| service_port(service, providers, port).map(|its| (port, its)).ok_or(port));
-        match ports.collect() {
-            Ok(ports) => {
-                let (key, existing) = (service.key.clone(), Some(service));
-                return Some(Chosen { key, existing, selector: None, ports, notes: Vec::new() });
-            }
-            Err(port) => {
-                notes.push(format!("{} selects the same pods, but lacks the port {port}", service.key))
-            }
-        }
-    }
-    let mut all = providers.iter().map(|it| stable_labels(it.pod));
-    let mut selector = all.next()?;
-    all.for_each(|labels| selector.retain(|name, value| labels.get(name) == Some(&*value)));
-    let is_free = |key: &ServiceKey| !is_taken(key) && live.services.iter().all(|it| it.key != *key);
-    let key = names(&workload.name).map(|name| ServiceKey::new(&workload.namespace, &name)).find(is_free)?;
-    let ports = registered.into_iter().map(|port| (port, port)).collect();
-    is_exact(&selector).then_some(Chosen { key, existing: None, selector: Some(selector), ports, notes })
+fn selects(selector: &Labels, pod: &Pod) -> bool {
+    !selector.is_empty() && selector.iter().all(|(name, value)| pod.labels.get(name) == Some(value))
 }
 
-/// The port of the Service that leads to this port of the providers.
-fn service_port(service: &ExistingService, providers: &[&Provider<'_>], port: u16) -> Option<u16> {
-    let is_named = |name: &String| providers.iter().all(|it| it.pod.ports.contains(&(name.clone(), port)));
-    let found = service.ports.iter().find(|(_, target)| *target == port.to_string() || is_named(target));
-    found.map(|(number, _)| *number)
+/// The stable labels that these providers share; `None` if they also select pods of other workloads.
+pub(super) fn selector(live: &Live<'_>, providers: &[&Provider<'_>]) -> Option<Labels> {
+    let workloads: BTreeSet<_> = providers.iter().map(|provider| &provider.pod.workload).collect();
+    let namespace = &workloads.first()?.namespace;
+    let mut all = providers.iter().map(|provider| stable_labels(provider.pod));
+    let mut selector = all.next()?;
+    all.for_each(|labels| selector.retain(|name, value| labels.get(name) == Some(&*value)));
+    let mut others = live
+        .pods
+        .iter()
+        .filter(|pod| pod.workload.namespace == *namespace && !workloads.contains(&pod.workload));
+    (!selector.is_empty() && !others.any(|pod| selects(&selector, pod))).then_some(selector)
+}
+
+/// Returns the Service's name, and sets its selector. `is_taken` has the Services of other applications.
+pub(super) fn choose(
+    live: &Live<'_>,
+    providers: &[&Provider<'_>],
+    adopted: &mut Adopted,
+    is_taken: impl Fn(&ServiceKey) -> bool,
+) -> Option<ServiceKey> {
+    let workload = adopted.workloads.iter().min_by_key(|workload| workload.name.len())?;
+    let existing = || live.services.iter().filter(|service| service.key.namespace == workload.namespace);
+    let selects_any = |selector: &Labels| providers.iter().any(|provider| selects(selector, provider.pod));
+    let is_free = |key: &ServiceKey| {
+        let found = existing().find(|service| service.key == *key);
+        !is_taken(key)
+            && found.is_none_or(|service| {
+                service.is_adopted && (selects_any(&service.selector) || service.selector.contains_key(LABEL))
+            })
+    };
+    let key = names(&workload.name).map(|name| ServiceKey::new(&workload.namespace, &name)).find(is_free)?;
+    // Pods that have moved already depend on the selector.
+    let earlier = existing().find(|service| service.key == key).map(|service| service.selector.clone());
+    adopted.exists = earlier.is_some();
+    adopted.selector = earlier
+        .or_else(|| selector(live, providers))
+        .unwrap_or_else(|| [(LABEL.to_owned(), key.name.to_string())].into());
+    adopted.needs_label = adopted.selector.contains_key(LABEL);
+    if adopted.needs_label {
+        adopted.notes.insert(format!(
+            "no stable labels select only its pods, so they need the label {LABEL}={}",
+            key.name
+        ));
+    }
+    for other in existing()
+        .filter(|other| other.key != key && !other.annotations.is_empty() && selects_any(&other.selector))
+    {
+        adopted
+            .notes
+            .insert(format!("{} publishes the same pods; check or remove its annotations", other.key));
+    }
+    Some(key)
 }
 
 fn stable_labels(pod: &Pod) -> Labels {
@@ -88,7 +85,5 @@ fn names(workload: &str) -> impl Iterator<Item = String> {
     let prefix = if workload.starts_with(|c: char| c.is_ascii_lowercase()) { "" } else { "app-" };
     let name: String = prefix.chars().chain(workload.replace('.', "-").chars()).take(MAX_NAME).collect();
     let name = name.trim_end_matches('-').to_owned();
-    [name.clone(), format!("{name}-zk")]
-        .into_iter()
-        .chain((2..1_000).map(move |number| format!("{name}-zk{number}")))
+    [format!("{name}-zk")].into_iter().chain((2..1_000).map(move |number| format!("{name}-zk{number}")))
 }

@@ -9,6 +9,7 @@ use serde::de::value::{Error, StrDeserializer};
 use super::problem::{Cause, Subject};
 use super::spec::{Entry, Spec};
 use crate::format::{printable, shortened};
+use crate::list::{Items, items};
 use crate::model::{ANNOTATION_PREFIX, ZnodePath, is_subdomain, trimmed};
 use crate::rules::Pattern;
 
@@ -113,7 +114,8 @@ fn set(entry: &mut Entry, key: &str, text: &str) -> Result<(), String> {
         "wins" => entry.wins = Some(parse(text)?),
         "expand" => entry.expand = text.parse().map_err(|_| "is neither \"true\" nor \"false\"")?,
         "keys" => {
-            let texts = text.split([',', '，', '\n']).map(trimmed).filter(|text| !text.is_empty());
+            let texts: Result<Vec<_>, _> = items(text, Items::Patterns).into_iter().collect();
+            let texts = texts.map_err(|error| format!("is invalid: {error}"))?.into_iter();
             let patterns: Result<Vec<_>, _> = texts.map(|text| Pattern::try_from(text.to_owned())).collect();
             match patterns.map_err(|error| format!("is invalid: {}", error.reason))? {
                 many if many.len() > MAX_PATTERNS => {

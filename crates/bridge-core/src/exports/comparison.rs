@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 
-use super::{ExportProblem, Registration, RegistrationRoots, Registrations};
+use super::partition::members;
+use super::registrations::WhyUnusable;
+use super::{ExportProblem, Grants, PodSlice, Registration, RegistrationRoots, Registrations};
 use crate::format::{Export, Format, shortened};
-use crate::model::{Holds, ServiceKey, ZnodePath};
+use crate::model::{Holds, PodId, ServiceKey, ZnodePath};
 use crate::publish::{Desired, Roots};
 
 /// The Services whose endpoints register themselves, and those registrations.
@@ -48,7 +50,7 @@ const NAMED: usize = 10;
 const METADATA: &str = "metadata ";
 
 impl Comparison {
-    /// Whether any Service has self-registered endpoints.
+    /// Whether any Service has endpoints that register themselves, or may do so.
     pub fn is_needed(&self) -> bool {
         !self.services.is_empty()
     }
@@ -74,6 +76,49 @@ impl Comparison {
             self.addresses.remove(&(*ip, key.clone()));
         }
         addresses.into_iter().flat_map(|ip| self.services_at(ip)).cloned().collect()
+    }
+
+    /// Which of the pods at these addresses register themselves, with their addresses. The Service is updated whenever
+    /// that may have changed.
+    pub fn self_registered(
+        &mut self,
+        grants: &Grants<'_>,
+        slices: &[PodSlice<'_>],
+        among: &BTreeSet<IpAddr>,
+    ) -> BTreeMap<IpAddr, PodId> {
+        let key = &grants.service.key;
+        self.forget(key);
+        let mut members = members(slices);
+        members.retain(|member| among.contains(&member.endpoint.ip));
+        let mut pods = BTreeSet::new();
+        for member in &members {
+            let counts = |export: &Export| {
+                member.service_port(grants.service, export.port).is_some() && grants.has_name(export, false)
+            };
+            for ip in grants
+                .nodes
+                .and_then(|nodes| member.node_address(nodes))
+                .into_iter()
+                .chain([member.endpoint.ip])
+            {
+                self.addresses.insert((ip, key.clone()));
+                self.services.entry(key.clone()).or_default().addresses.insert(ip);
+                let has_instance = self.registrations.unusable_at(ip).any(|one| match one.reason {
+                    WhyUnusable::Application(port) => {
+                        counts(&Export::new(Format::Dubbo3, one.name.clone(), port))
+                    }
+                    _ => false,
+                });
+                if has_instance || self.registrations.at(ip).iter().any(|one| counts(&one.export)) {
+                    pods.insert(member.id());
+                }
+            }
+        }
+        members
+            .iter()
+            .map(|member| (member.endpoint.ip, member.id()))
+            .filter(|(_, pod)| pods.contains(pod))
+            .collect()
     }
 
     /// Compares the self-registered endpoints of `desired` with `alone`, the plan without foreign instances. Returns

@@ -1,7 +1,7 @@
 //! The sources of exports: what each endpoint of a Service provides.
 //!
-//! Annotations are the one model of exports. They come from the Service, from each pod, or from the pod's own
-//! registration. Endpoints with equal annotations form a *cohort*, which is planned like a Service of its own.
+//! Exports come from the annotations of the Service or of each pod, or from each pod's own registration. Endpoints with
+//! equal exports form a *cohort*, which is planned like a Service of its own.
 //!
 //! ```text
 //!   staging root ──▶ Registrations ──▶ Tracker ──┐
@@ -9,6 +9,7 @@
 //! ```
 
 mod comparison;
+mod grants;
 mod interner;
 mod overlay;
 mod partition;
@@ -23,20 +24,24 @@ use std::collections::BTreeMap;
 
 pub use comparison::Comparison;
 pub(crate) use comparison::behavior;
+pub use grants::Grants;
 pub use interner::Interner;
 pub use overlay::Overlay;
 pub use partition::{Partition, PodSlice};
 pub use registrations::{Registration, RegistrationRoots, Registrations};
-pub use resolution::Resolution;
-pub use tracker::{RecordChange, Tracker};
+pub use resolution::{PodExports, Resolution};
+pub use tracker::{IgnoredRegistration, RecordChange, Tracker};
 
-use crate::format::{BadValue, shortened};
-use crate::model::{Service, ZnodePath, nearest};
+use crate::format::{BadValue, Format, shortened};
+use crate::model::{Service, Texts, ZnodePath, nearest};
 use crate::publish::{LastGood, Reason, Refusal};
 use crate::rules::{PublicationKey, Rules};
 
 /// The annotation that selects the source.
 pub const ANNOTATION: &str = "exports";
+
+/// The annotation that lets pods register the address of their node.
+pub const ADDRESS_ANNOTATION: &str = "registered-address";
 
 /// Annotations by name, without their prefix.
 pub type Annotations = BTreeMap<String, String>;
@@ -84,13 +89,31 @@ pub enum ExportProblem {
     #[error(
         "the ready pods at {addresses} have no usable registration, so they get no new znodes; it must be an ephemeral \
          znode below {staging}/dubbo or {staging}/services, with the pod's IP address (not a host name) and a targetPort \
-         of the Service, in a format that the Service requests"
+         of the Service, under a granted name and in a requested format; for a host port, set \
+         zoobridge.io/registered-address: node and grant addresses: [pod, node]"
     )]
     Unregistered {
         /// Some of their addresses.
         addresses: String,
         /// The staging root.
         staging: ZnodePath,
+    },
+    /// Ready pods have registered only where consumers read.
+    #[error(
+        "the ready pods at {0} still register themselves where consumers read, and not below the staging root, so they do \
+         not follow readiness; `zoobridge adopt` prints the setting that moves them"
+    )]
+    SelfRegistered(String),
+    /// A registration at a pod's address has a name without a grant.
+    #[error(
+        "the {format} registration {name:?} at a pod's address is ignored, since no rule grants this name to the Service; \
+         only if it is the pod's own, add it to the rule's names in zoobridge.yaml"
+    )]
+    NotGranted {
+        /// The format of the registration.
+        format: Format,
+        /// The service or interface.
+        name: String,
     },
     /// Pods have registered a port that the Service does not have.
     #[error(
@@ -109,8 +132,8 @@ pub enum ExportProblem {
     Tokens(PublicationKey),
     /// Pods register themselves, and the bridge would publish something else for them.
     #[error(
-        "pods register themselves, and consumers will see a difference when they stop: {0}; `zoobridge adopt` prints \
-         matching annotations"
+        "pods register themselves, and consumers will see a difference when they stop: {0}; `zoobridge adopt \
+         --annotations` prints matching annotations"
     )]
     Differs(String),
     /// A refusal that is caused by pods, and not by the Service.
@@ -121,6 +144,15 @@ pub enum ExportProblem {
         /// The refusal.
         refusal: Box<Refusal>,
     },
+}
+
+/// Reads [`ADDRESS_ANNOTATION`].
+pub(crate) fn registers_at_nodes(annotations: &Texts) -> Result<bool, BadValue> {
+    match annotations.get(ADDRESS_ANNOTATION).map(String::as_str) {
+        None | Some("pod") => Ok(false),
+        Some("node") => Ok(true),
+        Some(other) => Err(BadValue::NoneOf { value: shortened(other), allowed: "pod, node".to_owned() }),
+    }
 }
 
 impl ExportSources {
@@ -163,11 +195,18 @@ impl Source {
 }
 
 impl ExportProblem {
+    /// See [`Refusal::is_warning`].
+    pub(crate) fn is_warning(&self) -> bool {
+        matches!(self, ExportProblem::SelfRegistered(_) | ExportProblem::NotGranted { .. })
+    }
+
     pub(crate) fn reason(&self) -> Reason {
         match self {
             ExportProblem::Disabled { .. }
             | ExportProblem::UnknownPods(_)
+            | ExportProblem::SelfRegistered(_)
             | ExportProblem::Unregistered { .. } => Reason::ExportsUnknown,
+            ExportProblem::NotGranted { .. } => Reason::NotGranted,
             ExportProblem::Port { .. } => Reason::PortNotFound,
             ExportProblem::Tokens(_) => Reason::Conflict,
             ExportProblem::Differs(_) => Reason::RegistrationDiffers,

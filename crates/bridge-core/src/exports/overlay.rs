@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::{ANNOTATION, Annotations, Source};
-use crate::format::Format;
+use crate::format::{Export, Format, ServiceExport, annotations_of};
 use crate::model::{Service, Texts, ViewName};
 use crate::rules::{PublicationKey, Rules};
 
@@ -16,8 +16,8 @@ pub enum Overlay {
     None,
     /// The annotations of its pods.
     Pod(Arc<Annotations>),
-    /// Registrations in this format, as annotations of the unnamed view.
-    Registered(Format, Annotations),
+    /// Registrations in this format, and the annotations of the unnamed view that request them.
+    Registered(Format, Annotations, Vec<ServiceExport>),
     /// Nothing, and only the formats that no registration can fill are published.
     OtherFormats,
 }
@@ -45,6 +45,44 @@ pub(super) fn requested(annotations: &Texts, format: Format) -> Vec<PublicationK
 }
 
 impl Overlay {
+    /// One overlay for all Dubbo interfaces of a pod, and one for each other export. `service_port` maps a pod's port to
+    /// the Service's. Exports that are disabled, or have a port without such a mapping, are left out.
+    pub(super) fn of_exports(
+        exports: &[&Arc<Export>],
+        service_port: impl Fn(u16) -> Option<u16>,
+    ) -> Vec<Overlay> {
+        let enabled = exports.iter().filter(|export| !export.is_disabled);
+        let mapped = enabled.filter_map(|export| {
+            Some(ServiceExport { export: Arc::clone(export), port: service_port(export.port)? })
+        });
+        let (interfaces, instances): (Vec<_>, Vec<_>) =
+            mapped.partition(|one| one.export.format == Format::Dubbo);
+        let mut overlays = Vec::new();
+        for instance in instances {
+            let set = annotations_of([&*instance.export], &service_port).pop();
+            overlays.extend(set.map(|(format, set)| Overlay::Registered(format, set, vec![instance])));
+        }
+        if let Some(first) = interfaces.first() {
+            // The empty values replace those of a rule, which would grant any name.
+            let set = [
+                ("dubbo", String::new()),
+                ("dubbo-application", String::new()),
+                ("dubbo-port", first.port.to_string()),
+            ];
+            let set = set.map(|(name, value)| (name.to_owned(), value));
+            overlays.push(Overlay::Registered(Format::Dubbo, set.into(), interfaces));
+        }
+        overlays
+    }
+
+    /// The registrations that are published in this format.
+    pub(crate) fn registered(&self, format: Format) -> &[ServiceExport] {
+        match self {
+            Overlay::Registered(_, _, exports) if self.covers(format) => exports,
+            _ => &[],
+        }
+    }
+
     pub(crate) fn source(&self) -> Source {
         match self {
             Overlay::None => Source::Service,
@@ -57,7 +95,7 @@ impl Overlay {
     pub(crate) fn covers(&self, format: Format) -> bool {
         match self {
             Overlay::None | Overlay::Pod(_) => true,
-            Overlay::Registered(registered, _) => registered_as(format) == Some(*registered),
+            Overlay::Registered(registered, ..) => registered_as(format) == Some(*registered),
             Overlay::OtherFormats => registered_as(format).is_none(),
         }
     }
@@ -67,7 +105,7 @@ impl Overlay {
         let added = match self {
             Overlay::None | Overlay::OtherFormats => return Cow::Borrowed(service),
             Overlay::Pod(annotations) => Annotations::clone(annotations),
-            Overlay::Registered(format, annotations) => {
+            Overlay::Registered(format, annotations, _) => {
                 in_each_view(*format, annotations, &rules.complete(service).annotations)
             }
         };
@@ -79,11 +117,12 @@ impl Overlay {
     }
 }
 
-/// Repeats the annotations of a registration for each requested format and view. Only the pod knows its interfaces,
-/// protocols and ports. For everything else, such as the name in a view, the Service's own value takes precedence.
+/// Repeats the annotations of a registration for each requested format and view. Only the pod knows its interfaces
+/// and ports. For everything else, such as the name in a view, the Service's own value takes precedence.
 fn in_each_view(registered: Format, annotations: &Annotations, of_service: &Texts) -> Annotations {
     let mut all = Annotations::new();
     for PublicationKey { view, format } in requested(of_service, registered) {
+        // Each registration has its own protocol, so a typo in the Service's must not matter.
         let protocol = (registered == Format::Dubbo).then_some(("dubbo-protocol", "dubbo"));
         for (name, value) in annotations.iter().map(|(name, value)| (&**name, &**value)).chain(protocol) {
             let option = name.strip_prefix(registered.name()).unwrap_or_default();

@@ -5,16 +5,26 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::overlay::requested;
-use super::{Annotations, ExportProblem, Overlay, Source};
-use crate::format::{Export, annotations_of, shortened};
-use crate::model::{ChosenPort, PodId, Protocol, Service, Slice, SliceEndpoint};
+use super::{Annotations, ExportProblem, Overlay, Source, Tracker};
+use crate::format::shortened;
+use crate::model::{ChosenPort, Nodes, PodId, Protocol, Service, Slice, SliceEndpoint};
+use crate::publish::Refusal;
 use crate::rules::Rules;
 
 /// A slice, and the pod of each of its endpoints.
 pub type PodSlice<'a> = (&'a Slice, &'a [Option<PodId>]);
 
 /// Endpoints, by the index of their slice and their index in it.
-pub(super) type Members = BTreeSet<(usize, usize)>;
+pub(super) type Members = BTreeMap<(usize, usize), Place>;
+
+/// The pod of an endpoint, and the address at which it is published.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Place {
+    pub(super) pod: PodId,
+    pub(super) ip: IpAddr,
+    /// Whether the pod should get calls, whatever the Service's `readiness` is.
+    pub(super) is_ready: bool,
+}
 
 /// The cohorts of a Service.
 #[derive(Debug)]
@@ -24,7 +34,9 @@ pub struct Partition {
     pub(super) cohorts: Vec<(Overlay, Option<Members>)>,
     /// The endpoints whose exports are not known.
     pub(super) unknown: Members,
-    pub(super) problems: BTreeSet<ExportProblem>,
+    /// The endpoints with exports that are in no cohort, by the reason.
+    pub(super) withheld: BTreeMap<String, Members>,
+    pub(super) problems: BTreeSet<Refusal>,
 }
 
 /// An endpoint with its position and its pod.
@@ -35,8 +47,8 @@ pub(super) struct Member<'a> {
     pub(super) pod: Option<PodId>,
 }
 
-/// The most unpublished ports that are reported for a Service.
-const MAX_PROBLEMS: usize = 8;
+/// The most unpublished ports, and the most names without a grant, that are reported for a Service.
+pub(super) const MAX_PROBLEMS: usize = 8;
 
 /// All endpoints, except terminating ones whose address a new pod has.
 pub(super) fn members<'a>(slices: &[PodSlice<'a>]) -> Vec<Member<'a>> {
@@ -58,7 +70,11 @@ pub(super) fn members<'a>(slices: &[PodSlice<'a>]) -> Vec<Member<'a>> {
 pub(super) fn subset(slices: &[&Slice], members: &Members) -> Vec<Slice> {
     let copy = |(number, slice): (usize, &&Slice)| {
         let indices = members.range((number, 0)..(number + 1, 0));
-        let endpoints = indices.filter_map(|(_, index)| slice.endpoints.get(*index).cloned()).collect();
+        let endpoints = indices
+            .filter_map(|((_, index), place)| {
+                Some(SliceEndpoint { ip: place.ip, ..slice.endpoints.get(*index)?.clone() })
+            })
+            .collect();
         Slice { endpoints, ports: slice.ports.clone(), not_serving: Box::default(), ..**slice }
     };
     slices.iter().enumerate().map(copy).collect()
@@ -68,6 +84,23 @@ impl Member<'_> {
     /// An endpoint without a pod is identified by its address.
     pub(super) fn id(&self) -> PodId {
         self.pod.unwrap_or_else(|| PodId::of(&self.endpoint.ip.to_string()))
+    }
+
+    /// The first of these addresses that has the endpoint's family.
+    pub(super) fn in_family(&self, addresses: impl IntoIterator<Item = IpAddr>) -> Option<IpAddr> {
+        addresses.into_iter().find(|ip| ip.is_ipv4() == self.endpoint.ip.is_ipv4())
+    }
+
+    /// The address that the pod has as `status.hostIP`.
+    pub(super) fn node_address(&self, nodes: &Nodes) -> Option<IpAddr> {
+        self.in_family(nodes.get(self.endpoint.placement.node.as_ref()?)?.addresses.iter().copied())
+    }
+
+    fn at(&self, ip: IpAddr) -> Place {
+        let conditions = self.endpoint.conditions;
+        let is_ready =
+            (conditions.ready && conditions.serving || conditions.awaits_bridge) && !conditions.terminating;
+        Place { pod: self.id(), ip, is_ready }
     }
 
     /// The number of the Service's port that leads to this port of the endpoint.
@@ -82,76 +115,120 @@ impl Member<'_> {
 impl Partition {
     /// One cohort with the Service's own annotations.
     pub fn whole() -> Self {
-        let cohorts = vec![(Overlay::None, None)];
-        Partition { source: Source::Service, cohorts, unknown: Members::new(), problems: BTreeSet::new() }
+        Partition { cohorts: vec![(Overlay::None, None)], ..Partition::empty(Source::Service) }
+    }
+
+    fn empty(source: Source) -> Self {
+        Partition {
+            source,
+            cohorts: Vec::new(),
+            unknown: Members::new(),
+            withheld: BTreeMap::new(),
+            problems: BTreeSet::new(),
+        }
     }
 
     /// Cohorts by the annotations of pods. `annotations` returns `None` for a pod that is not known.
     pub fn of_pods(slices: &[PodSlice<'_>], annotations: impl Fn(PodId) -> Option<Arc<Annotations>>) -> Self {
         let (mut cohorts, mut unknown) = (BTreeMap::<_, Members>::new(), Members::new());
-        for Member { position, pod, .. } in members(slices) {
-            match pod.map_or_else(|| Some(Arc::default()), &annotations) {
-                Some(annotations) => cohorts.entry(Overlay::Pod(annotations)).or_default().insert(position),
-                None => unknown.insert(position),
+        for member in members(slices) {
+            let place = member.at(member.endpoint.ip);
+            match member.pod.map_or_else(|| Some(Arc::default()), &annotations) {
+                Some(annotations) => {
+                    cohorts.entry(Overlay::Pod(annotations)).or_default().insert(member.position, place)
+                }
+                None => unknown.insert(member.position, place),
             };
         }
         if cohorts.is_empty() {
             cohorts.insert(Overlay::Pod(Arc::default()), Members::new());
         }
-        Partition { source: Source::Pod, cohorts: by_size(cohorts), unknown, problems: BTreeSet::new() }
+        Partition { cohorts: by_size(cohorts), unknown, ..Partition::empty(Source::Pod) }
     }
 
     /// Cohorts by the registrations of pods. A pod is in one cohort for Dubbo, and in one for each other registration.
-    pub fn of_registrations<'e>(
+    pub fn of_registrations(
         service: &Service,
         rules: &Rules,
         slices: &[PodSlice<'_>],
-        exports: impl Fn(PodId) -> &'e [Arc<Export>],
+        tracker: &Tracker,
     ) -> Self {
         let annotations = rules.complete(service).annotations;
-        let (mut groups, mut unknown) = (BTreeMap::<_, Vec<Member<'_>>>::new(), Members::new());
-        // Equal exports are one allocation, so that each distinct set is converted once for each slice.
+        let mut partition = Partition::empty(Source::Registration);
+        let mut groups = BTreeMap::new();
         for member in members(slices) {
-            let addresses: Vec<_> = exports(member.id()).iter().map(Arc::as_ptr).collect();
-            groups.entry((member.position.0, addresses)).or_default().push(member);
+            let Some(pod) = tracker.pod(&service.key, member.id()) else {
+                partition.unknown.insert(member.position, member.at(member.endpoint.ip));
+                continue;
+            };
+            let Some(ip) = member.in_family(pod.node.or(Some(member.endpoint.ip))) else { continue };
+            let own = Members::from([(member.position, member.at(ip))]);
+            if pod.is_revoked {
+                partition
+                    .withhold("none of a pod's registrations counts any more; see `zoobridge explain`", &own);
+                continue;
+            }
+            for refusal in pod.withheld.iter().take(MAX_PROBLEMS) {
+                partition.withhold(refusal, &own);
+                partition.problems.insert(refusal.clone());
+            }
+            // Equal exports are one allocation, so that each distinct set is converted once for each slice.
+            let addresses: Vec<_> = pod.exports().map(Arc::as_ptr).collect();
+            groups
+                .entry((member.position.0, addresses))
+                .or_insert((member, pod, Members::new()))
+                .2
+                .extend(own);
         }
-        let (mut cohorts, mut unpublished) = (BTreeMap::<_, Members>::new(), BTreeMap::new());
-        for group in groups.values() {
-            let (first, positions) = (&group[0], group.iter().map(|member| member.position));
-            let all = exports(first.id()).iter().map(|export| &**export);
-            let wanted: Vec<_> = all.filter(|it| !requested(&annotations, it.format).is_empty()).collect();
+        let mut cohorts = BTreeMap::<_, Members>::new();
+        let mut unpublished = BTreeMap::<_, (&str, Members)>::new();
+        for (first, pod, group) in groups.values() {
+            let wanted: Vec<_> =
+                pod.exports().filter(|export| !requested(&annotations, export.format).is_empty()).collect();
             let service_port = |port| first.service_port(service, port);
-            for export in &wanted {
+            for export in wanted.iter().filter(|export| !export.is_disabled) {
                 for port in export.ssl_port.into_iter().chain([export.port]) {
-                    if service_port(port).is_none() {
-                        let name = unpublished.entry(port).or_insert(&export.name);
+                    if service_port(port).is_none() && !tracker.has_port(first, port) {
+                        let (name, members) =
+                            unpublished.entry(port).or_insert((&export.name, Members::new()));
                         *name = (*name).min(&export.name);
+                        members.extend(group);
                     }
                 }
             }
+            let overlays = Overlay::of_exports(&wanted, service_port);
             if wanted.is_empty() {
-                unknown.extend(positions.clone());
+                partition.unknown.extend(group);
+            } else if overlays.is_empty() {
+                partition.withhold("a pod has no enabled registration at a port of the Service", group);
             }
-            for (format, set) in annotations_of(wanted, service_port) {
-                cohorts.entry(Overlay::Registered(format, set)).or_default().extend(positions.clone());
+            for overlay in overlays {
+                cohorts.entry(overlay).or_default().extend(group);
             }
         }
-        let mut cohorts = by_size(cohorts);
-        cohorts.push((Overlay::OtherFormats, None));
-        let problems = unpublished.into_iter().take(MAX_PROBLEMS);
-        let problems =
-            problems.map(|(port, name)| ExportProblem::Port { name: shortened(name), port }).collect();
-        Partition { source: Source::Registration, cohorts, unknown, problems }
+        for (index, (port, (name, members))) in unpublished.into_iter().enumerate() {
+            let problem = ExportProblem::Port { name: shortened(name), port };
+            partition.withhold(&problem, &members);
+            partition.report((index < MAX_PROBLEMS).then_some(problem));
+        }
+        partition.problems.extend(tracker.problems(&service.key).iter().cloned().map(Refusal::Exports));
+        partition.cohorts = by_size(cohorts);
+        partition.cohorts.push((Overlay::OtherFormats, None));
+        partition
+    }
+
+    fn withhold(&mut self, reason: impl ToString, members: &Members) {
+        self.withheld.entry(reason.to_string()).or_default().extend(members);
     }
 
     /// Adds a problem to report.
     pub fn report(&mut self, problem: Option<ExportProblem>) {
-        self.problems.extend(problem);
+        self.problems.extend(problem.map(Refusal::Exports));
     }
 
     /// The addresses of the endpoints that are up, and whose exports are not known.
     pub fn unknown(&self, slices: &[&Slice]) -> BTreeSet<IpAddr> {
-        let all = self.unknown.iter().filter_map(|&(number, index)| slices.get(number)?.endpoints.get(index));
+        let all = self.unknown.keys().filter_map(|&(number, index)| slices.get(number)?.endpoints.get(index));
         all.filter(|endpoint| endpoint.conditions.is_up()).map(|endpoint| endpoint.ip).collect()
     }
 }

@@ -1,7 +1,7 @@
 //! A compact copy of the registrations below some roots, by the address that they name.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
 
 use super::Interner;
-use crate::format::{Export, Format, Unreadable, metadata_path};
+use crate::format::{Export, Format, Unreadable, metadata_path, shortened};
 use crate::model::{Host, ZnodePath};
 use crate::publish::Roots;
 
@@ -18,19 +18,43 @@ use crate::publish::Roots;
 #[derive(Debug, Clone, Default)]
 pub struct RegistrationRoots(pub Vec<(Format, ZnodePath)>);
 
-/// The ephemeral znode of a provider.
+/// The znode of a provider.
 #[derive(Debug)]
 pub struct Registration {
     ip: IpAddr,
     session: SessionId,
     modified: Zxid,
-    exports: Vec<Export>,
+    exports: Result<Vec<Export>, Unusable>,
+}
+
+/// A znode that names an address, and has no exports.
+#[derive(Debug)]
+pub(super) struct Unusable {
+    pub(super) name: String,
+    pub(super) reason: WhyUnusable,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum WhyUnusable {
+    #[error("it is persistent, so it may be older than the pod; for Dubbo, set dubbo.provider.dynamic=true")]
+    Persistent,
+    #[error(
+        "it is an instance of a Dubbo application at port {0}, and names no interfaces; the staging registry needs \
+         register-mode=interface and registry-type=interface"
+    )]
+    Application(u16),
+    #[error("{0}")]
+    Unreadable(Unreadable),
+    #[error("there are more than {MAX_EXPORTS} under this name and address, or more than {} MiB in all", MAX_BYTES >> 20)]
+    TooMany,
 }
 
 /// All registrations. Paths are long, so only their hashes are kept.
 #[derive(Debug, Default)]
 pub struct Registrations {
     by_address: HashMap<IpAddr, Vec<Stored>>,
+    /// By address and path.
+    unusable: BTreeMap<(IpAddr, u64), Unusable>,
     /// The address in each znode, and the number of the last full read that has seen it.
     by_path: HashMap<u64, (IpAddr, u8)>,
     hasher: RandomState,
@@ -50,15 +74,19 @@ pub(super) struct Stored {
     pub(super) export: Arc<Export>,
 }
 
-/// Limits for one address, and for all registrations if none were equal. Further ones are ignored.
+/// Limits for one name at one address, and for all registrations if none were equal. Further ones are ignored.
 pub(super) const MAX_EXPORTS: usize = 2_000;
 const MAX_BYTES: usize = 512 << 20;
 
 impl RegistrationRoots {
     /// The roots below a staging root. They have the default names.
     pub fn staging(staging: &ZnodePath) -> Self {
-        let root = |format: Format| Some((format, staging.child(&format.default_root()[1..]).ok()?));
-        RegistrationRoots([Format::Dubbo, Format::Curator].into_iter().filter_map(root).collect())
+        // A misconfigured application registers its instance beside the interfaces.
+        let roots =
+            [(Format::Dubbo, "dubbo"), (Format::Curator, "dubbo"), (Format::Curator, "services")].into_iter();
+        RegistrationRoots(
+            roots.filter_map(|(format, name)| Some((format, staging.child(name).ok()?))).collect(),
+        )
     }
 
     /// The roots that consumers read.
@@ -70,14 +98,20 @@ impl RegistrationRoots {
 
     /// The format of the root and the service, if a registration can have this path.
     pub fn locate(&self, path: &ZnodePath) -> Option<(Format, String)> {
-        let (format, root) = self.0.iter().find(|(_, root)| path.is_below(root))?;
-        let mut directory = path.parent()?;
-        if let Some(between) = format.between() {
-            directory = directory.parent().filter(|_| directory.name() == between)?;
-        }
-        let service =
-            format.service_of(directory.name()).filter(|_| directory.parent().as_ref() == Some(root))?;
-        Some((*format, service))
+        self.0.iter().filter(|(_, root)| path.is_below(root)).find_map(|(format, root)| {
+            let mut directory = path.parent()?;
+            match format.between() {
+                Some(between) => directory = directory.parent().filter(|_| directory.name() == between)?,
+                // Dubbo's own directories are at the same depth as its instances.
+                None if self.0.contains(&(Format::Dubbo, root.clone())) => {
+                    Format::Dubbo.service_of(directory.name()).and(format.host(path.name()))?;
+                }
+                None => {}
+            }
+            let service =
+                format.service_of(directory.name()).filter(|_| directory.parent().as_ref() == Some(root))?;
+            Some((*format, service))
+        })
     }
 
     /// The znode that lists the interfaces of this one, if it is an instance of a Dubbo 3 application.
@@ -106,7 +140,7 @@ impl RegistrationRoots {
         })
     }
 
-    /// Reads a znode. A persistent one is no registration, since it outlives its pod.
+    /// Reads a znode that names an IP address. A persistent one has no exports, since it outlives its pod.
     pub fn read(&self, path: &ZnodePath, data: &[u8], stat: &Stat) -> Option<Registration> {
         self.read_with(path, data, stat, None)
     }
@@ -119,8 +153,27 @@ impl RegistrationRoots {
         stat: &Stat,
         metadata: Option<&[u8]>,
     ) -> Option<Registration> {
-        let session = Some(stat.ephemeral_owner).filter(|session| *session != SessionId(0))?;
-        let (host, exports) = self.exports(path, data, metadata)?.ok()?;
+        let session = stat.ephemeral_owner;
+        let (host, exports) = match self.exports(path, data, metadata)? {
+            Ok((host, exports)) if session != SessionId::NONE && !exports.is_empty() => (host, Ok(exports)),
+            read => {
+                let (format, service) = self.locate(path)?;
+                let instance = format.instance(&service, path.name(), data).ok();
+                let reason = match &instance {
+                    Some(_) if session == SessionId::NONE => WhyUnusable::Persistent,
+                    Some(instance) => WhyUnusable::Application(instance.port),
+                    None => WhyUnusable::Unreadable(read.err()?),
+                };
+                let in_data = || {
+                    Host::parse(serde_json::from_slice::<serde_json::Value>(data).ok()?["address"].as_str()?)
+                };
+                let host = instance
+                    .map(|instance| instance.host)
+                    .or_else(|| format.host(path.name()))
+                    .or_else(in_data)?;
+                (host, Err(Unusable { name: shortened(&service), reason }))
+            }
+        };
         Some(Registration { ip: host.ip()?, session, modified: stat.mzxid, exports })
     }
 }
@@ -151,28 +204,44 @@ impl Registrations {
         let path = self.hasher.hash_one(path);
         let mut changed = BTreeSet::from_iter(self.remove(path));
         let Some(Registration { ip, session, modified, exports }) = found else { return changed };
+        self.by_path.insert(path, (ip, self.read));
+        changed.insert(ip);
+        let exports = exports.unwrap_or_else(|unusable| {
+            self.unusable.insert((ip, path), unusable);
+            Vec::new()
+        });
         for export in exports {
-            if self.at(ip).len() >= MAX_EXPORTS || self.bytes >= MAX_BYTES {
+            let mut of_name = self.at(ip).iter().filter(|other| other.export.claim() == export.claim());
+            if self.bytes >= MAX_BYTES
+                || self.at(ip).len() >= MAX_EXPORTS && of_name.nth(MAX_EXPORTS - 1).is_some()
+            {
+                self.unusable.insert(
+                    (ip, path),
+                    Unusable { name: shortened(export.claim()), reason: WhyUnusable::TooMany },
+                );
                 break;
             }
             self.bytes += export.bytes();
             let export = self.exports.intern(export);
             self.by_address.entry(ip).or_default().push(Stored { path, session, modified, export });
-            self.by_path.insert(path, (ip, self.read));
-            changed.insert(ip);
         }
         changed
     }
 
     fn remove(&mut self, path: u64) -> Option<IpAddr> {
         let (ip, _) = self.by_path.remove(&path)?;
-        let Entry::Occupied(mut stored) = self.by_address.entry(ip) else { return None };
+        self.unusable.remove(&(ip, path));
+        let Entry::Occupied(mut stored) = self.by_address.entry(ip) else { return Some(ip) };
         let removed = stored.get_mut().extract_if(.., |it| it.path == path);
         self.bytes -= removed.map(|it| it.export.bytes()).sum::<usize>();
         if stored.get().is_empty() {
             stored.remove();
         }
         Some(ip)
+    }
+
+    pub(super) fn unusable_at(&self, ip: IpAddr) -> impl Iterator<Item = &Unusable> {
+        self.unusable.range((ip, 0)..=(ip, u64::MAX)).map(|(_, unusable)| unusable)
     }
 
     pub(super) fn at(&self, ip: IpAddr) -> &[Stored] {

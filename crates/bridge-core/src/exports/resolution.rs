@@ -1,5 +1,7 @@
 //! Resolves and plans each cohort of a Service, and joins the results.
 
+mod pods;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -14,14 +16,16 @@ use crate::publish::{
     Refusal, Resolved, Resolver, Roots, WarmUp, desired_share, explain_for,
 };
 use crate::rules::PublicationKey;
+pub use pods::PodExports;
 
 /// The publications of all cohorts of a Service.
 #[derive(Debug)]
 pub struct Resolution {
     source: Source,
-    cohorts: Vec<(Overlay, Option<Members>, Asked)>,
+    cohorts: Vec<Cohort>,
     unknown: Members,
-    problems: BTreeSet<ExportProblem>,
+    withheld: BTreeMap<String, Members>,
+    problems: BTreeSet<Refusal>,
     /// See [`Resolved::kept`].
     kept: BTreeMap<(PublicationKey, String), KeepReason>,
     /// The new record.
@@ -30,6 +34,19 @@ pub struct Resolution {
     pub published: usize,
     /// See [`Resolved::withdrawn`].
     pub withdrawn: usize,
+}
+
+/// Endpoints with equal exports, and their publications.
+#[derive(Debug)]
+struct Cohort {
+    overlay: Overlay,
+    /// `None` stands for all endpoints.
+    members: Option<Members>,
+    asked: Asked,
+    /// Whether any publication comes from an earlier request, or from earlier rules.
+    keeps_any: bool,
+    /// Whether it has the last granted annotations of pods, and so only keeps leaves that exist.
+    is_fallback: bool,
 }
 
 /// Calls `with` on the slices of a cohort.
@@ -42,12 +59,16 @@ fn with_slices<T>(slices: &[&Slice], members: Option<&Members>, with: impl FnOnc
 
 impl Resolution {
     /// Resolves each cohort. The overlay of `resolver` is not used.
-    pub fn new(resolver: Resolver<'_>, Partition { source, cohorts, unknown, problems }: Partition) -> Self {
+    pub fn new(
+        resolver: Resolver<'_>,
+        Partition { source, cohorts, unknown, withheld, problems }: Partition,
+    ) -> Self {
         let (last_good, published, withdrawn) = (LastGood::default(), 0, 0);
         let mut all = Resolution {
             source,
             cohorts: Vec::new(),
             unknown,
+            withheld,
             problems,
             kept: BTreeMap::new(),
             last_good,
@@ -71,10 +92,14 @@ impl Resolution {
             }
             asked.refusals =
                 asked.refusals.into_iter().map(|it| locate(it, &overlay, resolver.service)).collect();
+            let cohort = Cohort { overlay, members, asked, keeps_any: !kept.is_empty(), is_fallback: false };
+            if cohort.lacks_parameter() {
+                all.add_fallback(resolver, &cohort);
+            }
             all.last_good.merge(last_good);
             all.kept.extend(kept);
             (all.published, all.withdrawn) = (all.published + published, all.withdrawn + withdrawn);
-            all.cohorts.push((overlay, members, asked));
+            all.cohorts.push(cohort);
         }
         if source != Source::Service && !has_pods {
             all.last_good.keep_missing(resolver.last_good, source);
@@ -83,9 +108,40 @@ impl Resolution {
         all
     }
 
+    /// Lets running pods keep what an edit of their annotations would withhold. A new pod gets nothing of it, since it may
+    /// need the parameter.
+    fn add_fallback(&mut self, resolver: Resolver<'_>, cohort: &Cohort) {
+        let overlay = Overlay::Pod(resolver.last_good.pod_annotations().into());
+        let Resolved { asked, last_good, .. } =
+            with_slices(resolver.slices, cohort.members.as_ref(), |slices| {
+                Resolver { slices, overlay: &overlay, ..resolver }.resolve()
+            });
+        let denied: BTreeSet<_> =
+            cohort.asked.denied.iter().map(|(format, target)| (*format, target.identity())).collect();
+        let mut wanted = asked.wanted;
+        wanted.retain(|old| denied.contains(&(old.viewed.format, old.target.identity())));
+        if !wanted.is_empty() {
+            self.last_good.merge(last_good);
+            let asked = Asked { wanted, ..Asked::default() };
+            self.cohorts.push(Cohort {
+                overlay,
+                members: cohort.members.clone(),
+                asked,
+                keeps_any: true,
+                is_fallback: true,
+            });
+        }
+    }
+
+    /// The addresses at which ready pods are published. They include those of nodes that pods have registered.
+    pub(super) fn ready_addresses(&self) -> impl Iterator<Item = Host> {
+        let places = self.cohorts.iter().flat_map(|cohort| &cohort.members).flat_map(Members::values);
+        places.filter(|place| place.is_ready).map(|place| Host::Ip(place.ip))
+    }
+
     /// The publications of all cohorts.
     pub fn wanted(&self) -> impl Iterator<Item = &Publication> {
-        self.cohorts.iter().flat_map(|(_, _, asked)| &asked.wanted)
+        self.cohorts.iter().flat_map(|cohort| &cohort.asked.wanted)
     }
 
     /// The publications at addresses that lead to several pods.
@@ -101,7 +157,7 @@ impl Resolution {
             *first.entry((&it.viewed, it.target.identity())).or_insert_with(|| tokens.clone()) != tokens
         });
         let problems: Vec<_> = differing.map(|it| ExportProblem::Tokens(it.viewed.clone())).collect();
-        self.problems.extend(problems);
+        self.problems.extend(problems.into_iter().map(Refusal::Exports));
     }
 
     /// The publications that the current request and rules alone would not yield.
@@ -150,7 +206,7 @@ impl Resolution {
         context: &PlanContext<'_>,
     ) -> Measured {
         let mut measured = Measured::default();
-        for (_, members, asked) in &self.cohorts {
+        for Cohort { members, asked, .. } in &self.cohorts {
             with_slices(slices, members.as_ref(), |slices| {
                 measure(service, slices, &asked.wanted, context, &mut measured);
             });
@@ -169,7 +225,7 @@ impl Resolution {
         let (mut all, mut places) = (Desired::default(), HashSet::new());
         // Each cohort would otherwise read the names of all leaves in each directory.
         let cache = RefCell::new(HashMap::<ZnodePath, FirstReady>::new());
-        for (_, members, asked) in self.cohorts {
+        for Cohort { members, asked, is_fallback, .. } in self.cohorts {
             let mut desired = with_slices(slices, members.as_ref(), |slices| {
                 let there = |directory: &ZnodePath| {
                     if members.is_none() || shares_addresses {
@@ -187,6 +243,10 @@ impl Resolution {
                 let context = PlanContext { warm_up, beside: &beside, ..*context };
                 desired_share(service, slices.iter().copied(), asked, &context, &mut share)
             });
+            if is_fallback {
+                desired.leaves.retain(|path, _| (context.is_there)(path));
+                desired.statics.retain(|path| (context.is_there)(path));
+            }
             if shares_addresses {
                 // At an address of several cohorts, each service is published as the largest of them exports it.
                 let place = |path: &ZnodePath, data: &[u8]| {
@@ -198,7 +258,7 @@ impl Resolution {
             }
             all.merge(desired);
         }
-        all.refusals.extend(self.problems.into_iter().map(Refusal::Exports));
+        all.refusals.extend(self.problems);
         if !self.unknown.is_empty() {
             keep_unknown(&mut all, self.source, service, &subset(slices, &self.unknown), context);
         }
@@ -214,7 +274,7 @@ impl Resolution {
         desired: &Desired,
     ) -> Vec<Explained> {
         let (mut all, mut indices) = (Vec::<Explained>::new(), BTreeMap::new());
-        for (overlay, members, asked) in &self.cohorts {
+        for Cohort { overlay, members, asked, .. } in &self.cohorts {
             let service = overlay.apply(service, context.rules);
             let explained = with_slices(slices, members.as_ref(), |slices| {
                 explain_for(&service, slices, &asked.wanted, context, desired)
@@ -263,9 +323,12 @@ fn locate(refusal: Refusal, overlay: &Overlay, service: &Service) -> Refusal {
     else {
         return refusal;
     };
+    let lists_interfaces = matches!(annotation.rsplit('.').next(), Some("dubbo" | "dubbo3"));
     let place = match overlay {
         Overlay::Pod(annotations) if annotations.contains_key(annotation) => "a pod",
-        Overlay::Registered(..) if service.annotations.get(annotation).is_none_or(String::is_empty) => {
+        Overlay::Registered(..)
+            if lists_interfaces || service.annotations.get(annotation).is_none_or(String::is_empty) =>
+        {
             "the registration of a pod"
         }
         _ => return refusal,

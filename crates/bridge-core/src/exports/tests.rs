@@ -1,5 +1,7 @@
 //! Tests of what is published for pods with annotations and registrations of their own.
 
+mod registered;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +13,11 @@ use serde_json::{Value, json};
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
 
-use super::tracker::{SESSION_EXPIRY, SETTLE};
+use super::tracker::SESSION_EXPIRY;
+use super::tracker::pod::SETTLE;
 use super::*;
 use crate::format::{Export, Format};
-use crate::model::{AddressKind, Holds, PodId, Point, ServicePort, Slice};
+use crate::model::{AddressKind, Holds, Nodes, PodId, Point, ServicePort, Slice};
 use crate::publish::tests::{roots, slice};
 use crate::publish::{Beside, Desired, Drains, PlanContext, Resolver, WarmUp};
 
@@ -34,6 +37,11 @@ struct Shop {
     last_good: LastGood,
     zxid: i64,
     now: Duration,
+    nodes: Nodes,
+    /// The results of the last plan.
+    leaves: BTreeSet<ZnodePath>,
+    exports: BTreeMap<PodId, PodExports>,
+    ignored: Vec<String>,
 }
 
 fn annotations(pairs: &[(&str, &str)]) -> Annotations {
@@ -66,6 +74,10 @@ impl Shop {
             last_good: LastGood::default(),
             zxid: 0,
             now: Duration::ZERO,
+            nodes: Nodes::new(),
+            leaves: BTreeSet::new(),
+            exports: BTreeMap::new(),
+            ignored: Vec::new(),
         };
         shop.service
             .points
@@ -116,27 +128,33 @@ impl Shop {
     }
 
     fn plan(&mut self) -> Desired {
-        let slice: Slice = slice(&Vec::from_iter(self.pods.iter().map(|(last, (_, ready))| (*last, *ready))));
+        let mut slice: Slice =
+            slice(&Vec::from_iter(self.pods.iter().map(|(last, (_, ready))| (*last, *ready))));
+        slice.endpoints.iter_mut().for_each(|endpoint| endpoint.placement.node = Some("node".into()));
         let pods: Vec<_> = self.pods.values().map(|(uid, _)| Some(PodId::of(uid))).collect();
         let Shop { service, rules, previous, last_good, tracker, .. } = self;
         let slices = [(&slice, &pods[..])];
-        let partition = match Source::of(service, rules, last_good) {
+        let source = Source::of(service, rules, last_good);
+        if source == Source::Registration {
+            let grants = Grants::new(service, rules, previous.as_ref(), Some(&self.nodes));
+            for (name, data) in tracker.update(&grants, &slices, self.now).0 {
+                match data {
+                    Some(data) => self.records.insert(name, data),
+                    None => self.records.remove(&name),
+                };
+            }
+            self.ignored = tracker.ignored(&grants, &slices).into_iter().map(|one| one.because).collect();
+        }
+        let partition = || match source {
             Source::Service => Partition::whole(),
             Source::Pod => Partition::of_pods(&slices, |pod| self.annotations.get(&pod).cloned()),
-            Source::Registration => {
-                for (name, data) in tracker.update(service, &slices, self.now).0 {
-                    match data {
-                        Some(data) => self.records.insert(name, data),
-                        None => self.records.remove(&name),
-                    };
-                }
-                Partition::of_registrations(service, rules, &slices, |pod| tracker.exports(&service.key, pod))
-            }
+            Source::Registration => Partition::of_registrations(service, rules, &slices, tracker),
         };
         let (overlay, previous) = (&Overlay::None, previous.as_ref());
         let resolver =
             Resolver { service, overlay, slices: &[&slice], nodes: None, rules, previous, last_good };
-        let resolution = Resolution::new(resolver, partition);
+        let resolution = Resolution::new(resolver, partition());
+        let for_gates = Resolution::new(resolver, partition());
         *last_good = serde_json::from_slice(&serde_json::to_vec(&resolution.last_good).unwrap()).unwrap();
         let context = PlanContext {
             rules,
@@ -145,10 +163,13 @@ impl Shop {
             draining: &Drains::new(),
             now: self.now,
             warm_up: WarmUp::unknown(),
-            is_there: &|_| false,
+            is_there: &|path| self.leaves.contains(path),
             beside: &|_| Beside::nobody(),
         };
-        resolution.desired(service, &[&slice], &context)
+        let desired = resolution.desired(service, &[&slice], &context);
+        self.exports = for_gates.pods(&desired, &roots());
+        self.leaves = desired.leaves.keys().cloned().collect();
+        desired
     }
 
     /// The published URLs without the parameters that all have, and the other leaves' paths.
@@ -207,10 +228,10 @@ fn each_interface_has_its_own_parameters_protocol_and_port() {
 #[test]
 fn an_invalid_or_ungranted_entry_affects_only_its_interface() {
     for (entry, refusal) in [
-        ("shop.A:1=2", "accepts only letters"),
-        ("shop.A::a/b", "accepts only letters"),
-        ("shop.A?methods=get,shop.C", "white space ends the parameters"),
-        ("shop.A?timeout", "not a parameter"),
+        ("\"shop.A", "item 1 has no closing quote"),
+        ("shop.A::a/b", "a group contains '/'"),
+        ("shop.A?methods=get,shop.c", "white space ends the parameters"),
+        ("shop.A?timeout", "item 1 is not a parameter"),
         ("shop.A?owner=a%26token%3Dx", "contains '&'"),
         ("shop.A?protocol=override", "not a valid protocol"),
         ("shop.A?path=a%3Fb", "not a valid path"),
@@ -237,8 +258,8 @@ fn parameters_from_a_rule_do_not_grant_those_of_an_interface() {
 }
 
 #[test]
-fn names_with_any_list_separator_are_refused() {
-    for name in ["shop.east;shop.west", "shop.east shop.west", "shop.east；shop.west"] {
+fn names_with_a_comma_or_a_line_break_are_refused() {
+    for name in ["shop.east,shop.west", "shop.east\nshop.west", "shop.east，shop.west"] {
         Shop::new(&[("curator", name), ("port", "http")]).assert_refused(&["takes one name"]);
     }
 }
@@ -375,7 +396,7 @@ fn registrations_without_an_endpoint_or_a_grant_are_not_published() {
     let mut shop = Shop::new(&STAGED);
     shop.pod(1, "a", &[]);
     shop.pods.insert(2, ("not ready", false));
-    for rest in ["20880/shop.A?filter=x", "20880/shop.B", "20880/shop.Disabled?enabled=false"] {
+    for rest in ["20880/shop.A?filter=x", "20880/shop.Disabled?enabled=false"] {
         shop.register(1, 1, rest);
     }
     shop.plan();
@@ -386,7 +407,7 @@ fn registrations_without_an_endpoint_or_a_grant_are_not_published() {
     }
     shop.set(&provider(1, "20880/shop.Persistent"), Some((0, String::new())));
     assert_eq!(shop.published(), ["1:20880/shop.A?"]);
-    shop.assert_refused(&["bank.A", "\"filter\"", "\"dubbo.tag\"", "\"serialization\"", "at port 1,"]);
+    shop.assert_refused(&["\"filter\"", "\"dubbo.tag\"", "\"serialization\"", "bank.A", "at port 1,"]);
 }
 
 /// Invariant (publishing): A pod's registration stays published while the pod is ready, also without its session and

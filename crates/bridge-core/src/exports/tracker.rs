@@ -1,10 +1,7 @@
 //! Attributes registrations to pods, and keeps each pod's exports while it serves.
-//!
-//! - A registration belongs to the pod that has its address, if its session has registered a port of the Service. The
-//!   session then stays with that pod, so a new pod with the same address does not inherit what its predecessor left.
-//! - A newer registration replaces the one with the same key at once.
-//! - An export whose znode is gone stays while the pod serves, since the pod's session may have expired. If the pod has
-//!   other registrations in that format, it is dropped after [`SETTLE`] without a change.
+
+mod attribution;
+pub(super) mod pod;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -15,11 +12,14 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use zk_wire::ids::SessionId;
 
-use super::partition::{Member, PodSlice, members};
-use super::registrations::{MAX_EXPORTS, Registrations, Stored};
+use super::partition::{MAX_PROBLEMS, Member, PodSlice, members};
+use super::registrations::Registrations;
+use super::{ExportProblem, Grants};
 use crate::format::Export;
-use crate::guard::fingerprint;
-use crate::model::{PodId, Service, ServiceKey};
+use crate::model::{PodId, ServiceKey};
+pub use attribution::IgnoredRegistration;
+use attribution::Sessions;
+use pod::Pod;
 
 /// The exports of the pods of all Services that publish registrations.
 #[derive(Debug, Default)]
@@ -30,6 +30,8 @@ pub struct Tracker {
     /// The Services that have an endpoint at each address.
     addresses: BTreeSet<(IpAddr, ServiceKey)>,
     owners: BTreeMap<(IpAddr, SessionId), Ownership>,
+    /// The Services to update, because another one at their addresses has changed.
+    due: BTreeSet<ServiceKey>,
 }
 
 /// A record to store for the next leader, or to delete. A Service has one record with an empty name, which lists its
@@ -40,22 +42,16 @@ pub type RecordChange = (String, Option<Bytes>);
 struct Tracked {
     pods: BTreeMap<PodId, Pod>,
     addresses: BTreeSet<IpAddr>,
+    /// The Service's target ports.
+    ports: BTreeSet<u16>,
+    /// See [`Grants::application`].
+    application: String,
+    /// Some of the registrations whose names are not granted.
+    ungranted: Vec<ExportProblem>,
     /// The stored list of pods.
     index: Index,
     /// The names of the stored sets.
     sets: BTreeSet<String>,
-}
-
-#[derive(Debug, Default)]
-struct Pod {
-    /// Sorted.
-    exports: Box<[Arc<Export>]>,
-    /// The name of the record of `exports`; empty if it is not computed yet.
-    set: String,
-    /// How many of them have no znode.
-    absent: usize,
-    /// When one of these last changed.
-    changed: Duration,
 }
 
 #[derive(Debug)]
@@ -72,10 +68,11 @@ struct PodRecord {
     /// Empty if the pod does not serve.
     set: String,
     sessions: Vec<(IpAddr, i64)>,
+    /// The address of its node, if it has registered that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    node: Option<IpAddr>,
 }
 
-/// A provider registers its interfaces one by one, and Dubbo retries a failed one every 5 s.
-pub(super) const SETTLE: Duration = Duration::from_secs(30);
 /// A pod's readiness gate stays closed until its exports have not changed for this long.
 const QUIET: Duration = Duration::from_secs(5);
 /// A session that outlives its pod by more than the usual timeouts belongs to the pod that has the address now.
@@ -92,9 +89,9 @@ impl Tracker {
             sets.insert(name, exports.into_iter().map(|it| self.registrations.exports.intern(it)).collect());
             tracked.sets.insert(name.to_owned());
         }
-        for (&id, PodRecord { set, sessions }) in &tracked.index {
+        for (&id, PodRecord { set, sessions, node }) in &tracked.index {
             let (pod, exports) = (PodId::from_bits(id), sets.get(&**set).cloned().unwrap_or_default());
-            tracked.pods.insert(pod, Pod { exports, ..Pod::default() });
+            tracked.pods.insert(pod, Pod::restored(&exports, *node));
             for &(ip, session) in sessions {
                 self.owners.insert((ip, SessionId(session)), Ownership { pod, contested: None });
             }
@@ -114,8 +111,17 @@ impl Tracker {
             let is_gone = |session| self.registrations.at(ip).iter().all(|it| it.session != session);
             self.owners.extract_if(all, |&(_, session), _| is_gone(session)).for_each(drop);
         }
-        let users = self.addresses.range((ip, ServiceKey::new("", ""))..).take_while(|(its, _)| *its == ip);
-        users.map(|(_, key)| key.clone()).collect()
+        self.services_at(ip).cloned().collect()
+    }
+
+    fn services_at(&self, ip: IpAddr) -> impl Iterator<Item = &ServiceKey> {
+        let all = self.addresses.range((ip, ServiceKey::new("", ""))..);
+        all.take_while(move |(its, _)| *its == ip).map(|(_, key)| key)
+    }
+
+    /// Takes the Services that must be updated because of the updates of others.
+    pub fn take_due(&mut self) -> BTreeSet<ServiceKey> {
+        std::mem::take(&mut self.due)
     }
 
     /// A full read of the staging root is complete. All Services must be updated.
@@ -126,8 +132,20 @@ impl Tracker {
     }
 
     /// The exports of a pod, as of the last update.
-    pub fn exports(&self, key: &ServiceKey, pod: PodId) -> &[Arc<Export>] {
-        self.services.get(key).and_then(|it| it.pods.get(&pod)).map_or(&[], |pod| &pod.exports)
+    pub(super) fn pod(&self, key: &ServiceKey, pod: PodId) -> Option<&Pod> {
+        self.services.get(key)?.pods.get(&pod)
+    }
+
+    pub(super) fn problems(&self, key: &ServiceKey) -> &[ExportProblem] {
+        self.services.get(key).map_or(&[], |tracked| &tracked.ungranted)
+    }
+
+    /// Whether any Service publishes the registrations of this pod at this port.
+    pub(super) fn has_port(&self, member: &Member<'_>, port: u16) -> bool {
+        let mut services = self.services_at(member.endpoint.ip).filter_map(|key| self.services.get(key));
+        services.any(|other| {
+            other.pods.contains_key(&member.id()) && (other.ports.is_empty() || other.ports.contains(&port))
+        })
     }
 
     /// Whether the pod has registered so recently that more may follow.
@@ -138,57 +156,70 @@ impl Tracker {
     /// Forgets a Service that does not publish registrations.
     pub fn forget(&mut self, key: &ServiceKey) -> Vec<RecordChange> {
         let Some(tracked) = self.services.remove(key) else { return Vec::new() };
-        for ip in tracked.addresses {
-            self.addresses.remove(&(ip, key.clone()));
+        for ip in &tracked.addresses {
+            self.addresses.remove(&(*ip, key.clone()));
         }
+        self.update_others(key, tracked.addresses.iter());
         tracked.sets.into_iter().chain([String::new()]).map(|name| (name, None)).collect()
     }
 
     /// Updates the exports of a Service's pods. Returns the changed records, and when to update it again.
     pub fn update(
         &mut self,
-        service: &Service,
+        grants: &Grants<'_>,
         slices: &[PodSlice<'_>],
         now: Duration,
     ) -> (Vec<RecordChange>, Option<Duration>) {
-        let (key, mut wake) = (&service.key, Vec::new());
+        let key = &grants.service.key;
+        let mut wake = Vec::new();
         let mut tracked = self.services.remove(key).unwrap_or_default();
         let mut by_pod = BTreeMap::<PodId, Vec<Member<'_>>>::new();
         members(slices).into_iter().for_each(|member| by_pod.entry(member.id()).or_default().push(member));
-        let addresses: BTreeSet<_> = by_pod.values().flatten().map(|member| member.endpoint.ip).collect();
+        tracked.pods.retain(|pod, _| by_pod.contains_key(pod));
+        let of_nodes = by_pod.values().flatten().filter_map(|member| member.node_address(grants.nodes?));
+        let own = by_pod.values().flatten().map(|member| member.endpoint.ip);
+        let addresses: BTreeSet<_> =
+            own.chain(of_nodes).chain(tracked.pods.values().filter_map(|pod| pod.node)).collect();
         for ip in tracked.addresses.difference(&addresses) {
             self.addresses.remove(&(*ip, key.clone()));
         }
         self.addresses.extend(addresses.difference(&tracked.addresses).map(|ip| (*ip, key.clone())));
+        self.update_others(key, addresses.symmetric_difference(&tracked.addresses));
+        let ports = slices.iter().flat_map(|(slice, _)| &slice.ports).filter_map(|port| port.port);
+        let ports = ports.filter(|_| !grants.service.ports.is_empty()).collect();
+        if tracked.ports != ports || tracked.application != grants.application() {
+            self.update_others(key, addresses.iter());
+        }
         tracked.addresses = addresses;
-        tracked.pods.retain(|pod, _| by_pod.contains_key(pod));
+        tracked.ports = ports;
+        tracked.application = grants.application().to_owned();
+        for id in by_pod.keys() {
+            tracked.pods.entry(*id).or_default();
+        }
         let mut changes = Vec::new();
         // A part of a registration is worse than the record, or than the znodes that exist.
         if self.registrations.is_complete() {
             let mut index = Index::new();
+            let mut ungranted = BTreeSet::new();
             for (&id, members) in &by_pod {
                 let pod = tracked.pods.entry(id).or_default();
-                let sessions = self.sessions(service, members, pod.exports.is_empty(), now, &mut wake);
-                let stored = sessions.iter().flat_map(|&(ip, session)| {
-                    self.registrations.at(ip).iter().filter(move |it| it.session == session)
-                });
-                let conditions = members.iter().map(|it| it.endpoint.conditions);
-                let serves = conditions.clone().any(|it| it.is_up() || it.serving && it.terminating);
-                wake.extend(pod.update(stored.collect(), serves, now));
-                let has_gate = conditions.clone().any(|it| it.awaits_bridge);
-                wake.extend(Some(pod.changed + QUIET).filter(|until| has_gate && now < *until));
-                let set =
-                    if serves && !pod.exports.is_empty() { pod.set().to_owned() } else { String::new() };
-                let sessions = sessions.into_iter().map(|(ip, session)| (ip, session.0)).collect();
-                index.insert(id.to_bits(), PodRecord { set, sessions });
+                index.insert(id.to_bits(), self.update_pod(pod, members, grants, now, &mut wake));
+                ungranted.extend(
+                    self.addresses_of(pod, members, grants)
+                        .iter()
+                        .flat_map(|address| self.ungranted(address)),
+                );
             }
+            let ungranted = ungranted.into_iter().take(MAX_PROBLEMS);
+            tracked.ungranted =
+                ungranted.map(|(format, name)| ExportProblem::NotGranted { format, name }).collect();
             // The next leader must not attribute the session of a deleted pod to a new pod at its address either.
             for (&id, record) in &tracked.index {
                 let is_its = |(ip, session): &&(IpAddr, i64)| {
                     self.owners.get(&(*ip, SessionId(*session))).is_some_and(|it| it.pod.to_bits() == id)
                 };
                 let sessions = record.sessions.iter().filter(is_its).copied().collect();
-                index.entry(id).or_insert(PodRecord { set: String::new(), sessions });
+                index.entry(id).or_insert(PodRecord { set: String::new(), sessions, node: None });
             }
             index.retain(|_, record| !record.set.is_empty() || !record.sessions.is_empty());
             changes = tracked.store(index);
@@ -197,75 +228,54 @@ impl Tracker {
         (changes, wake.into_iter().min())
     }
 
-    /// The sessions of the pod that has these endpoints. Adds to `wake` when a contested session changes its owner.
-    fn sessions(
+    /// Queues the other Services at these addresses.
+    fn update_others<'a>(&mut self, key: &ServiceKey, addresses: impl Iterator<Item = &'a IpAddr>) {
+        let others: Vec<_> =
+            addresses.flat_map(|ip| self.services_at(*ip)).filter(|other| *other != key).cloned().collect();
+        self.due.extend(others);
+    }
+
+    /// Updates the pod that has these endpoints, and returns its record. Adds to `wake` when to update it again.
+    fn update_pod(
         &mut self,
-        service: &Service,
+        pod: &mut Pod,
         members: &[Member<'_>],
-        is_new: bool,
+        grants: &Grants<'_>,
         now: Duration,
         wake: &mut Vec<Duration>,
-    ) -> BTreeSet<(IpAddr, SessionId)> {
-        let mut sessions = BTreeSet::new();
-        for member in members {
-            let (ip, pod) = (member.endpoint.ip, member.id());
-            let at_its_ports = |it: &&Stored| member.service_port(service, it.export.port).is_some();
-            let found = self.registrations.at(ip).iter().filter(at_its_ports).map(|it| it.session);
-            // The address of a terminating pod may already belong to a pod of another Service.
-            let may_claim = is_new || !member.endpoint.conditions.terminating;
-            for session in found.collect::<BTreeSet<_>>() {
-                if !may_claim && self.owners.get(&(ip, session)).is_none_or(|it| it.pod != pod) {
-                    continue;
+    ) -> PodRecord {
+        let addresses = self.addresses_of(pod, members, grants);
+        let mut sessions = Sessions::default();
+        let has_own_address = pod.has_exports() && pod.node.is_none();
+        for address in &addresses {
+            // If a pod registers its own address, what is at its node's belongs to another pod.
+            if !address.is_of_node() || sessions.own.is_empty() && !has_own_address {
+                let known = sessions.own.len();
+                self.attribute(address, !pod.has_exports(), now, &mut sessions);
+                if sessions.own.len() > known {
+                    pod.node = address.is_of_node().then_some(address.ip);
                 }
-                let owner = self.owners.entry((ip, session)).or_insert(Ownership { pod, contested: None });
-                if owner.pod != pod {
-                    let until = *owner.contested.get_or_insert(now) + SESSION_EXPIRY;
-                    if now < until {
-                        wake.push(until);
-                        continue;
-                    }
-                    *owner = Ownership { pod, contested: None };
-                }
-                sessions.insert((ip, session));
             }
         }
-        sessions
-    }
-}
-
-impl Pod {
-    /// Returns when absent exports are dropped.
-    fn update(&mut self, mut stored: Vec<&Stored>, serves: bool, now: Duration) -> Option<Duration> {
-        stored.sort_by_key(|it| it.modified);
-        let live: BTreeMap<_, _> = stored.iter().map(|it| (it.export.key(), &it.export)).collect();
-        let formats: BTreeSet<_> = live.values().map(|export| export.format).collect();
-        let absent = self.exports.iter().filter(|it| serves && !live.contains_key(&it.key()));
-        let absent: Vec<_> = absent.take(MAX_EXPORTS).collect();
-        let mut exports: Vec<_> = live.values().chain(&absent).map(|&export| Arc::clone(export)).collect();
-        exports.sort();
-        if *exports != *self.exports || absent.len() != self.absent {
-            (self.changed, self.absent) = (now, absent.len());
-        }
-        let is_superseded = |it: &Export| formats.contains(&it.format) && !live.contains_key(&it.key());
-        let mut until = exports.iter().any(|it| is_superseded(it)).then_some(self.changed + SETTLE);
-        if until.take_if(|until| now >= *until).is_some() {
-            exports.retain(|it| !is_superseded(it));
-        }
-        if *exports != *self.exports {
-            (self.exports, self.set) = (exports.into(), String::new());
-        }
-        until
-    }
-
-    fn json(&self) -> Vec<u8> {
-        serde_json::to_vec(&Vec::from_iter(self.exports.iter().map(|it| &**it))).unwrap_or_default()
-    }
-
-    fn set(&mut self) -> &str {
-        if self.set.is_empty() {
-            self.set = fingerprint([self.json()]);
-        }
-        &self.set
+        let used: Vec<_> =
+            addresses.iter().filter(|address| address.is_of_node() == pod.node.is_some()).collect();
+        pod.retain(|export, session| {
+            !sessions.of_neighbors.contains(&session) && used.iter().any(|address| address.counts(export))
+        });
+        let stored = used.iter().flat_map(|address| {
+            let all = self.registrations.at(address.ip).iter();
+            all.filter(|one| sessions.own.contains(&(address.ip, one.session)) && address.counts(&one.export))
+        });
+        let mut conditions = members.iter().map(|member| member.endpoint.conditions);
+        let serves = conditions.clone().any(|one| one.is_up() || one.serving && one.terminating);
+        wake.extend(pod.update(stored.collect(), serves, grants, now));
+        let has_gate = conditions.any(|one| one.awaits_bridge);
+        wake.extend(Some(pod.changed + QUIET).filter(|until| has_gate && now < *until));
+        wake.extend(sessions.wake);
+        pod.node = pod.node.filter(|_| pod.has_exports());
+        let set = if serves && pod.has_exports() { pod.set().to_owned() } else { String::new() };
+        let sessions = sessions.own.into_iter().map(|(ip, session)| (ip, session.0)).collect();
+        PodRecord { set, sessions, node: pod.node }
     }
 }
 

@@ -30,7 +30,8 @@ impl Resolution {
             return (self.desired(service, slices, context), wanted.size);
         };
 
-        let ready = ready_hosts(service, slices.iter().copied(), context.nodes);
+        let mut ready = ready_hosts(service, slices.iter().copied(), context.nodes);
+        ready.extend(self.ready_addresses());
         let is_ready =
             |path: &ZnodePath| context.roots.endpoint_of(path).is_some_and(|(_, host)| ready.contains(&host));
         let staying = existing(&wanted.directories).into_iter().filter(is_ready);

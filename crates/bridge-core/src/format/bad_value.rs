@@ -2,6 +2,7 @@
 
 use super::dubbo::DubboError;
 use super::dubbo_text::MAX_KEYS;
+use crate::list::ListError;
 
 /// What is wrong with an annotation's value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
@@ -29,7 +30,7 @@ pub enum BadValue {
     Flag(String),
     /// The value has several names, but the annotation takes one.
     #[error(
-        "{0:?} contains a comma, a semicolon or white space, but this annotation takes one name; give the Service additional names with \
+        "{0:?} contains a comma or a line break, but this annotation takes one name; give the Service additional names with \
          views, like zoobridge.io/other.curator"
     )]
     List(String),
@@ -78,4 +79,15 @@ pub enum BadValue {
     /// The annotation belongs to a view that has no format.
     #[error("it has no effect, since its view has no format, like zoobridge.io/{0}")]
     EmptyView(String),
+    /// A list or JSON cannot be read. The message has the position, and nothing of the value.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Unparsable(String),
+}
+
+#[doc(hidden)]
+impl From<ListError> for BadValue {
+    fn from(error: ListError) -> Self {
+        BadValue::Unparsable(error.to_string())
+    }
 }

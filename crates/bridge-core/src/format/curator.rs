@@ -7,12 +7,13 @@
 
 use serde::Serialize;
 use serde_json::Value;
+use serde_json::value::RawValue;
 use zk_wire::path::PathError;
 
-use super::curator_options::{InstanceOptions, UriSpec, json_option};
+use super::curator_options::{InstanceOptions, UriSpec, json_option, normalized};
 use super::definition::{Asking, BadAnnotation, Claim, Definition, NoIpv6, Target};
 use super::registered::{Registered, Unreadable, integer, json, member_host, member_port};
-use super::{Drain, Instance, Leaf};
+use super::{Drain, Instance, Leaf, ServiceExport};
 use crate::model::{Endpoint, Host, PortChoice, ZnodePath};
 
 /// Curator x-discovery.
@@ -24,7 +25,7 @@ struct Curator {
     /// The service's name, a single path component.
     name: String,
     /// Consumers instantiate the class that it names, so a rule must grant it.
-    payload: Value,
+    payload: Option<Box<RawValue>>,
     options: InstanceOptions,
 }
 
@@ -72,8 +73,20 @@ impl Definition for Format {
     }
 
     fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        match (json_option(asked, PAYLOAD, "JSON of at most 8 KiB"), InstanceOptions::of(asked, OPTIONS)) {
-            (Ok(payload), Ok(options)) => asked.single(ANNOTATION, |name| Curator { name, payload, options }),
+        self.targets_with(asked, &[])
+    }
+
+    fn targets_with(
+        &self,
+        asked: &Asking<'_>,
+        registered: &[ServiceExport],
+    ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        let payload = json_option::<Option<Box<RawValue>>>(asked, PAYLOAD, "JSON", registered);
+        match (payload.map(|payload| payload.as_deref().map(normalized)), InstanceOptions::of(asked, OPTIONS))
+        {
+            (Ok(payload), Ok(options)) => {
+                asked.single_with(ANNOTATION, registered, |name| Curator { name, payload, options })
+            }
             (Err(error), _) | (_, Err(error)) => vec![Err(error)],
         }
     }
@@ -97,8 +110,7 @@ impl Target for Curator {
     }
 
     fn claimed_parameters(&self) -> Vec<Claim<'_>> {
-        let payload =
-            (!self.payload.is_null()).then_some(Claim { name: "payload", annotation: Some(PAYLOAD) });
+        let payload = self.payload.is_some().then_some(Claim { name: "payload", annotation: Some(PAYLOAD) });
         payload.into_iter().chain(self.options.claim).collect()
     }
 
@@ -191,7 +203,7 @@ pub(super) fn host(id: &str) -> Option<Host> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::MAX_RECORD_BYTES;
+    use crate::format::registered::MAX_ZNODE_BYTES;
 
     /// Invariant (formats): A Curator instance has its znode's name as its id, no payload, and nine fields in a fixed
     /// order. Curator up to 2.11 and 3.2 cannot parse the tenth, which only `drain: disable` adds.
@@ -337,9 +349,9 @@ mod tests {
         ] {
             assert_eq!(read(data), Err(expected), "{data}");
         }
-        let long = format!("{{\"x\":\"{}\"}}", "y".repeat(MAX_RECORD_BYTES));
+        let long = format!("{{\"x\":\"{}\"}}", "y".repeat(MAX_ZNODE_BYTES));
         assert_eq!(read(&long), Err(Unreadable::TooLong(long.len())));
-        let deep = "[".repeat(MAX_RECORD_BYTES);
+        let deep = "[".repeat(MAX_ZNODE_BYTES);
         assert_eq!(read(&deep), Err(Unreadable::NotJson));
     }
 }

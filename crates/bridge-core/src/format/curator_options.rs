@@ -4,9 +4,11 @@ use std::sync::LazyLock;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_json::value::{RawValue, to_raw_value};
 
 use super::definition::{Asking, BadAnnotation, Claim};
-use super::{BadValue, shortened};
+use super::{BadValue, ServiceExport, shortened};
 use crate::model::PortChoice;
 
 /// The TLS port and the URI template of an instance.
@@ -32,7 +34,7 @@ struct UriPart {
 
 /// Curator's own default.
 pub(super) const DEFAULT_URI_SPEC: &str = "{scheme}://{address}:{port}";
-/// With these limits an instance stays below the size that the bridge reads back.
+/// The limits for annotations. With them, an instance stays below the size that imports read.
 const MAX_JSON_BYTES: usize = 8 * 1024;
 const MAX_URI_SPEC_BYTES: usize = 255;
 
@@ -91,10 +93,40 @@ pub(super) fn json_option<T: DeserializeOwned + Default>(
     asked: &Asking<'_>,
     annotation: &'static str,
     expected: &'static str,
+    registered: &[ServiceExport],
 ) -> Result<T, BadAnnotation> {
     let Some(text) = asked.option(annotation) else { return Ok(T::default()) };
-    let parsed = (text.len() <= MAX_JSON_BYTES).then(|| serde_json::from_str(text).ok());
-    parsed.flatten().ok_or_else(|| syntax(annotation, text, expected))
+    let invalid = |message| BadAnnotation { annotation, reason: BadValue::Unparsable(message) };
+    let mut settings = registered.iter().flat_map(|one| &one.export.settings);
+    if text.len() > MAX_JSON_BYTES && !settings.any(|(_, value)| **value == *text) {
+        return Err(invalid(format!("it has {} bytes; at most {MAX_JSON_BYTES} are allowed", text.len())));
+    }
+    serde_json::from_str(text).map_err(|error| {
+        // Only the messages about types quote the value.
+        let cause = if error.is_data() {
+            format!("wrong type at line {} column {}", error.line(), error.column())
+        } else {
+            error.to_string()
+        };
+        invalid(format!("it is not {expected}: {cause}"))
+    })
+}
+
+/// The same JSON, compact and with sorted members. If that could round a number, it stays as it is.
+pub(super) fn normalized(json: &RawValue) -> Box<RawValue> {
+    let value = serde_json::from_str(json.get()).ok();
+    let digits = json.get().split(|c: char| !c.is_ascii_digit() && c != '.');
+    let is_short = digits.map(str::len).max() <= Some(f64::DIGITS as usize);
+    let exact = value.filter(|value| is_short || !has_float(value));
+    exact.and_then(|value| to_raw_value(&value).ok()).unwrap_or_else(|| json.to_owned())
+}
+
+fn has_float(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_float),
+        Value::Object(members) => members.values().any(has_float),
+        other => other.is_f64(),
+    }
 }
 
 fn syntax(annotation: &'static str, value: &str, expected: &'static str) -> BadAnnotation {

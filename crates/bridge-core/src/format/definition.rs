@@ -8,7 +8,8 @@ use zk_wire::path::PathError;
 
 use super::name::{NameError, check_nested, check_single};
 use super::registered::{Registered, Unreadable};
-use super::{BadValue, Drain, Instance, Leaf, shortened};
+use super::{BadValue, Drain, Instance, Leaf, ServiceExport, shortened};
+use crate::list::is_comma;
 use crate::model::{Host, PortChoice, Service, SharedZnode, ViewName, ZnodePath};
 
 /// A format: its root, its annotations, and how to read its leaves.
@@ -81,6 +82,15 @@ pub(super) trait Definition: Sync {
 
     /// The directories in which a Service wants to be published.
     fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>>;
+
+    /// Like `targets`, for pods with these registrations. What they say is not checked for typos.
+    fn targets_with(
+        &self,
+        asked: &Asking<'_>,
+        _registered: &[ServiceExport],
+    ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        self.targets(asked)
+    }
 
     /// The address or name that the name of a leaf contains; `None` if the bridge would not have written such a name in
     /// this format.
@@ -260,7 +270,7 @@ fn check_one(value: &str) -> Result<(), BadValue> {
     if ["true", "false"].iter().any(|flag| value.eq_ignore_ascii_case(flag)) {
         return Err(BadValue::Flag(value.to_owned()));
     }
-    if value.contains(super::dubbo_text::is_separator) {
+    if value.contains(|c| is_comma(c) || c == '\n') {
         return Err(BadValue::List(shortened(value)));
     }
     Ok(())
@@ -279,6 +289,19 @@ impl<'a> Asking<'a> {
         target: impl FnOnce(String) -> T,
     ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
         self.named(annotation, check_single, target)
+    }
+
+    /// Like `single`. A name that pods have registered needs no check.
+    pub(super) fn single_with<T: Target + 'static>(
+        &self,
+        annotation: &'static str,
+        registered: &[ServiceExport],
+        target: impl FnOnce(String) -> T,
+    ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        if registered.iter().any(|one| *one.export.name == *self.value) {
+            return vec![Ok(Box::new(target(self.value.to_owned())))];
+        }
+        self.single(annotation, target)
     }
 
     /// Like `single`, for a format whose names may have several path components.

@@ -24,10 +24,11 @@ use zk_wire::path::PathError;
 use super::definition::{Asking, BadAnnotation, Claim, Definition, NoIpv6, Target};
 use super::dubbo_entry::{Location, own_parameters, protocol};
 use super::dubbo_parameters::Parameters;
-use super::dubbo_text::{MAX_KEYS, keys};
+use super::dubbo_providers::Defaults;
+use super::dubbo_text::MAX_KEYS;
 use super::dubbo_url::{Url, decoded, form_decode, key, registered};
 use super::registered::{MAX_RECORD_BYTES, Registered, Unreadable};
-use super::{BadValue, Drain, Instance, Leaf, shortened};
+use super::{BadValue, Drain, Instance, Leaf, ServiceExport, shortened};
 use crate::model::{Host, PortChoice, ZnodePath};
 
 /// Dubbo, one directory per interface.
@@ -73,8 +74,8 @@ pub enum DubboError {
         /// What is wrong with it.
         reason: TextError,
     },
-    /// A parameter has no name or no value.
-    #[error("{0:?} is not a parameter; write name=value, separated by '&'")]
+    /// The parameter at this position has no name or no value.
+    #[error("{0} is not a parameter; write name=value, separated by '&'")]
     Malformed(String),
     /// Consumers cannot read the name of a parameter.
     #[error("the name of parameter {name:?} {reason}")]
@@ -94,7 +95,7 @@ pub enum DubboError {
     },
     /// Dubbo reads a number here, but the value is not one.
     #[error(
-        "parameter {name:?} is omitted: {value:?} is not an integer, and calls would fail on it; times are in \
+        "parameter {name:?} is omitted: its value is not an integer, and calls would fail on it; times are in \
          milliseconds, and '&' separates parameters"
     )]
     Number {
@@ -163,7 +164,7 @@ pub(super) enum Part {
     Parameters,
 }
 
-/// The maximum length of a provider's encoded URL. The topology is not counted, nor the part by which a host name is
+/// The longest encoded URL from an annotation. The topology is not counted, nor the part by which a host name is
 /// longer than an address. Java clients read `getChildren` replies of up to 1 MiB, which is enough for 250 URLs of this
 /// length.
 pub(super) const MAX_URL_BYTES: usize = 4_096;
@@ -275,6 +276,14 @@ impl Definition for Format {
     }
 
     fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        self.targets_with(asked, &[])
+    }
+
+    fn targets_with(
+        &self,
+        asked: &Asking<'_>,
+        registered: &[ServiceExport],
+    ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
         let mut targets = Vec::new();
         let ipv6 = match asked.option(IPV6) {
             None | Some("false") => false,
@@ -289,23 +298,20 @@ impl Definition for Format {
             Ok(protocol) => protocol,
             Err(error) => return vec![Err(error)],
         };
-        let application = asked.option(APPLICATION).unwrap_or(&asked.service.key.name);
-        let parameters =
-            Parameters::new(application, asked.option(PARAMETERS).unwrap_or_default()).map(Arc::new);
-        let keys = keys(asked.value);
-        if keys.len() > MAX_KEYS {
-            let reason = BadValue::Interfaces(keys.len());
+        let parameters = asked.option(PARAMETERS).unwrap_or_default();
+        let providers = Defaults { application: asked.option(APPLICATION), parameters, protocol }
+            .providers(asked, registered);
+        if providers.len() > MAX_KEYS {
+            let reason = BadValue::Interfaces(providers.len());
             targets.push(Err(BadAnnotation { annotation: ANNOTATION, reason }));
         }
-        for key in keys.into_iter().take(MAX_KEYS) {
-            targets.push(match Provider::with(&key, protocol, &parameters) {
-                Ok(provider) => Ok(Box::new(Dubbo { provider, ipv6 }) as Box<dyn Target>),
-                Err(error) => Err(BadAnnotation {
-                    annotation: error.part().of([ANNOTATION, APPLICATION, PARAMETERS]),
-                    reason: error.into(),
-                }),
-            });
-        }
+        targets.extend(providers.take(MAX_KEYS).map(|provided| match provided {
+            Ok((_, provider)) => Ok(Box::new(Dubbo { provider, ipv6 }) as Box<dyn Target>),
+            Err(reason) => Err(BadAnnotation {
+                annotation: Part::with(&reason).of([ANNOTATION, APPLICATION, PARAMETERS]),
+                reason,
+            }),
+        }));
         targets
     }
 
@@ -341,6 +347,11 @@ impl Definition for Format {
 }
 
 impl DubboError {
+    /// The parameter with this index has no name or no value.
+    pub(super) fn malformed(index: usize) -> Self {
+        DubboError::Malformed(format!("item {}", index + 1))
+    }
+
     /// The annotation that has the error. A URL that is too long is blamed on the parameters, even if there are none.
     pub(super) fn part(&self) -> Part {
         match self {
@@ -361,6 +372,14 @@ impl DubboError {
 }
 
 impl Part {
+    /// The part that has this error.
+    pub(super) fn with(reason: &BadValue) -> Part {
+        match reason {
+            BadValue::Dubbo(error) => error.part(),
+            _ => Part::Key,
+        }
+    }
+
     /// The annotation for this part, from a list in the order of the enum.
     pub(super) fn of(self, [key, application, parameters]: [&'static str; 3]) -> &'static str {
         match self {
@@ -418,8 +437,7 @@ impl Target for Dubbo {
     fn service(&self) -> Cow<'_, str> {
         let Provider { interface, .. } = &self.provider;
         let [version, group] = ["version", "group"].map(|name| self.provider.parameter(name));
-        // A key cannot contain a version with a ':' in it.
-        key(interface, version, group).unwrap_or_else(|_| interface.clone()).into()
+        key(interface, version, group).into()
     }
 
     fn directory(&self, root: &ZnodePath) -> Result<ZnodePath, PathError> {
@@ -462,50 +480,59 @@ impl Provider {
         let mut parts = key.splitn(3, ':');
         let interface = parts.next().unwrap_or_default();
         if !interface.split('.').all(is_java_identifier) {
-            return Err(DubboError::Interface(shortened(interface)));
+            return Err(DubboError::Interface(shortened(interface.split('=').next().unwrap_or_default())));
         }
         if SIBLINGS.contains(&interface) {
             return Err(DubboError::Sibling(interface.to_owned()));
         }
-        let mut own: BTreeMap<_, _> = [
+        let version = parts.next().unwrap_or_default();
+        let group = parts.next().unwrap_or_default();
+        for (name, part, value) in [("version", KeyPart::Version, version), ("group", KeyPart::Group, group)]
+        {
+            if !value.is_empty() {
+                check_value(name, value).map_err(|reason| DubboError::Key { part, reason })?;
+            }
+        }
+        if group.contains('/') {
+            return Err(invalid("calls fail if a group contains '/'".to_owned()));
+        }
+        let (location, shared) = own_parameters(query, protocol, shared.clone()?).map_err(invalid)?;
+        let provider = Provider::of(interface, version, group, location, shared);
+        let Provider { own, shared, location, .. } = &provider;
+        let longest = Host::Ip(Ipv6Addr::from([0xff; 16]).into()).with_port(u16::MAX);
+        let not_overridden = own.iter().filter(|(name, _)| !shared.values.contains_key(**name));
+        let not_overridden = not_overridden.map(|(name, value)| encode_parameter(name, value));
+        match encode_url(location, &longest, interface, not_overridden).len() + shared.encoded_bytes {
+            bytes if bytes > MAX_URL_BYTES && !query.is_empty() => {
+                Err(invalid(DubboError::TooLong(bytes).to_string()))
+            }
+            bytes if bytes > MAX_URL_BYTES => Err(DubboError::TooLong(bytes)),
+            _ => Ok(provider),
+        }
+    }
+
+    /// A provider with these parts, which are not checked. The version and the group may be empty.
+    pub(super) fn of(
+        interface: &str,
+        version: &str,
+        group: &str,
+        location: Location,
+        shared: Arc<Parameters>,
+    ) -> Self {
+        let own = [
             ("anyhost", "true"),
             ("deprecated", "false"),
             ("dubbo", "2.0.2"),
             ("dynamic", "true"),
             ("generic", "false"),
+            ("group", group),
             ("interface", interface),
             ("side", "provider"),
-        ]
-        .into_iter()
-        .map(|(name, value)| (name, value.to_owned()))
-        .collect();
-        let named = [("version", KeyPart::Version), ("group", KeyPart::Group)];
-        for ((name, part), value) in named.into_iter().zip(parts).filter(|(_, value)| !value.is_empty()) {
-            check_value(name, value).map_err(|reason| DubboError::Key { part, reason })?;
-            if !value.chars().all(|c| c.is_ascii_alphanumeric() || "*-._".contains(c)) {
-                return Err(invalid(format!(
-                    "Dubbo accepts only letters, digits, '-', '.' and '_' in a {part}"
-                )));
-            }
-            own.insert(name, value.to_owned());
-        }
-        let (location, shared) = own_parameters(query, protocol, shared.clone()?).map_err(invalid)?;
-        let longest = Host::Ip(Ipv6Addr::from([0xff; 16]).into()).with_port(u16::MAX);
-        let not_overridden = own.iter().filter(|(name, _)| !shared.values.contains_key(**name));
-        let not_overridden = not_overridden.map(|(name, value)| encode_parameter(name, value));
-        match encode_url(&location, &longest, interface, not_overridden).len() + shared.encoded_bytes {
-            bytes if bytes > MAX_URL_BYTES && !query.is_empty() => {
-                Err(invalid(DubboError::TooLong(bytes).to_string()))
-            }
-            bytes if bytes > MAX_URL_BYTES => Err(DubboError::TooLong(bytes)),
-            _ => Ok(Provider {
-                interface: interface.to_owned(),
-                own,
-                shared,
-                location,
-                encoded: OnceLock::new(),
-            }),
-        }
+            ("version", version),
+        ];
+        let own = own.into_iter().filter(|(_, value)| !value.is_empty());
+        let own = own.map(|(name, value)| (name, value.to_owned())).collect();
+        Provider { interface: interface.to_owned(), own, shared, location, encoded: OnceLock::new() }
     }
 
     /// The provider without these parameters; `None` if it must not be published without one of them.
@@ -617,19 +644,19 @@ fn encode_url(
     url
 }
 
-pub(super) fn is_java_identifier(text: &str) -> bool {
+fn is_java_identifier(text: &str) -> bool {
     let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '$');
     !text.is_empty() && !text.starts_with(|c: char| c.is_ascii_digit()) && text.chars().all(is_part)
 }
 
 pub(super) fn read_parameter<'p>(
+    index: usize,
     name: &'p str,
     value: Option<&'p str>,
 ) -> Result<(&'p str, &'p str), DubboError> {
     let value = match value {
         Some(value) if !name.is_empty() && !value.is_empty() => value,
-        Some(value) => return Err(DubboError::Malformed(shortened(&format!("{name}={value}")))),
-        None => return Err(DubboError::Malformed(shortened(name))),
+        _ => return Err(DubboError::malformed(index)),
     };
     if let Some(reason) = cut(name) {
         return Err(DubboError::Name { name: shortened(name), reason });

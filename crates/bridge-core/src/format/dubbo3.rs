@@ -13,7 +13,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 use md5::{Digest, Md5};
 use serde::Serialize;
@@ -23,10 +23,10 @@ use zk_wire::path::PathError;
 use super::definition::{Asking, BadAnnotation, Claim, Definition, NoIpv6, Target};
 use super::dubbo::{self, Part, Provider};
 use super::dubbo_entry::protocol;
-use super::dubbo_parameters::Parameters;
-use super::dubbo_text::{MAX_KEYS, keys};
+use super::dubbo_providers::Defaults;
+use super::dubbo_text::MAX_KEYS;
 use super::registered::{Registered, Unreadable, json, member_port};
-use super::{BadValue, Instance, Leaf, curator, shortened};
+use super::{BadValue, Instance, Leaf, ServiceExport, curator, shortened};
 use crate::model::{Holds, Host, PortChoice, SharedZnode, ZnodePath};
 
 /// Dubbo 3, by application.
@@ -137,36 +137,51 @@ impl Definition for Format {
         first_ready(data)
     }
 
-    /// An invalid interface is left out. Any other invalid value concerns the whole application.
     fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        let application = asked.option(APPLICATION).unwrap_or(&asked.service.key.name);
-        let parameters =
-            Parameters::new(application, asked.option(PARAMETERS).unwrap_or_default()).map(Arc::new);
+        self.targets_with(asked, &[])
+    }
+
+    /// An invalid interface is left out. Any other invalid value concerns the whole application.
+    fn targets_with(
+        &self,
+        asked: &Asking<'_>,
+        registered: &[ServiceExport],
+    ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
         let mut bad = Vec::new();
         let protocol = protocol(asked, PROTOCOL).map_err(|error| bad.push(error)).unwrap_or("dubbo");
-        bad.extend(check_application(application).err());
-        let mut by_port = BTreeMap::<_, BTreeMap<_, _>>::new();
-        let keys = keys(asked.value);
-        if keys.len() > MAX_KEYS {
-            let reason = BadValue::Interfaces(keys.len());
+        let parameters = asked.option(PARAMETERS).unwrap_or_default();
+        let providers = Defaults { application: asked.option(APPLICATION), parameters, protocol }
+            .providers(asked, registered);
+        if providers.len() > MAX_KEYS {
+            let reason = BadValue::Interfaces(providers.len());
             return vec![Err(BadAnnotation { annotation: ANNOTATION, reason })];
         }
+        let mut instances = BTreeMap::<_, BTreeMap<_, _>>::new();
         let mut bad_keys = Vec::new();
-        for key in keys {
-            match Provider::with(&key, protocol, &parameters) {
-                Ok(provider) => {
+        for provided in providers {
+            match provided {
+                Ok((application, provider)) => {
                     let port = provider.location.port.as_ref().map(PortChoice::to_string);
-                    by_port.entry(port).or_default().insert(provider.key(), provider);
+                    instances.entry((application, port)).or_default().insert(provider.key(), provider);
                 }
-                Err(error) => {
-                    let list = if error.part() == Part::Key { &mut bad_keys } else { &mut bad };
-                    let annotation = error.part().of([ANNOTATION, APPLICATION, PARAMETERS]);
-                    list.push(BadAnnotation { annotation, reason: error.into() });
+                Err(reason) => {
+                    let part = Part::with(&reason);
+                    let list = if part == Part::Key { &mut bad_keys } else { &mut bad };
+                    list.push(BadAnnotation {
+                        annotation: part.of([ANNOTATION, APPLICATION, PARAMETERS]),
+                        reason,
+                    });
                 }
             }
         }
-        by_port.retain(|_, _| bad.is_empty());
-        let targets = by_port.into_values().filter_map(|providers| Dubbo3::target(application, providers));
+        for &(application, _) in instances.keys() {
+            let is_registered = !registered.is_empty() && asked.option(APPLICATION) != Some(application);
+            bad.extend(check_application(application, is_registered).err());
+        }
+        instances.retain(|_, _| bad.is_empty());
+        let targets = instances
+            .into_iter()
+            .filter_map(|((application, _), providers)| Dubbo3::target(application, providers));
         targets.map(Ok).chain(bad.into_iter().chain(bad_keys).map(Err)).collect()
     }
 
@@ -211,9 +226,20 @@ pub(crate) fn metadata_path(root: &ZnodePath, application: &str, data: &[u8]) ->
     all.child(application).ok()?.child(metadata(&record, REVISION)?.as_str()?).ok()
 }
 
+/// The release of Dubbo, which an instance names if it serves its metadata itself.
+pub(crate) fn release_of_instance(data: &[u8]) -> Option<String> {
+    let record = json(data).ok()?;
+    let parameters: Value =
+        serde_json::from_str(metadata(&record, "dubbo.metadata-service.url-params")?.as_str()?).ok()?;
+    parameters["release"].as_str().map(str::to_owned)
+}
+
 /// Checks the name of an application by Dubbo's own rule (`AbstractConfig.PATTERN_NAME`).
-fn check_application(name: &str) -> Result<(), BadAnnotation> {
-    let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_');
+/// Dubbo 3 only logs a violation, so a registered name must merely fit into a path and into the list of a mapping.
+fn check_application(name: &str, is_registered: bool) -> Result<(), BadAnnotation> {
+    let is_part = |c: char| {
+        c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_') || is_registered && !matches!(c, ',' | '/')
+    };
     let reason = match name {
         "." | ".." => "it is a relative path segment",
         MERGED => "it is reserved by Dubbo",

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use percent_encoding::percent_decode_str;
 
 use super::definition::{Asking, BadAnnotation};
-use super::dubbo::is_java_identifier;
+use super::dubbo::DubboError;
 use super::dubbo_parameters::Parameters;
-use super::{BadValue, MAX_NAME_BYTES, dubbo_text, shortened};
-use crate::model::PortChoice;
+use super::{BadValue, MAX_NAME_BYTES, shortened};
+use crate::list;
+use crate::model::{PortChoice, is_blank};
 
 /// The parts of a provider's URL that are not parameters, besides the host.
 #[derive(Debug, Clone)]
@@ -34,6 +35,13 @@ impl Location {
     }
 }
 
+/// Whether consumers read a URL with this protocol as a provider.
+pub(super) fn is_provider_protocol(protocol: &str) -> bool {
+    (1..=MAX_NAME_BYTES).contains(&protocol.len())
+        && protocol.chars().all(|c| c.is_ascii_alphanumeric() || "+-._".contains(c))
+        && !NOT_PROVIDERS.contains(&protocol)
+}
+
 /// The protocol that this annotation sets for all interfaces.
 pub(super) fn protocol(asked: &Asking<'_>, annotation: &'static str) -> Result<&'static str, BadAnnotation> {
     let named = asked.option(annotation).unwrap_or(PROTOCOLS[0]);
@@ -51,30 +59,36 @@ pub(super) fn own_parameters(
 ) -> Result<(Location, Arc<Parameters>), String> {
     let mut location = Location { protocol: protocol.into(), path: None, port: None };
     let decoded = |text| percent_decode_str(text).decode_utf8_lossy();
-    let all = dubbo_text::parameters(query).into_iter();
-    let all: Vec<_> = all.map(|(name, value)| (decoded(name), value.map(decoded))).collect();
+    let all = list::parameters(query).into_iter();
+    let mut all: Vec<_> = all.map(|(name, value)| (decoded(name), value.map(decoded))).collect();
+    for methods in all.iter_mut().filter(|(name, _)| name == "methods").flat_map(|(_, value)| value) {
+        methods.to_mut().retain(|c| !is_blank(c));
+    }
     let mut own = Vec::new();
-    for (name, value) in &all {
+    for (index, (name, value)) in all.iter().enumerate() {
         let consists_of = |value: &str, others: &str| {
             let is_allowed = |c: char| c.is_ascii_alphanumeric() || others.contains(c);
             value.len() <= MAX_NAME_BYTES && value.chars().all(is_allowed)
         };
         match (&**name, value.as_deref().filter(|value| !value.is_empty())) {
-            ("protocol", Some(value)) if consists_of(value, "-") && !NOT_PROVIDERS.contains(&value) => {
+            ("protocol", Some(value)) if is_provider_protocol(value) => {
                 location.protocol = value.to_owned().into();
             }
             ("path", Some(value)) if consists_of(value, "$-./_") => location.path = Some(value.to_owned()),
             ("port", Some(value)) if consists_of(value, "-") => {
                 location.port = Some(PortChoice::parse(value))
             }
-            ("protocol" | "path" | "port", Some(value)) => {
-                return Err(format!("{:?} is not a valid {name}", shortened(value)));
+            ("protocol" | "path" | "port", Some(_)) => {
+                return Err(format!("the value of {name:?} is not a valid {name}"));
             }
             // Most probably the next interface follows after a comma.
-            ("methods", Some(value)) if !value.split(',').all(|it| it == "*" || is_java_identifier(it)) => {
-                let value = shortened(value);
-                return Err(format!("{value:?} is not a list of methods; white space ends the parameters"));
+            ("methods", Some(value)) if value.contains(['.', '?', ':', '=', '，', '、']) => {
+                return Err(
+                    "the value of \"methods\" is not a list of methods; white space ends the parameters"
+                        .to_owned(),
+                );
             }
+            (_, None) => return Err(DubboError::malformed(index).to_string()),
             (name, _) => own.push((name, value.as_deref())),
         }
     }

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::dubbo::{DubboError, HARMLESS, KeyPart, MAX_URL_BYTES, check_value, form_encode, read_parameter};
-use super::dubbo_text::{self, breaks_calls};
-use super::shortened;
+use super::dubbo_text::breaks_calls;
+use super::{Export, shortened};
+use crate::list;
 
 /// The values of the annotations for the application and for parameters.
 #[derive(Debug, Clone, Default)]
@@ -58,7 +59,7 @@ impl Parameters {
             .map_err(|reason| DubboError::Key { part: KeyPart::Application, reason })?;
         let mut new = Parameters::default();
         new.values.insert("application".to_owned(), application.to_owned());
-        (new.to_be_granted, new.left_out) = new.insert(&dubbo_text::parameters(parameters))?;
+        (new.to_be_granted, new.left_out) = new.insert(&list::parameters(parameters))?;
         Ok(new)
     }
 
@@ -72,6 +73,20 @@ impl Parameters {
         Ok(new)
     }
 
+    /// Adds the parameters of a registration. They take precedence.
+    pub(super) fn with_registered(mut self, export: &Export) -> Self {
+        let methods = export.setting("methods");
+        for (name, value) in export.dubbo_parameters() {
+            if breaks_calls(name, value, methods) {
+                self.own_left_out.push(DubboError::Number { name: shortened(name), value: shortened(value) });
+            } else {
+                self.values.insert(name.to_owned(), value.to_owned());
+                self.own_to_be_granted.extend((!is_harmless(name)).then(|| name.to_owned()));
+            }
+        }
+        self
+    }
+
     /// Returns the names that a rule must grant, and the errors of the parameters that are left out.
     fn insert(
         &mut self,
@@ -83,8 +98,8 @@ impl Parameters {
             return Err(DubboError::TooLong(methods.len()));
         }
         let (mut to_be_granted, mut left_out) = (BTreeSet::new(), Vec::new());
-        for &(name, value) in parameters {
-            let (name, value) = read_parameter(name, value)?;
+        for (index, &(name, value)) in parameters.iter().enumerate() {
+            let (name, value) = read_parameter(index, name, value)?;
             if breaks_calls(name, value, methods) {
                 left_out.push(DubboError::Number { name: shortened(name), value: shortened(value) });
                 continue;

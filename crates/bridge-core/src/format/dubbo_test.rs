@@ -187,7 +187,7 @@ fn errors_name_what_is_wrong_with_a_provider() {
         assert_eq!(read(url), Err(expected), "{url}");
     }
     assert_eq!(registered(ORDERS, "dubbo%FF"), Err(Unreadable::NotText));
-    let long = "x".repeat(MAX_RECORD_BYTES + 1);
+    let long = "x".repeat(crate::format::registered::MAX_ZNODE_BYTES + 1);
     assert_eq!(registered(ORDERS, &long), Err(Unreadable::TooLong(long.len())));
     for sibling in SIBLINGS {
         assert_eq!(interface(sibling), None);
@@ -238,9 +238,9 @@ fn providers_that_break_consumers_are_refused() {
 fn numeric_parameters_without_a_number_are_left_out() {
     let plain = Provider::new("a.B", "orders", "owner=me").unwrap().url("10.1.2.3:20880", &[]);
     for (parameters, named) in [
-        ("weight=10, timeout=3000", &["weight"][..]),
+        ("weight=10, 3000", &["weight"][..]),
         ("timeout=3s&weight=50%", &["timeout", "weight"]),
-        ("weight=200＆timeout=3000", &["weight"]),
+        ("weight=200＆timeout", &["weight"]),
         ("get.timeout=x", &["get.timeout"]),
     ] {
         let provider = Provider::new("a.B", "orders", &format!("{parameters}&owner=me")).unwrap();
@@ -295,7 +295,7 @@ fn unusual_but_valid_providers_are_accepted() {
     }
 }
 
-/// Invariant (formats): A Dubbo znode name has at most 4,096 bytes, to keep child lists short.
+/// Invariant (formats): A Dubbo URL from an annotation has at most 4,096 bytes, to keep child lists short.
 #[test]
 fn a_url_that_is_too_long_is_refused_with_the_limit() {
     let with = |value: usize| Provider::new("a.B", "orders", &format!("x={}", "y".repeat(value)));

@@ -1,6 +1,7 @@
 //! Parses the annotations that describe Dubbo providers: keys of interfaces, and parameters.
 
-use crate::model::{is_blank, trimmed};
+use crate::list::{Items, ListError, is_colon, items};
+use crate::model::trimmed;
 
 /// Parameters that Dubbo 2.6 to 3.3 reads as an `int`, or as a `long`. If the value is not a number, every call to that
 /// provider throws an exception. For a weight, every call to the interface does, even if there are other providers.
@@ -43,46 +44,20 @@ const NOT_NEGATIVE: [&str; 2] = ["connections", "shareconnections"];
 pub(super) const MAX_KEYS: usize = 1_000;
 
 /// Splits a list of entries, `interface[:version[:group]][?parameters]`. The result has at least one entry, which may be
-/// empty. There may be blanks next to a colon, as in YAML. Parameters end at a blank, since `methods` contains commas.
-pub(super) fn keys(value: &str) -> Vec<String> {
-    let split = |text: &str| -> Vec<String> {
-        plain(text).split(is_separator).filter(|key| !key.is_empty()).map(str::to_owned).collect()
+/// empty.
+pub(super) fn keys(value: &str) -> Vec<Result<String, ListError>> {
+    let normalized = |entry: &str| match entry.split_once('?') {
+        Some((key, query)) => format!("{}?{query}", plain(key)),
+        None => plain(entry),
     };
-    let (mut entries, mut rest) = (Vec::new(), value);
-    while let Some((before, after)) = rest.split_once('?') {
-        let query;
-        (query, rest) = after.split_once(is_blank).unwrap_or((after, ""));
-        let mut keys = split(before);
-        let key = keys.pop().unwrap_or_default();
-        entries.extend(keys);
-        entries.push(format!("{key}?{}", query.trim_end_matches(is_separator)));
-    }
-    entries.extend(split(rest));
-    if entries.is_empty() { vec![String::new()] } else { entries }
-}
-
-/// No separator can be part of a Java name, or of a version or group that Dubbo accepts (`AbstractConfig.checkKey`).
-/// The admission policy in `deploy/kustomize/admission` has the same separators.
-pub(super) fn is_separator(c: char) -> bool {
-    is_blank(c) || matches!(c, ',' | ';' | '，' | '；' | '、')
+    let entries: Vec<_> =
+        items(value, Items::Interfaces).into_iter().map(|entry| entry.map(normalized)).collect();
+    if entries.is_empty() { vec![Ok(String::new())] } else { entries }
 }
 
 /// Removes blanks next to colons.
 fn plain(value: &str) -> String {
-    value.split([':', '：']).map(trimmed).collect::<Vec<_>>().join(":")
-}
-
-/// Splits `name=value&…` into names and values, at the first '=' of each parameter. The value is `None` if there is no
-/// '='.
-pub(super) fn parameters(text: &str) -> Vec<(&str, Option<&str>)> {
-    let parameters = text.split('&').map(trimmed).filter(|parameter| !parameter.is_empty());
-    let split = parameters.map(|parameter| (parameter, parameter.split_once('=')));
-    split
-        .map(|(parameter, parts)| match parts {
-            Some((name, value)) => (trimmed(name), Some(trimmed(value))),
-            None => (parameter, None),
-        })
-        .collect()
+    value.split(is_colon).map(trimmed).collect::<Vec<_>>().join(":")
 }
 
 /// Whether calls would fail because Dubbo cannot parse this value as a number. A parameter may apply to one method,
@@ -107,6 +82,11 @@ pub(super) fn breaks_calls(name: &str, value: &str, methods: Option<&str>) -> bo
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::is_blank;
+
+    fn keys(value: &str) -> Vec<String> {
+        super::keys(value).into_iter().map(Result::unwrap).collect()
+    }
 
     #[test]
     fn every_usual_separator_splits_keys() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use percent_encoding::percent_decode_str;
 
 use super::dubbo::PROVIDERS;
-use super::registered::{self, MAX_RECORD_BYTES, Registered, Unreadable};
+use super::registered::{self, MAX_ZNODE_BYTES, Registered, Unreadable};
 use super::shortened;
 
 /// Protocols of URLs in a registry that are not providers.
@@ -25,7 +25,7 @@ pub(super) struct Url<'u> {
 
 /// The URL in the name of a znode.
 pub(super) fn decoded(name: &str) -> Result<String, Unreadable> {
-    if name.len() > MAX_RECORD_BYTES {
+    if name.len() > MAX_ZNODE_BYTES {
         return Err(Unreadable::TooLong(name.len()));
     }
     let url = form_decode(name)?;
@@ -82,12 +82,25 @@ impl<'u> Url<'u> {
 
     /// The interface's key with version and group.
     pub(super) fn service(&self, interface: &str) -> Result<String, Unreadable> {
-        key(interface, self.parameter("version"), self.parameter("group"))
+        unambiguous_key(interface, self.parameter("version"), self.parameter("group"))
     }
 }
 
 /// Reads a provider that any release wrote: its address, version, group and readiness.
 pub(super) fn registered(interface: &str, name: &str) -> Result<Registered, Unreadable> {
+    read_provider(interface, name, |url| url.service(interface))
+}
+
+/// Like [`registered`], and also for a version that contains a ':'.
+pub(super) fn provider(interface: &str, name: &str) -> Result<Registered, Unreadable> {
+    read_provider(interface, name, |url| Ok(key(interface, url.parameter("version"), url.parameter("group"))))
+}
+
+fn read_provider(
+    interface: &str,
+    name: &str,
+    service: impl FnOnce(&Url<'_>) -> Result<String, Unreadable>,
+) -> Result<Registered, Unreadable> {
     let url = decoded(name)?;
     let url = Url::of(&url)?;
     if NO_PROVIDERS.contains(&url.protocol) {
@@ -105,7 +118,7 @@ pub(super) fn registered(interface: &str, name: &str) -> Result<Registered, Unre
     }
     let host = registered::host(host)?;
     let port = port.ok_or(Unreadable::NoPort)?;
-    let service = url.service(interface)?;
+    let service = service(&url)?;
     Ok(Registered { service, host, port, ready: is_ready(|name| url.parameter(name)) })
 }
 
@@ -117,7 +130,7 @@ pub(crate) fn former_dubbo_service(interface: &str, name: &str) -> Option<String
     let url = decoded(name).ok()?;
     let url = Url::of(&url).ok()?;
     let given = |name| url.parameters.get(name).copied().filter(|value| !value.is_empty());
-    key(interface, given("version"), given("group")).ok()
+    unambiguous_key(interface, given("version"), given("group")).ok()
 }
 
 /// The parameters that [`is_ready`] reads.
@@ -132,11 +145,23 @@ pub(super) fn is_ready<'p>(parameter: impl Fn(&str) -> Option<&'p str>) -> bool 
 }
 
 /// The key `interface[:version[:group]]`. A group may contain a ':', since it is the last part.
-pub(super) fn key(interface: &str, version: Option<&str>, group: Option<&str>) -> Result<String, Unreadable> {
-    match (version, group) {
-        (Some(version), _) if version.contains(':') => Err(Unreadable::Version(shortened(version))),
-        (None, None) => Ok(interface.to_owned()),
-        (Some(version), None) => Ok(format!("{interface}:{version}")),
-        (version, Some(group)) => Ok(format!("{interface}:{}:{group}", version.unwrap_or_default())),
+/// In a version it is escaped.
+pub(super) fn key(interface: &str, version: Option<&str>, group: Option<&str>) -> String {
+    match (version.map(|version| version.replace(':', "%3A")), group) {
+        (None, None) => interface.to_owned(),
+        (Some(version), None) => format!("{interface}:{version}"),
+        (version, Some(group)) => format!("{interface}:{}:{group}", version.unwrap_or_default()),
+    }
+}
+
+/// Like [`key`], if the version can be read back from it.
+fn unambiguous_key(
+    interface: &str,
+    version: Option<&str>,
+    group: Option<&str>,
+) -> Result<String, Unreadable> {
+    match version {
+        Some(version) if version.contains(':') => Err(Unreadable::Version(shortened(version))),
+        _ => Ok(key(interface, version, group)),
     }
 }

@@ -1,15 +1,18 @@
 //! What a provider exports, according to its own registration, and the annotations that publish the same.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
-use super::curator_options::{DEFAULT_URI_SPEC, UriSpec};
+use super::curator_options::{DEFAULT_URI_SPEC, UriSpec, normalized};
 use super::dubbo_url::{Url, decoded};
 use super::registered::{Unreadable, json, member_port};
 use super::{Format, dubbo3, spring};
+use crate::list::is_separator;
 use crate::model::Host;
 
 /// One registration, without its host and without anything else that differs between equal providers.
@@ -34,9 +37,16 @@ pub struct Export {
     pub settings: Box<[(Box<str>, Box<str>)]>,
 }
 
+/// An export, and the port of a Service that leads to it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ServiceExport {
+    pub(crate) export: Arc<Export>,
+    pub(crate) port: u16,
+}
+
 /// Dubbo parameters that the bridge sets itself, that are part of the key, or that only the provider reads. A name that
 /// ends with a dot is a prefix.
-const NOT_EXPORTED: [&str; 53] = [
+const NOT_EXPORTED: [&str; 54] = [
     "REGISTRY_CLUSTER",
     "accepts",
     "accesslog",
@@ -71,6 +81,7 @@ const NOT_EXPORTED: [&str; 53] = [
     "pid",
     "port",
     "protocol",
+    "providerAddresses",
     "qos.",
     "queues",
     "register",
@@ -103,7 +114,7 @@ impl Export {
     /// # Errors
     /// The znode is not a registration. An instance of a Dubbo 3 application is none, since it names no interfaces.
     pub fn read(root: Format, service: &str, name: &str, data: &[u8]) -> Result<(Host, Export), Unreadable> {
-        let registered = root.registered(service, name, data)?;
+        let registered = root.instance(service, name, data)?;
         let mut export = Export::new(root, registered.service, registered.port);
         export.is_disabled = !registered.ready;
         let settings = match root {
@@ -135,7 +146,7 @@ impl Export {
         metadata["services"].as_object().into_iter().flat_map(|all| all.values()).filter_map(read).collect()
     }
 
-    fn new(format: Format, name: String, port: u16) -> Self {
+    pub(crate) fn new(format: Format, name: String, port: u16) -> Self {
         Export {
             format,
             name: name.into(),
@@ -146,7 +157,7 @@ impl Export {
         }
     }
 
-    fn with(self, settings: BTreeMap<String, String>) -> Self {
+    pub(crate) fn with(self, settings: BTreeMap<String, String>) -> Self {
         Export {
             settings: settings.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
             ..self
@@ -167,7 +178,15 @@ impl Export {
         };
         let protocol = Some(("protocol", url.protocol)).filter(|_| url.protocol != "dubbo");
         let path = Some(("path", url.path)).filter(|_| url.path != interface && !url.path.is_empty());
-        let all = url.parameters().filter(is_exported).chain(protocol).chain(path);
+        // The key has such a version only in an escaped form.
+        let version = url.parameter("version").filter(|version| version.contains(':'));
+        // Some consumers trim names, so a blank must not hide one from the rules.
+        let all = url.parameters().map(|(name, value)| (name.trim_matches(|c| c <= ' '), value));
+        let all = all
+            .filter(is_exported)
+            .chain(protocol)
+            .chain(path)
+            .chain(version.map(|version| ("version", version)));
         all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
@@ -188,7 +207,11 @@ impl Export {
                 }
             }
             _ if payload.is_null() => {}
-            _ => drop(settings.insert("payload".to_owned(), payload.to_string())),
+            _ => {
+                let members: BTreeMap<String, &RawValue> = serde_json::from_slice(data).unwrap_or_default();
+                let exact = members.get("payload").map(|raw| normalized(raw).to_string());
+                settings.insert("payload".to_owned(), exact.unwrap_or_else(|| payload.to_string()));
+            }
         }
         let uri_spec = record.remove("uriSpec").and_then(|it| serde_json::from_value::<UriSpec>(it).ok());
         let uri_spec =
@@ -200,6 +223,18 @@ impl Export {
     /// The value of a setting.
     pub fn setting(&self, name: &str) -> Option<&str> {
         self.settings.iter().find(|(its, _)| **its == *name).map(|(_, value)| &**value)
+    }
+
+    /// The name that a rule must grant: the service or the interface.
+    pub(crate) fn claim(&self) -> &str {
+        let format = if self.format == Format::Dubbo3 { Format::Dubbo } else { self.format };
+        format.identity(&self.name)[0]
+    }
+
+    /// The settings of a Dubbo provider that are neither its application nor a part of its key or location.
+    pub(crate) fn dubbo_parameters(&self) -> impl Iterator<Item = (&str, &str)> {
+        let all = self.settings.iter().map(|(name, value)| (&**name, &**value));
+        all.filter(|(name, _)| !["application", "path", "protocol", "version"].contains(name))
     }
 
     /// A provider's newer registration with the same key replaces this one.
@@ -217,10 +252,14 @@ impl Export {
     fn entry(&self, port: Option<u16>) -> String {
         let escaped = |text| utf8_percent_encode(text, ESCAPED).to_string();
         let settings = self.settings.iter().filter(|(name, _)| &**name != "application");
-        let parameters = settings.map(|(name, value)| format!("{}={}", escaped(name), escaped(value)));
+        let parameters = settings.map(|(name, value)| {
+            // A class after a comma would be taken for the next interface.
+            let comma = if value.contains('.') { "%2C" } else { "," };
+            format!("{}={}", escaped(name), escaped(value).replace(',', comma))
+        });
         let query: Vec<_> = parameters.chain(port.map(|port| format!("port={port}"))).collect();
-        // An escaped key is invalid, so that no registration can add another entry.
-        let key = escaped(&self.name).replace(',', "%2C");
+        // A key with '&' is invalid, so that no registration can add another entry.
+        let key = self.name.replace(|c| is_separator(c) || "?：\"'“‘".contains(c), "&");
         match query.join("&") {
             query if query.is_empty() => key,
             // A comma at the end would be taken for a separator.

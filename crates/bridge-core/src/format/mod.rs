@@ -20,6 +20,7 @@ mod dubbo3;
 mod dubbo_entry;
 mod dubbo_overrides;
 mod dubbo_parameters;
+mod dubbo_providers;
 pub mod dubbo_routing;
 mod dubbo_text;
 mod dubbo_url;
@@ -44,8 +45,8 @@ pub use definition::{Asking, BadAnnotation, Claim, NoIpv6, Target};
 pub use dubbo::{DubboError, HARMLESS as HARMLESS_DUBBO_PARAMETERS};
 pub use dubbo_overrides::Overrides;
 pub(crate) use dubbo_url::former_dubbo_service;
-pub(crate) use dubbo3::metadata_path;
-pub use export::{Export, annotations_of};
+pub(crate) use dubbo3::{metadata_path, release_of_instance};
+pub use export::{Export, ServiceExport, annotations_of};
 pub use instance::{Drain, Instance};
 pub use member::GroupFormat;
 pub use member::member_id;
@@ -185,6 +186,32 @@ impl Format {
     #[must_use]
     pub fn targets(self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
         self.definition().targets(asked)
+    }
+
+    /// Like [`Format::targets`], for pods with these registrations.
+    pub(crate) fn targets_with(
+        self,
+        asked: &Asking<'_>,
+        registered: &[ServiceExport],
+    ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        self.definition().targets_with(asked, registered)
+    }
+
+    /// Whether an export is withheld if this parameter has no grant. Otherwise only the parameter is omitted.
+    pub(crate) fn needs_parameter(self, name: &str) -> bool {
+        match self {
+            Format::Dubbo | Format::Dubbo3 => dubbo_parameters::is_essential(name),
+            Format::Spring => dubbo_parameters::is_essential(name) || name == "uriSpec",
+            _ => true,
+        }
+    }
+
+    /// Like [`Format::registered`], and also for instances that can be published but not imported.
+    pub(crate) fn instance(self, service: &str, name: &str, data: &[u8]) -> Result<Registered, Unreadable> {
+        match self {
+            Format::Dubbo => dubbo_url::provider(service, name),
+            _ => self.registered(service, name, data),
+        }
     }
 
     /// The address or name that the name of a leaf contains; `None` if the bridge would not have written such a name in

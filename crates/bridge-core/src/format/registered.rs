@@ -1,5 +1,5 @@
 //! Reads foreign instances. The input is untrusted. Every input gives either an instance or an error, and at most
-//! [`MAX_RECORD_BYTES`] are read.
+//! [`MAX_ZNODE_BYTES`] are read.
 
 use std::net::IpAddr;
 
@@ -25,7 +25,7 @@ pub struct Registered {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Unreadable {
     /// The name or the data is too long to be read.
-    #[error("it has {0} bytes; at most {MAX_RECORD_BYTES} are read")]
+    #[error("it has {0} bytes, which is too long for an instance")]
     TooLong(usize),
     /// The data is not a JSON object.
     #[error("its data is not a JSON object")]
@@ -66,9 +66,11 @@ pub enum Unreadable {
     Version(String),
 }
 
-/// The maximum length of an instance: of a Dubbo provider's name, or of a Curator instance's data. Dubbo's URLs usually
-/// have 350 to 900 bytes.
+/// The maximum length of the data of an imported instance, and of a znode in a custom format.
 pub const MAX_RECORD_BYTES: usize = 16 * 1024;
+
+/// The maximum length of a provider's URL or of a JSON record: ZooKeeper's default `jute.maxbuffer`.
+pub(super) const MAX_ZNODE_BYTES: usize = 1 << 20;
 
 /// Reads an IP address, with or without brackets, or a host name in upper or lower case. An IPv4-mapped IPv6 address is
 /// an error, since Kubernetes does not accept it.
@@ -88,7 +90,7 @@ pub(super) fn host(text: &str) -> Result<Host, Unreadable> {
 /// Reads a JSON object that is not too long. Like Jackson, which consumers use, it accepts a byte order mark before the
 /// object and anything after it. Clients in C leave a zero byte there.
 pub(super) fn json(data: &[u8]) -> Result<Map<String, Value>, Unreadable> {
-    if data.len() > MAX_RECORD_BYTES {
+    if data.len() > MAX_ZNODE_BYTES {
         return Err(Unreadable::TooLong(data.len()));
     }
     let data = data.strip_prefix("\u{feff}".as_bytes()).unwrap_or(data);

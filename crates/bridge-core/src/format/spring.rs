@@ -13,7 +13,7 @@ use super::curator_options::{InstanceOptions, json_option};
 use super::definition::{Asking, BadAnnotation, Claim, Definition, NoIpv6, Target};
 use super::dubbo_parameters::is_essential;
 use super::registered::{Registered, Unreadable};
-use super::{Drain, Instance, Leaf, curator};
+use super::{Drain, Instance, Leaf, ServiceExport, curator};
 use crate::model::{Host, PortChoice, ZnodePath};
 
 /// Spring Cloud ZooKeeper.
@@ -66,14 +66,19 @@ impl Definition for Format {
     }
 
     fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        let metadata = json_option(
-            asked,
-            METADATA,
-            r#"a JSON object of strings, like {"version": "2"}, of at most 8 KiB"#,
-        );
+        self.targets_with(asked, &[])
+    }
+
+    fn targets_with(
+        &self,
+        asked: &Asking<'_>,
+        registered: &[ServiceExport],
+    ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        let metadata =
+            json_option(asked, METADATA, r#"a JSON object of strings, like {"version": "2"}"#, registered);
         match (metadata, InstanceOptions::of(asked, OPTIONS)) {
             (Ok(metadata), Ok(options)) => {
-                asked.single(ANNOTATION, |name| Spring { name, metadata, options })
+                asked.single_with(ANNOTATION, registered, |name| Spring { name, metadata, options })
             }
             (Err(error), _) | (_, Err(error)) => vec![Err(error)],
         }

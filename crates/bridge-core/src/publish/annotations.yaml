@@ -91,6 +91,13 @@
   meaning: >-
     The [source of exports](../guides/exports.md): the Service's annotations, also each pod's annotations, or each pod's
     registration below the staging root. It applies to all formats and views.
+- name: registered-address
+  value: "`pod`, `node`"
+  default: "`pod`"
+  meaning: >-
+    With `node` and `exports: registration`, a pod may [register its node's address and a host
+    port](../guides/exports.md#addresses), and is published there. The rule needs `addresses: [pod, node]`. It applies to all
+    formats and views.
 - name: port
   value: a name or number, such as `http` or `8080`
   default: the only TCP port

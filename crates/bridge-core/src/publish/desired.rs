@@ -102,7 +102,12 @@ impl Roots {
     /// The format of this leaf. If several formats share the root, the first one represents all of them.
     #[must_use]
     pub fn format_of(&self, path: &ZnodePath) -> Option<Format> {
-        self.0.iter().find(|(_, root)| path.is_below(root)).map(|(format, _)| *format)
+        let (&format, root) = self.0.iter().find(|(_, root)| path.is_below(root))?;
+        // With a registry group, Dubbo has `INTERFACE/providers/URL` and `APPLICATION/INSTANCE` below one root.
+        let is_instance = format == Format::Dubbo
+            && self.0.get(&Format::Dubbo3) == Some(root)
+            && path.as_str()[root.as_str().len()..].matches('/').count() == 2;
+        Some(if is_instance { Format::Dubbo3 } else { format })
     }
 
     /// The format and host of a leaf, from its path alone.
@@ -124,14 +129,19 @@ impl Roots {
             None => directory,
         };
         let service = format.service_of(service)?;
-        format.registered(&service, path.name(), data).ok()
+        format.instance(&service, path.name(), data).ok()
     }
 
     /// The first format with the same root, which represents all formats of that root.
     pub(crate) fn representative(&self, format: Format) -> Format {
+        self.sharing(format).next().unwrap_or(format)
+    }
+
+    /// The formats that have the same root as this one, and the same layout below it.
+    fn sharing(&self, format: Format) -> impl Iterator<Item = Format> {
         let root = self.0.get(&format);
-        let first = self.0.iter().find(|(_, other)| Some(*other) == root);
-        first.map_or(format, |(first, _)| *first)
+        let formats = self.0.iter().filter(move |(_, other)| Some(*other) == root).map(|(other, _)| *other);
+        formats.filter(move |other| (*other == Format::Dubbo) == (format == Format::Dubbo))
     }
 }
 
@@ -203,8 +213,7 @@ type Places = BTreeMap<(ZnodePath, String), PublicationKey>;
 impl Roots {
     /// Whether another format has the same root.
     fn is_shared(&self, format: Format) -> bool {
-        let root = self.0.get(&format);
-        self.0.iter().any(|(other, of_other)| *other != format && Some(of_other) == root)
+        self.sharing(format).any(|other| other != format)
     }
 }
 

@@ -83,6 +83,7 @@ fn is_new(reason: &BadValue) -> bool {
             | BadValue::List(_)
             | BadValue::Dot(_)
             | BadValue::NoPort
+            | BadValue::Unparsable(_)
             | BadValue::Interfaces(_)
             | BadValue::Dubbo(DubboError::Number { .. } | DubboError::Entry { .. })
     )

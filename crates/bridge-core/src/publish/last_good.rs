@@ -19,6 +19,7 @@ use super::replacement::Added;
 use super::{BadValue, KeepReason, Refusal};
 use crate::exports::{self, Annotations, Overlay, Source};
 use crate::format::DubboError;
+use crate::list::{Items, items};
 use crate::model::{ChosenPort, Nodes, PortChoice, Service, Slice, words};
 use crate::rules::PublicationKey;
 use crate::rules::Rules;
@@ -107,6 +108,15 @@ impl LastGood {
         recorded.next().and_then(|value| Source::parse(value).ok()).unwrap_or(Source::Service)
     }
 
+    /// The annotations with which most pods were published.
+    pub(crate) fn pod_annotations(&self) -> Annotations {
+        self.0
+            .values()
+            .filter_map(|requests| requests.first())
+            .flat_map(|request| request.pod.clone())
+            .collect()
+    }
+
     /// Adds the record of another cohort.
     pub(crate) fn merge(&mut self, other: LastGood) {
         for (viewed, requests) in other.0 {
@@ -142,9 +152,12 @@ impl LastGood {
 impl Resolver<'_> {
     /// The publications that the Service asks for, together with those that it keeps.
     pub fn resolve(&self) -> Resolved {
-        let service = self.overlay.apply(self.service, self.rules);
-        let mut reading =
-            read(&service, self.rules, &self.last_good.views(self.rules).map(|it| it.view).collect());
+        let mut reading = read(
+            self.service,
+            self.overlay,
+            self.rules,
+            &self.last_good.views(self.rules).map(|it| it.view).collect(),
+        );
         for viewed in self.last_good.views(self.rules) {
             reading.each.entry(viewed).or_default();
         }
@@ -255,13 +268,17 @@ impl Resolver<'_> {
         let recorded = request.pod.get(&annotation).or(request.annotations.get(&annotation))?;
         let mut service = self.overlay.apply(self.service, self.rules).into_owned();
         let value = service.annotations.get_mut(&annotation)?;
-        for entry in recorded.split(',').filter(|entry| words(entry).any(|word| missing.contains(word))) {
-            *value = format!("{value},{entry}");
+        for entry in items(recorded, Items::Interfaces)
+            .into_iter()
+            .flatten()
+            .filter(|entry| words(entry).any(|word| missing.contains(word)))
+        {
+            *value = format!("{value}, {entry}");
         }
         let is_complete = |both: &Publication| {
             names(both).is_superset(missing) && covers(both, current) && self.obstacle(both).is_none()
         };
-        read_one(&service, self.rules, &current.viewed).wanted.into_iter().find(is_complete)
+        read_one(&service, &Overlay::None, self.rules, &current.viewed).wanted.into_iter().find(is_complete)
     }
 
     /// Adds the recorded publications that the previous rules publish and the current ones withdraw. `before` is what the
@@ -302,7 +319,7 @@ impl Resolver<'_> {
     ) -> (ByService, Vec<Refusal>) {
         let annotations = request.annotations.clone().into_iter().collect();
         let service = Service { annotations, ..self.service.clone() };
-        let asked = read_one(&self.overlay.apply(&service, rules), rules, viewed);
+        let asked = read_one(&service, self.overlay, rules, viewed);
         let usable = asked.wanted.into_iter().filter_map(|mut publication| {
             let claims = publication.target.claims();
             let new: BTreeSet<_> =

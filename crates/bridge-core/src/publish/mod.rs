@@ -50,6 +50,7 @@ pub use last_good::{LastGood, Resolved, Resolver};
 pub use missing_slices::{MissingSlices, awaits_slices};
 pub use options::{Draining, InvalidOption, PublishOptions};
 pub use others::{Beside, FilledAs, Others};
+pub(crate) use publication::read_one;
 pub use publication::{Asked, MAX_VIEWS, Publication, annotations, publications};
 pub use reason::Reason;
 pub use refused::Refused;
@@ -57,7 +58,7 @@ pub use revoked::revoked_directories;
 pub use silent_kubelets::{Emptied, Outage, PodCheck, PodList, PodState, SilentKubelets};
 pub use warm_up::{FirstReady, WarmUp};
 
-use crate::format::{BadValue, without_query};
+use crate::format::{BadValue, Format, without_query};
 use crate::model::{AddressKind, Ignored, ReadyError, ServiceKey, ZnodePath};
 use crate::rules::PublicationKey;
 use zk_wire::path::PathError;
@@ -97,8 +98,9 @@ pub enum Refusal {
     /// No rule grants this parameter.
     #[error(
         "no rule grants {key} to publish {name:?} as {viewed} with parameter {parameter:?}, which changes consumer \
-         behavior; remove it, or add a further rule for this name with parameters: [{parameter:?}] to \
-         zoobridge.yaml"
+         behavior, so {}; remove it, or add a further rule for this name with parameters: [{parameter:?}] to \
+         zoobridge.yaml",
+        consequence(viewed.format, parameter)
     )]
     ParameterNotGranted {
         /// The Service.
@@ -258,7 +260,30 @@ pub enum Refusal {
     Exports(crate::exports::ExportProblem),
 }
 
+/// What follows from a parameter without a grant.
+fn consequence(format: Format, parameter: &str) -> &'static str {
+    match format {
+        _ if !format.needs_parameter(parameter) => "the parameter is omitted",
+        Format::Dubbo | Format::Dubbo3 => "the interface is withheld, or stays as it was last granted",
+        _ => "the instance is withheld, or stays as it was last granted",
+    }
+}
+
 impl Refusal {
+    /// Whether it only warns, and everything that the Service requests is available to consumers.
+    #[doc(hidden)]
+    pub fn is_warning(&self) -> bool {
+        match self {
+            Refusal::Exports(problem) => problem.is_warning(),
+            _ => matches!(
+                self,
+                Refusal::Joined { .. }
+                    | Refusal::ListTooLong { .. }
+                    | Refusal::Ignored { what: Ignored::MoreAddresses, .. }
+            ),
+        }
+    }
+
     /// The kind of this refusal.
     #[must_use]
     pub fn reason(&self) -> Reason {

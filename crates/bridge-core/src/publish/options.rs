@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use crate::format::{BadValue, Drain, Format};
+use crate::list::{Items, items};
 use crate::model::{
     AddressKind, FamilyPolicy, PortChoice, Readiness, Said, Selection, Service, Topology, ViewName,
 };
@@ -179,9 +180,8 @@ fn one_of<T: Copy>(written: Option<Annotation<'_>>, known: &[(&str, T)]) -> Resu
 
 fn topology(written: &Annotation<'_>) -> Result<Topology, InvalidOption> {
     let mut topology = Topology::default();
-    let separates = |c: char| matches!(c, ',' | ';' | '，' | '、') || c.is_whitespace();
-    for name in written.value.split(separates).filter(|name| !name.is_empty()) {
-        match name {
+    for name in items(written.value, Items::Names) {
+        match name.map_err(|error| written.bad(error.into()))? {
             "zone" => topology.zone = true,
             "node" => topology.node = true,
             "hints" => topology.hints = true,

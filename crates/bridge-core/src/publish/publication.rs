@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::grant::{GrantCheck, MAX_REFUSALS};
 use super::options::{InvalidOption, PublishOptions};
 use super::{BadValue, Refusal};
-use crate::exports::{self, Source};
+use crate::exports::{self, Overlay, Source};
 use crate::format::{Asking, BadAnnotation, Format, Target};
 use crate::model::{ANNOTATION_PREFIX, Service, ViewName, nearest};
 use crate::rules::PublicationKey;
@@ -54,13 +54,19 @@ const MAX_UNKNOWN: usize = 8;
 /// Reads the Service's annotations and the ones that rules add. An invalid annotation does not affect the others.
 #[must_use]
 pub fn publications(service: &Service, rules: &Rules) -> Asked {
-    let Reading { mut general, each, .. } = read(service, rules, &BTreeSet::new());
+    let Reading { mut general, each, .. } = read(service, &Overlay::None, rules, &BTreeSet::new());
     each.into_values().for_each(|asked| general.append(asked));
     general
 }
 
 /// Like [`publications`]. If there are too many views, the `published` ones are preferred.
-pub(super) fn read(service: &Service, rules: &Rules, published: &BTreeSet<ViewName>) -> Reading {
+pub(super) fn read(
+    service: &Service,
+    overlay: &Overlay,
+    rules: &Rules,
+    published: &BTreeSet<ViewName>,
+) -> Reading {
+    let service = &*overlay.apply(service, rules);
     let mut reading = Reading::default();
     if !rules.are_about(service) {
         return reading;
@@ -89,6 +95,11 @@ pub(super) fn read(service: &Service, rules: &Rules, published: &BTreeSet<ViewNa
     {
         general.refusals.push(Refusal::BadAnnotation { annotation: exports::ANNOTATION.to_owned(), reason });
     }
+    if let Err(reason) = exports::registers_at_nodes(&service.annotations) {
+        general
+            .refusals
+            .push(Refusal::BadAnnotation { annotation: exports::ADDRESS_ANNOTATION.to_owned(), reason });
+    }
     let mut views = Vec::from_iter(views(service, rules));
     views.sort_by_key(|view| *view != ViewName::UNNAMED && !published.contains(view));
     let (read, surplus) = views.split_at(views.len().min(MAX_VIEWS + 1));
@@ -100,7 +111,7 @@ pub(super) fn read(service: &Service, rules: &Rules, published: &BTreeSet<ViewNa
     }
     for view in read {
         for viewed in rules.formats().map(|format| PublicationKey { view: view.clone(), format }) {
-            let asked = Asked::of(service, rules, &completed, &viewed);
+            let asked = Asked::of(service, overlay, rules, &completed, &viewed);
             if !asked.wanted.is_empty() || !asked.refusals.is_empty() || !asked.denied.is_empty() {
                 reading.each.insert(viewed, asked);
             }
@@ -111,7 +122,7 @@ pub(super) fn read(service: &Service, rules: &Rules, published: &BTreeSet<ViewNa
     // still granted.
     for view in surplus.iter().take(if published.is_empty() { MAX_VIEWS } else { 0 }) {
         for viewed in rules.formats().map(|format| PublicationKey { view: view.clone(), format }) {
-            let more = Asked::of(service, rules, &completed, &viewed);
+            let more = Asked::of(service, overlay, rules, &completed, &viewed);
             general.unclear.extend(more.wanted.iter().map(|one| one.viewed.format).chain(more.unclear));
             general.denied.extend(more.denied);
         }
@@ -120,12 +131,18 @@ pub(super) fn read(service: &Service, rules: &Rules, published: &BTreeSet<ViewNa
 }
 
 /// Reads the annotations of one format in one view.
-pub(super) fn read_one(service: &Service, rules: &Rules, viewed: &PublicationKey) -> Asked {
+pub(crate) fn read_one(
+    service: &Service,
+    overlay: &Overlay,
+    rules: &Rules,
+    viewed: &PublicationKey,
+) -> Asked {
     if service.is_imported {
         return Asked::default();
     }
+    let service = &*overlay.apply(service, rules);
     let completed = rules.complete(service);
-    Asked::of(&with_completed(service, &completed), rules, &completed, viewed)
+    Asked::of(&with_completed(service, &completed), overlay, rules, &completed, viewed)
 }
 
 /// The Service with the annotations that rules add.
@@ -158,7 +175,7 @@ fn views(service: &Service, rules: &Rules) -> BTreeSet<ViewName> {
 
 /// Whether this annotation exists under `zoobridge.io/`.
 fn is_known(annotation: &str, rules: &Rules) -> bool {
-    if annotation == exports::ANNOTATION {
+    if [exports::ANNOTATION, exports::ADDRESS_ANNOTATION].contains(&annotation) {
         return true;
     }
     let Some((_, annotation)) = ViewName::of(annotation) else { return false };
@@ -179,7 +196,12 @@ pub fn annotations() -> Vec<&'static str> {
 
 fn annotations_under(rules: &Rules) -> Vec<&'static str> {
     let of_format = |format: Format| [format.name()].into_iter().chain(format.options().iter().copied());
-    rules.formats().flat_map(of_format).chain(PublishOptions::names()).chain([exports::ANNOTATION]).collect()
+    rules
+        .formats()
+        .flat_map(of_format)
+        .chain(PublishOptions::names())
+        .chain([exports::ANNOTATION, exports::ADDRESS_ANNOTATION])
+        .collect()
 }
 
 /// The annotation that is most similar to one that does not exist.
@@ -214,14 +236,25 @@ fn hint(annotation: &str, rules: &Rules) -> String {
 
 impl Asked {
     /// What the Service asks for in one format and view.
-    fn of(service: &Service, rules: &Rules, completed: &Completed<'_>, viewed: &PublicationKey) -> Asked {
+    fn of(
+        service: &Service,
+        overlay: &Overlay,
+        rules: &Rules,
+        completed: &Completed<'_>,
+        viewed: &PublicationKey,
+    ) -> Asked {
         let (view, format, mut asked) = (&viewed.view, viewed.format, Asked::default());
         let Some(value) = view.own(&service.annotations, format.name()).map(|said| said.value) else {
             asked.report_options_without_format(service, rules, viewed);
             return asked;
         };
         let source = service.annotations.get(exports::ANNOTATION).map(|value| Source::parse(value));
-        if value.is_empty() && !format.has_own_name() && source == Some(Ok(Source::Registration)) {
+        let registered = overlay.registered(format);
+        if registered.is_empty()
+            && value.is_empty()
+            && !format.has_own_name()
+            && source == Some(Ok(Source::Registration))
+        {
             // Registrations provide the value.
             return asked;
         }
@@ -235,7 +268,7 @@ impl Asked {
         };
         let mut check = GrantCheck::new(service, rules, completed, viewed);
         let (mut bad, mut left_out) = (Vec::new(), Vec::new());
-        for target in format.targets(&Asking { value, service, view }) {
+        for target in format.targets_with(&Asking { value, service, view }, registered) {
             match target {
                 Ok(target) => {
                     for error in target.left_out() {

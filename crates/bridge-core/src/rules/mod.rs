@@ -11,6 +11,7 @@ mod template;
 
 pub use bindings::{BindingGrant, Direction};
 pub(crate) use pattern::anything;
+pub(crate) use pattern::grants_parameter;
 pub use pattern::matches;
 pub use pattern::{NamePattern, Pattern, PatternError};
 pub use policy::Policy;

@@ -35,6 +35,21 @@ pub fn matches(patterns: &[Pattern], text: &str) -> bool {
     patterns.iter().any(|pattern| pattern.0.matches(text))
 }
 
+/// Whether these `parameters` of one rule grant a parameter. A pattern after `!` denies it, also with a prefix that ends
+/// in a dot, since Dubbo reads `pay.mock` and `default.mock` like `mock`.
+pub(crate) fn grants_parameter(patterns: &[Pattern], name: &str) -> bool {
+    let denies = |pattern: &&Pattern| pattern.text().starts_with('!');
+    let is_denied = |pattern: &Pattern| {
+        // Prefixes are a method, an argument and `default`. The last part covers any others.
+        let suffixes = name.match_indices('.').take(4).map(|(dot, _)| &name[dot + 1..]);
+        suffixes
+            .chain(name.rsplit('.').next())
+            .chain([name])
+            .any(|suffix| pattern.0.matches(&format!("!{suffix}")))
+    };
+    matches(patterns, name) && !patterns.iter().filter(denies).any(is_denied)
+}
+
 impl Pattern {
     /// The pattern as it was written.
     #[must_use]

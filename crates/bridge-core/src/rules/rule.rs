@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bindings::BindingGrant;
 use super::configured::Configured;
-use super::pattern::{NamePattern, Pattern, anything, matches};
+use super::pattern::{NamePattern, Pattern, anything, grants_parameter, matches};
 use super::publication_key::PublicationKey;
 use super::template::Template;
 use crate::format::{Claim, Format};
@@ -70,7 +70,8 @@ pub struct Rule {
     #[serde(default = "pods")]
     pub addresses: Vec<AddressKind>,
     /// Shell patterns for the granted parameters of Dubbo and of custom formats, keys of Spring metadata, `payload` and
-    /// `uriSpec`. Dubbo parameters that only affect load and timeouts need no grant.
+    /// `uriSpec`. Dubbo parameters that only affect load and timeouts need no grant. `!mock` excludes `mock` and
+    /// `*.mock` from what this rule grants.
     #[serde(default)]
     pub parameters: Vec<Pattern>,
     /// Whether a Service may be published under a name that has foreign instances. The bridge then skips endpoints that
@@ -111,7 +112,8 @@ pub struct Grant {
     pub is_shared: bool,
     /// Whether the leaves are persistent.
     pub is_static: bool,
-    parameters: Vec<Pattern>,
+    /// The list of each rule.
+    parameters: Vec<Vec<Pattern>>,
     any_parameter: bool,
 }
 
@@ -211,6 +213,19 @@ impl Rules {
     pub(crate) fn formats_of(&self, service: &Service) -> BTreeSet<Format> {
         let about = self.here().filter(|(_, rule)| rule.is_about(service));
         about.flat_map(|(_, rule)| rule.formats.iter().copied()).collect()
+    }
+
+    /// The rules whose `names` grant this name to the Service.
+    pub(crate) fn naming(
+        &self,
+        service: &Service,
+        format: Format,
+        name: &str,
+    ) -> impl Iterator<Item = &Rule> {
+        let rules = self.here().map(|(_, rule)| rule);
+        rules.filter(move |rule| {
+            rule.formats.contains(&format) && rule.is_about(service) && rule.has_name(service, name)
+        })
     }
 
     /// The kinds of addresses that rules grant to the Service under a name, regardless of its annotations.
@@ -374,7 +389,7 @@ impl Rules {
             grant.addresses.extend(&rule.addresses);
             grant.is_shared |= rule.shared;
             grant.is_static |= rule.mode == Mode::Static;
-            grant.parameters.extend_from_slice(&rule.parameters);
+            grant.parameters.push(rule.parameters.clone());
             grant.any_parameter |= parameters.as_ref().is_some_and(|it| by.is_from(&it.annotation, index));
         }
         grant
@@ -481,7 +496,7 @@ impl Grant {
 
     /// Whether a rule has this parameter in `parameters`.
     pub(crate) fn lists_parameter(&self, name: &str) -> bool {
-        matches(&self.parameters, name)
+        self.parameters.iter().any(|patterns| grants_parameter(patterns, name))
     }
 }
 

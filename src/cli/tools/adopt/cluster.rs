@@ -7,14 +7,14 @@ use anyhow::Context;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, Service};
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use zoobridge_core::adopt::{self, ExistingService};
 use zoobridge_core::model::{ANNOTATION_PREFIX, ServiceKey};
 
+use super::patch::Workload;
+use super::{CREATED_BY, CREATOR};
 use crate::cli::tools::observed::{LIST_TIMEOUT, PAGE, refused};
 
 /// The objects of some namespaces.
@@ -23,8 +23,6 @@ pub(super) struct Cluster {
     services: BTreeMap<ServiceKey, Service>,
     deployments: BTreeMap<ServiceKey, Deployment>,
 }
-
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 impl Cluster {
     /// Lists these namespaces, or all if there are none.
@@ -44,24 +42,25 @@ impl Cluster {
         if matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")) {
             return None;
         }
-        let owner = pod.owner_references().iter().find(|it| it.controller == Some(true));
-        let owner = owner.map_or(&*key.name, |it| it.name.as_str());
-        // The name of a ReplicaSet is that of its Deployment, and the hash of its template.
-        let hash = pod.labels().iter().find(|(name, _)| name.ends_with("pod-template-hash"));
-        let deployment = hash.and_then(|(_, hash)| owner.strip_suffix(&format!("-{hash}")));
-        let workload = ServiceKey::new(&key.namespace, deployment.unwrap_or(owner));
-        let deployment = hash.and_then(|_| self.deployments.get(&workload)?.spec.as_ref());
+        let (workload, kind) = workload_of(key, pod);
+        let deployment = self
+            .deployments
+            .get(&workload)
+            .filter(|_| matches!(kind, "ReplicaSet" | "Deployment"))
+            .and_then(|found| found.spec.as_ref());
         let addresses = status.pod_ips.iter().flatten().map(|it| &it.ip).chain(&status.pod_ip);
         let addresses: BTreeSet<_> = addresses.filter_map(|ip| ip.parse().ok()).collect();
         let ports = spec.containers.iter().flat_map(|it| it.ports.iter().flatten());
-        let ports = ports
-            .filter_map(|it| Some((it.name.clone().unwrap_or_default(), it.container_port.try_into().ok()?)));
+        let host_ports = ports.clone().filter_map(|port| port.host_port?.try_into().ok()).collect();
+        let ports = ports.filter_map(|port| port.container_port.try_into().ok());
         let is_ready =
             status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
         Some(adopt::Pod {
             workload,
             hostname: spec.hostname.clone().unwrap_or_else(|| key.name.to_string()),
             addresses: addresses.into_iter().collect(),
+            node_address: status.host_ip.as_ref().and_then(|ip| ip.parse().ok()),
+            host_ports,
             is_host_network: spec.host_network == Some(true),
             is_ready: is_ready && pod.metadata.deletion_timestamp.is_none(),
             ports: ports.collect(),
@@ -72,51 +71,43 @@ impl Cluster {
 
     pub(super) fn services(&self) -> Vec<ExistingService> {
         let existing = |(key, service): (&ServiceKey, &Service)| {
-            let spec = service.spec.clone().unwrap_or_default();
-            let tcp =
-                spec.ports.iter().flatten().filter(|it| it.protocol.as_deref().is_none_or(|it| it == "TCP"));
-            let ports = tcp.filter_map(|it| {
-                let target = match it.target_port.clone().unwrap_or(IntOrString::Int(it.port)) {
-                    IntOrString::Int(number) => number.to_string(),
-                    IntOrString::String(name) => name,
-                };
-                Some((it.port.try_into().ok()?, target))
-            });
-            // The endpoints of these Services are not the ready pods.
-            let is_unfit = spec.type_.as_deref() == Some("ExternalName")
-                || spec.publish_not_ready_addresses == Some(true);
             let annotations =
                 service.annotations().keys().filter_map(|name| name.strip_prefix(ANNOTATION_PREFIX));
             ExistingService {
                 key: key.clone(),
-                selector: spec.selector.clone().filter(|_| !is_unfit).unwrap_or_default(),
-                ports: ports.collect(),
+                selector: service.spec.as_ref().and_then(|spec| spec.selector.clone()).unwrap_or_default(),
+                is_adopted: service.labels().get(CREATED_BY).is_some_and(|creator| creator == CREATOR),
                 annotations: annotations.map(str::to_owned).collect(),
             }
         };
         self.services.iter().map(existing).collect()
     }
 
-    /// The current values of the fields that `kubectl apply` has set. The next `kubectl apply` deletes those it lacks.
-    pub(super) fn last_applied(&self, key: &ServiceKey) -> Option<Value> {
-        let service = self.services.get(key)?;
-        let applied: Value = serde_json::from_str(service.annotations().get(LAST_APPLIED)?).ok()?;
-        let mut current = serde_json::to_value(service).ok()?;
-        current.as_object_mut()?.remove("status");
-        let metadata = current["metadata"].as_object_mut()?;
-        metadata.retain(|name, _| name == "labels" || name == "annotations");
-        metadata.get_mut("annotations")?.as_object_mut()?.remove(LAST_APPLIED);
-        retain_fields(&mut current, &applied);
-        Some(current)
+    /// The workload with this name, if `kubectl patch` can change its pods.
+    pub(super) fn workload<'a>(&'a self, key: &'a ServiceKey) -> Option<Workload<'a>> {
+        let (name, pod) = self
+            .pods
+            .range(ServiceKey::new(&key.namespace, "")..)
+            .find(|(name, pod)| workload_of(name, pod).0 == *key)?;
+        let (kind, spec) = match workload_of(name, pod).1 {
+            "ReplicaSet" | "Deployment" => {
+                ("Deployment", &self.deployments.get(key)?.spec.as_ref()?.template.spec)
+            }
+            kind @ ("StatefulSet" | "DaemonSet") => (kind, &pod.spec),
+            _ => return None,
+        };
+        Some(Workload { key, kind: kind.to_lowercase(), spec: spec.as_ref()? })
     }
 }
 
-/// Removes the members that `applied` does not have. Lists stay whole.
-fn retain_fields(current: &mut Value, applied: &Value) {
-    if let Value::Object(members) = current {
-        members.retain(|name, _| applied.get(name).is_some());
-        members.iter_mut().for_each(|(name, value)| retain_fields(value, &applied[name]));
-    }
+/// The workload of a pod, and the kind of its owner.
+fn workload_of<'p>(key: &ServiceKey, pod: &'p Pod) -> (ServiceKey, &'p str) {
+    let owner = pod.owner_references().iter().find(|owner| owner.controller == Some(true));
+    let name = owner.map_or(&*key.name, |owner| owner.name.as_str());
+    // The name of a ReplicaSet is that of its Deployment, and the hash of its template.
+    let hash = pod.labels().iter().find(|(name, _)| name.ends_with("pod-template-hash"));
+    let deployment = hash.and_then(|(_, hash)| name.strip_suffix(&format!("-{hash}")));
+    (ServiceKey::new(&key.namespace, deployment.unwrap_or(name)), owner.map_or("", |owner| &owner.kind))
 }
 
 async fn list<K>(client: &Client, namespaces: &[String]) -> anyhow::Result<BTreeMap<ServiceKey, K>>

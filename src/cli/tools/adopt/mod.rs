@@ -1,6 +1,7 @@
-//! `zoobridge adopt`: prints the Services, annotations and rules that publish what pods register themselves.
+//! `zoobridge adopt`: prints the rules, Services and patches that publish what pods register themselves.
 
 mod cluster;
+mod patch;
 mod yaml;
 
 use std::io::{self, Write as _};
@@ -10,11 +11,13 @@ use anyhow::bail;
 use serde::Serialize;
 use serde_json::{Value, json};
 use zk_wire::ids::SessionId;
-use zoobridge_core::adopt::{Adopted, Adoption, Grants, Live, adopt};
+use zoobridge_core::adopt::{Adopted, Adoption, Live, NamespaceRule, adopt};
+use zoobridge_core::exports::Source;
 use zoobridge_core::format::{Format, printable};
 use zoobridge_core::model::{ANNOTATION_PREFIX, ServiceKey};
 
 use self::cluster::Cluster;
+use self::patch::{Patch, Target};
 use super::observed::there;
 use super::{Common, ToolResult};
 use crate::cli::kubernetes;
@@ -28,9 +31,18 @@ pub(in crate::cli) struct Args {
     /// Only the pods in these namespaces. Instances of other pods then match no pod.
     #[arg(value_name = "NAMESPACE", value_parser = kubernetes::namespace)]
     pub(in crate::cli) namespaces: Vec<String>,
-    /// Use `exports: registration` for all Services, not only for those whose pods differ.
+    /// Use `exports: registration` also for Spring Cloud and Curator, not only for Dubbo.
     #[arg(long)]
     registration: bool,
+    /// List the exports in annotations where possible, for pods that will not register at all.
+    #[arg(long, conflicts_with = "registration")]
+    annotations: bool,
+    /// Print only the patch of this workload, for `kubectl patch`.
+    #[arg(long, value_name = "NAME", conflicts_with = "rules")]
+    patch: Option<String>,
+    /// The id of the Dubbo registry, as in `dubbo.registries.ID.address`.
+    #[arg(long, value_name = "ID")]
+    registry: Option<String>,
     /// Print the rules for zoobridge.yaml instead of the Services. JSON always has both.
     #[arg(long)]
     rules: bool,
@@ -50,11 +62,15 @@ struct Report {
 struct Manifest {
     manifest: Value,
     exists: bool,
+    patches: Vec<Patch>,
     notes: Vec<String>,
 }
 
 /// The staging root to suggest if the configuration has none.
 const STAGING: &str = "/staging";
+/// The label of the printed Services. No other Service is ever printed, since its owner's next apply would undo that.
+const CREATED_BY: &str = "app.kubernetes.io/created-by";
+const CREATOR: &str = "zoobridge-adopt";
 
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
@@ -76,45 +92,96 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
             pods: cluster.pods(),
             services: cluster.services(),
         };
-        let mut adoption = adopt(&live, args.registration);
+        let mut adoption = adopt(
+            &live,
+            args.registration.then_some(Source::Registration).or(args.annotations.then_some(Source::Service)),
+        );
         adoption
             .notes
             .extend(tree.unreadable.iter().map(|path| format!("not adopted: no permission to read {path}")));
         let dubbo = roots.0.get(&Format::Dubbo).map_or("", |root| root.as_str());
-        Ok(report(config, dubbo, &cluster, adoption).into())
+        let chroot = config.zookeeper.connect.chroot();
+        let servers = config.zookeeper.connect.servers().map(|server| server.to_string());
+        let target = Target {
+            servers: servers
+                .map(|server| server.strip_suffix(chroot).unwrap_or(&server).to_owned())
+                .collect(),
+            root: format!("{chroot}{dubbo}"),
+            staging: format!(
+                "{chroot}{}",
+                config.export_sources().staging.as_ref().map_or(STAGING, |root| root.as_str())
+            ),
+            registry: args.registry.as_deref(),
+            has_gates: config.readiness_gates,
+        };
+        let report = report(config, &target, &cluster, adoption);
+        if let Some(name) = &args.patch {
+            match report.patches_of(name).count() {
+                0 => bail!(
+                    "there is no patch for {name}; without --patch, the comments say what is not adopted"
+                ),
+                1 => {}
+                _ => bail!("several namespaces have a workload {name}; name one namespace"),
+            }
+        }
+        Ok(report.into())
     };
-    args.common.each(&meant, of, |report| human(report, args.rules)).await
+    args.common
+        .each(&meant, of, |report| match &args.patch {
+            Some(name) => report.patches_of(name).try_for_each(print_patch),
+            None => human(report, args.rules),
+        })
+        .await
 }
 
-/// `dubbo` is Dubbo's root.
-fn report(config: &Config, dubbo: &str, cluster: &Cluster, Adoption { services, notes }: Adoption) -> Report {
-    let staging = config.export_sources().staging;
-    let rules =
-        services.iter().flat_map(|(key, it)| it.grants.iter().map(move |grants| rule(config, key, grants)));
-    let mut keys = json!({"rules": rules.collect::<Vec<_>>()});
-    if staging.is_none() && services.values().any(|it| it.needs_staging) {
+impl Report {
+    fn patches_of(&self, name: &str) -> impl Iterator<Item = &Patch> {
+        self.services.iter().flat_map(|service| &service.patches).filter(move |patch| patch.name == name)
+    }
+}
+
+fn report(
+    config: &Config,
+    target: &Target<'_>,
+    cluster: &Cluster,
+    Adoption { services, rules, notes }: Adoption,
+) -> Report {
+    let rules: Vec<_> = rules.iter().map(|(namespace, granted)| rule(config, namespace, granted)).collect();
+    let mut keys = json!({"rules": rules});
+    if config.export_sources().staging.is_none() && services.values().any(|adopted| adopted.needs_staging) {
         keys["paths"] = json!({"staging": STAGING});
     }
-    let chroot = config.zookeeper.connect.chroot();
-    let staging = format!("{chroot}{}", staging.as_ref().map_or(STAGING, |it| it.as_str()));
     let services = services.iter().map(|(key, adopted)| {
-        let formats = adopted.grants.keys().filter(|_| adopted.needs_staging);
-        let mut settings: Vec<_> =
-            formats.map(|it| setting(*it, &format!("{chroot}{dubbo}"), &staging)).collect();
-        settings.dedup();
-        let notes = adopted.notes.iter().cloned().chain(settings).collect();
-        Manifest { manifest: manifest(cluster, key, adopted), exists: adopted.new.is_none(), notes }
+        let mut notes = Vec::from_iter(adopted.notes.iter().cloned());
+        let formats = || adopted.grants.keys().filter(|_| adopted.needs_staging);
+        notes.extend(formats().filter_map(|format| setting(*format, &target.staging)));
+        let has_dubbo = formats().any(|format| matches!(format, Format::Dubbo | Format::Dubbo3));
+        let mut patches = Vec::new();
+        for name in adopted.workloads.iter().filter(|_| has_dubbo) {
+            let workload = cluster
+                .workload(name)
+                .ok_or_else(|| "it is no Deployment, StatefulSet or DaemonSet".to_owned());
+            match workload.and_then(|workload| target.patch(workload, adopted)) {
+                Ok(patch) => patches.push(patch),
+                Err(why) => notes.push(format!(
+                    "{name} has no patch: {why}; configure its pods with {}",
+                    target.property(None)
+                )),
+            }
+        }
+        Manifest { manifest: manifest(key, adopted), exists: adopted.exists, patches, notes }
     });
     Report { services: services.collect(), config: keys, notes: notes.into_iter().collect() }
 }
 
-fn rule(config: &Config, key: &ServiceKey, (format, grants): (&Format, &Grants)) -> Value {
-    let mut rule = json!({
-        "namespaces": [&*key.namespace], "services": [&*key.name], "formats": [format.name()], "names": grants.names,
-        "shared": true,
-    });
-    if !grants.parameters.is_empty() {
-        rule["parameters"] = json!(grants.parameters);
+fn rule(
+    config: &Config,
+    namespace: &str,
+    NamespaceRule { formats, names, parameters, has_host_ports }: &NamespaceRule,
+) -> Value {
+    let mut rule = json!({"namespaces": [namespace], "formats": formats, "names": names, "parameters": parameters, "shared": true});
+    if *has_host_ports {
+        rule["addresses"] = json!(["pod", "node"]);
     }
     if !config.ensemble.is_default() {
         rule["ensembles"] = json!([config.ensemble.as_str()]);
@@ -122,46 +189,44 @@ fn rule(config: &Config, key: &ServiceKey, (format, grants): (&Format, &Grants))
     rule
 }
 
-/// How an application registers below the staging root.
-fn setting(format: Format, dubbo: &str, staging: &str) -> String {
+/// How a Spring Cloud or Curator application registers below the staging root.
+fn setting(format: Format, staging: &str) -> Option<String> {
     let setting = match format {
         Format::Spring => format!(
             "spring.cloud.zookeeper.discovery.root={staging}/services and prefer-ip-address=true; an application that \
              also consumes needs zoobridge.io/exports: pod instead"
         ),
         Format::Curator => format!("basePath(\"{staging}/services\")"),
-        _ => {
-            // Since Dubbo 3.1, a group also replaces `/services` as the root of application-level discovery.
-            let group = match dubbo.trim_start_matches('/') {
-                "dubbo" => String::new(),
-                group => format!("group={group}&"),
-            };
-            // The first address inherits all parameters of the second, except the one that comes first there.
-            format!(
-                "dubbo.registry.address=zookeeper://HOST:PORT?{group}register=false&subscribe=true|zookeeper://HOST:PORT?\
-                 group={}/dubbo&register=true&subscribe=false&register-mode=interface",
-                staging.trim_start_matches('/'),
-            )
-        }
+        _ => return None,
     };
-    format!("configure its pods with {setting}")
+    Some(format!("configure its pods with {setting}"))
 }
 
-fn manifest(cluster: &Cluster, key: &ServiceKey, adopted: &Adopted) -> Value {
-    let mut manifest = cluster.last_applied(key).unwrap_or_else(|| json!({}));
-    manifest["apiVersion"] = "v1".into();
-    manifest["kind"] = "Service".into();
-    manifest["metadata"]["namespace"] = json!(&*key.namespace);
-    manifest["metadata"]["name"] = json!(&*key.name);
-    for (name, value) in &adopted.annotations {
-        manifest["metadata"]["annotations"][format!("{ANNOTATION_PREFIX}{name}")] = value.as_str().into();
-    }
-    if let Some((selector, ports)) = &adopted.new {
-        let ports: Vec<_> =
-            ports.iter().map(|port| json!({"name": format!("tcp-{port}"), "port": port})).collect();
-        manifest["spec"] = json!({"clusterIP": "None", "ipFamilyPolicy": "PreferDualStack", "selector": selector, "ports": ports});
-    }
-    manifest
+fn manifest(key: &ServiceKey, adopted: &Adopted) -> Value {
+    let annotations: Value = adopted
+        .annotations
+        .iter()
+        .map(|(name, value)| (format!("{ANNOTATION_PREFIX}{name}"), value.as_str()))
+        .collect();
+    let ports: Value =
+        adopted.ports.iter().map(|port| json!({"name": format!("tcp-{port}"), "port": port})).collect();
+    json!({
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {
+            "namespace": &*key.namespace,
+            "name": &*key.name,
+            "labels": {CREATED_BY: CREATOR},
+            "annotations": annotations,
+        },
+        "spec": {"clusterIP": "None", "ipFamilyPolicy": "PreferDualStack", "selector": adopted.selector, "ports": ports},
+    })
+}
+
+fn print_patch(Patch { patch, notes, .. }: &Patch) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    notes.iter().try_for_each(|note| writeln!(out, "# {note}"))?;
+    write!(out, "{}", yaml::document(patch))
 }
 
 fn human(Report { services, config, notes }: &Report, only_rules: bool) -> io::Result<()> {
@@ -175,16 +240,18 @@ fn human(Report { services, config, notes }: &Report, only_rules: bool) -> io::R
     }
     writeln!(out, "# Add this to zoobridge.yaml first; --rules prints it without comment signs:")?;
     yaml::document(config).lines().try_for_each(|line| writeln!(out, "#   {line}"))?;
-    for Manifest { manifest, exists, notes } in services {
+    for Manifest { manifest, patches, notes, .. } in services {
         writeln!(out, "---")?;
-        if *exists {
-            writeln!(
-                out,
-                "# This Service exists, and only its annotations change. Add them to its own manifest too."
-            )?;
-        }
         notes.iter().try_for_each(|note| writeln!(out, "# {}", yaml::escaped(&printable(note))))?;
         write!(out, "{}", yaml::document(manifest))?;
+        for Patch { namespace, kind, name, patch, notes } in patches {
+            writeln!(
+                out,
+                "# Then patch {kind} {namespace}/{name}, and its manifest; --patch {name} prints this:"
+            )?;
+            notes.iter().try_for_each(|note| writeln!(out, "#   # {note}"))?;
+            yaml::document(patch).lines().try_for_each(|line| writeln!(out, "#   {line}"))?;
+        }
     }
     Ok(())
 }

@@ -131,6 +131,31 @@ impl CustomFormat {
         &self.name
     }
 
+    /// Valid templates that probably do not mean what their author thinks, each as `key: reason`.
+    #[doc(hidden)]
+    pub fn cautions(&self) -> Vec<String> {
+        let mut templates = vec![("directory", &self.directory)];
+        if let Some(znode) = &self.znode {
+            templates.extend([("znode.name", &znode.name), ("znode.data", &znode.data)]);
+        }
+        if let Some(import) = &self.import {
+            templates.extend(import.name.iter().map(|text| ("import.name", text)));
+            templates.extend(import.data.iter().map(|text| ("import.data", text)));
+        }
+        let mut cautions = Vec::new();
+        for (key, text) in templates {
+            let has_blanks =
+                text.split("{ ").skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_alphabetic()));
+            if has_blanks || text.contains("${") || text.contains("{{") {
+                cautions.push(format!("{key}: a '$', a second brace or a blank stays in the text; write placeholders like {{host}}"));
+            }
+            if key.starts_with("import") && text.ends_with('\n') {
+                cautions.push(format!("{key}: it ends with a line break, which is part of the pattern; in YAML, write |- instead of |"));
+            }
+        }
+        cautions
+    }
+
     /// Validates the definition. The format's default root is empty if it is only for imports.
     ///
     /// # Errors
@@ -373,6 +398,13 @@ fn pattern(key: &'static str, text: &str) -> Result<Template, InvalidFormat> {
 fn pointer(key: &'static str, text: &str) -> Result<String, InvalidFormat> {
     match text.starts_with('/') {
         true => Ok(text.to_owned()),
-        false => Err(invalid(key, text, format!("is not a JSON pointer; write /{}", text.replace('.', "/")))),
+        false => Err(invalid(
+            key,
+            text,
+            format!(
+                "is not a JSON pointer; write /{}",
+                text.trim_start_matches(['$', '.']).replace('.', "/")
+            ),
+        )),
     }
 }

@@ -10,10 +10,11 @@ use super::layout::Reader;
 use super::template::{Template, Variable, json_escape, percent_escape};
 use crate::format::definition::{Asking, BadAnnotation, NoIpv6, Target};
 use crate::format::dubbo::form_encode;
-use crate::format::dubbo_text::{MAX_KEYS, is_separator};
+use crate::format::dubbo_text::MAX_KEYS;
 use crate::format::name::below;
 use crate::format::{BadValue, Instance, Leaf, MAX_RECORD_BYTES, shortened};
-use crate::model::{Host, HostName, ZnodePath, trimmed};
+use crate::list::{self, Items, ListError};
+use crate::model::{Host, HostName, ZnodePath};
 
 /// The templates of a format that can be published.
 #[derive(Debug)]
@@ -76,8 +77,10 @@ impl Writer {
             }
         }
         let bad = |reason| BadAnnotation { annotation: self.annotation, reason };
-        let mut names: BTreeSet<_> =
-            asked.value.split(is_separator).filter(|name| !name.is_empty()).collect();
+        let mut names: BTreeSet<_> = match list::items(asked.value, Items::Names).into_iter().collect() {
+            Ok(names) => names,
+            Err(error) => return vec![Err(bad(BadValue::from(error)))],
+        };
         if names.is_empty() {
             names.insert(self.only_name().unwrap_or(&asked.service.key.name));
         }
@@ -94,14 +97,22 @@ impl Writer {
 
     /// Reads `name=value&…`.
     fn read_parameters<'t>(&self, text: &'t str) -> Result<BTreeMap<&'t str, &'t str>, BadValue> {
-        let read = |parameter: &'t str| {
-            let split = parameter.split_once('=').map(|(name, value)| (trimmed(name), trimmed(value)));
-            split.filter(|(name, _)| self.parameters.contains_key(*name)).ok_or_else(|| {
+        let mut read = BTreeMap::new();
+        for (position, (name, value)) in (1..).zip(list::parameters(text)) {
+            let Some(value) = value.filter(|_| self.parameters.contains_key(name)) else {
                 let allowed: Vec<_> = self.parameters.keys().map(|name| format!("{name}=VALUE")).collect();
-                BadValue::NoneOf { value: shortened(parameter), allowed: allowed.join(", ") }
-            })
-        };
-        text.split('&').map(trimmed).filter(|parameter| !parameter.is_empty()).map(read).collect()
+                return Err(
+                    ListError { position, reason: format!("is not one of: {}", allowed.join(", ")) }.into()
+                );
+            };
+            if list::is_ambiguous(value) {
+                let reason =
+                    "contains a control character or a further parameter; separate parameters with '&'";
+                return Err(ListError { position, reason: reason.to_owned() }.into());
+            }
+            read.insert(name, value);
+        }
+        Ok(read)
     }
 
     fn publication(

@@ -142,8 +142,9 @@ fn invalid_annotations_are_refused() {
     for (keys, value, parameters, expected) in [
         ("", "a/b", "", "not a valid znode name"),
         ("", "true", "", "is not a name"),
-        ("", "a", "q=1", "\"q=1\" is not one of: p=VALUE"),
-        ("", "a", "p", "\"p\" is not one of: p=VALUE"),
+        ("", "a", "q=1", "item 1 is not one of: p=VALUE"),
+        ("", "a", "p", "item 1 is not one of: p=VALUE"),
+        ("", "a", "p=1\np=2;p=3", "item 2 contains a control character or a further parameter"),
         ("", "a", &large, "could have 18000 bytes"),
         ("directory: ''", "a", "", "\"a\" is not one of: b"),
         ("directory: '{label:team}/{name}'", "a", "", "needs the label team"),

@@ -1,0 +1,128 @@
+//! Whether all exports of each ready pod are published. Readiness gates and `verify` depend on it.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::net::IpAddr;
+
+use super::{Cohort, Resolution};
+use crate::exports::partition::Members;
+use crate::exports::{ExportProblem, Overlay, Source};
+use crate::format::{BadValue, DubboError, Format, Target};
+use crate::model::{AddressKind, PodId};
+use crate::publish::{Desired, Publication, Refusal, Roots};
+
+/// The exports of a pod that is ready, or waits only for its gate.
+#[derive(Debug, Default)]
+pub struct PodExports {
+    /// The addresses at which it is published.
+    pub addresses: BTreeSet<IpAddr>,
+    /// Whether it is unknown what it exports.
+    pub is_unknown: bool,
+    /// Why consumers lack some or all of its exports.
+    pub withheld: BTreeSet<String>,
+}
+
+fn ready_pods(members: &Members) -> BTreeSet<PodId> {
+    members.values().filter(|place| place.is_ready).map(|place| place.pod).collect()
+}
+
+impl Resolution {
+    /// The ready pods of a Service that takes its exports from them. `desired` is the result of [`Resolution::desired`].
+    pub fn pods(&self, desired: &Desired, roots: &Roots) -> BTreeMap<PodId, PodExports> {
+        let mut pods = BTreeMap::<_, PodExports>::new();
+        let members = self.cohorts.iter().flat_map(|cohort| &cohort.members).chain([&self.unknown]);
+        for place in
+            members.chain(self.withheld.values()).flat_map(Members::values).filter(|place| place.is_ready)
+        {
+            pods.entry(place.pod).or_default().addresses.insert(place.ip);
+        }
+        for pod in ready_pods(&self.unknown) {
+            pods.entry(pod).or_default().is_unknown = true;
+        }
+        for (reason, members) in &self.withheld {
+            for pod in ready_pods(members) {
+                pods.entry(pod).or_default().withheld.insert(reason.clone());
+            }
+        }
+        let leaves = desired.leaves.keys().chain(desired.theirs.keys()).chain(&desired.withheld);
+        let published: HashSet<_> =
+            leaves.filter_map(|path| Some((path.parent()?, roots.endpoint_of(path)?.1.ip()?))).collect();
+        let refusals = || desired.refusals.iter().filter(|refusal| !refusal.is_warning());
+        for cohort in self.cohorts.iter().filter(|cohort| !cohort.is_fallback) {
+            let reasons: BTreeSet<_> = cohort.withholding().map(Refusal::to_string).collect();
+            for pod in cohort.members.iter().flat_map(ready_pods) {
+                let pod = pods.entry(pod).or_default();
+                let is_missing = |Publication { viewed, target, wishes, grant }: &Publication| {
+                    let Some(Ok(directory)) = roots.0.get(&viewed.format).map(|root| target.directory(root))
+                    else {
+                        return true;
+                    };
+                    match wishes.selection.address {
+                        AddressKind::Pod => {
+                            !pod.addresses.iter().any(|ip| published.contains(&(directory.clone(), *ip)))
+                        }
+                        // Other addresses lead to a pod only after its gate has opened.
+                        kind => {
+                            !grant.addresses.contains(&kind)
+                                || refusals().any(|refusal| refusal.path() == Some(&directory))
+                        }
+                    }
+                };
+                if cohort.asked.wanted.iter().any(is_missing) {
+                    pod.withheld.extend(refusals().map(Refusal::to_string));
+                }
+                pod.withheld.extend(reasons.iter().cloned());
+            }
+        }
+        pods
+    }
+}
+
+impl Cohort {
+    /// The refusals that withhold all of its exports, or one under a granted name.
+    pub(super) fn withholding(&self) -> impl Iterator<Item = &Refusal> {
+        let is_kept = |format: Format, target: &dyn Target| {
+            self.asked
+                .wanted
+                .iter()
+                .any(|kept| kept.viewed.format == format && kept.target.identity() == target.identity())
+        };
+        let lost: Vec<_> =
+            self.asked.denied.iter().filter(|(format, target)| !is_kept(*format, &**target)).collect();
+        self.asked.refusals.iter().filter(move |refusal| match refusal {
+            _ if self.asked.wanted.is_empty() => true,
+            Refusal::ParameterNotGranted { viewed, parameter, annotation, .. } => {
+                // An application is published without the interface that has the parameter.
+                let is_of_interface = viewed.format == Format::Dubbo3 && **annotation == viewed.to_string();
+                viewed.format.needs_parameter(parameter)
+                    && (is_of_interface && !self.keeps_any
+                        || lost.iter().any(|(format, _)| *format == viewed.format))
+            }
+            // The interfaces are granted, and their application is not.
+            Refusal::NotGranted { viewed, name, .. } => {
+                viewed.format == Format::Dubbo3
+                    && lost.iter().any(|(format, target)| *format == Format::Dubbo3 && target.name() == name)
+            }
+            Refusal::Exports(ExportProblem::OfPod { refusal, .. }) => match &**refusal {
+                Refusal::BadAnnotation {
+                    reason:
+                        BadValue::Dubbo(DubboError::Number { .. })
+                        | BadValue::Alone(_)
+                        | BadValue::EmptyView(_)
+                        | BadValue::Dot(_),
+                    ..
+                } => false,
+                Refusal::BadAnnotation { .. } => {
+                    self.overlay.source() == Source::Registration || !self.keeps_any
+                }
+                _ => false,
+            },
+            _ => false,
+        })
+    }
+
+    /// Whether an export in the annotations of its pods is withheld because of a parameter.
+    pub(super) fn lacks_parameter(&self) -> bool {
+        matches!(self.overlay, Overlay::Pod(_))
+            && self.withholding().any(|refusal| matches!(refusal, Refusal::ParameterNotGranted { .. }))
+    }
+}

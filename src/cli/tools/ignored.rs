@@ -1,0 +1,15 @@
+//! The part of `explain` that lists the registrations of ready pods which are not published.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write as _};
+
+use zoobridge_core::exports::IgnoredRegistration;
+use zoobridge_core::format::printable;
+
+pub(super) type Ignored = BTreeSet<IgnoredRegistration>;
+
+pub(super) fn print(ignored: &Ignored) -> io::Result<()> {
+    ignored.iter().try_for_each(|IgnoredRegistration { address, name, because }| {
+        writeln!(io::stdout(), "ignored: the registration of {name} at {address}: {}", printable(because))
+    })
+}

@@ -1,0 +1,51 @@
+//! Finds the Services that fail `verify` although no directory differs: what they lack is in no plan.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zoobridge_core::model::ServiceKey;
+use zoobridge_core::publish::Reason;
+
+use crate::cli::tools::SomeArgs;
+use crate::cli::tools::observed::ObservedState;
+
+/// The selected Services with problems.
+#[derive(Default)]
+pub(super) struct Problems {
+    /// Those that are named and missing or refused, and those whose ready pods are not completely published.
+    pub(super) failed: BTreeMap<ServiceKey, BTreeSet<String>>,
+    /// The number of other Services with a refusal.
+    pub(super) refused: usize,
+}
+
+pub(super) fn problems(args: &SomeArgs, observed: &ObservedState) -> Problems {
+    let mut problems = Problems::default();
+    let existing = observed.store.keys().chain(observed.imports.keys().cloned());
+    let existing: BTreeSet<_> = existing.filter(|key| args.is_about(key)).collect();
+    for key in &existing {
+        let mut reasons = observed.dry_run.withheld(&observed.store, key);
+        let refusals = observed.dry_run_result.refusals.get(key).into_iter().flatten();
+        // A difference is reported at its directory.
+        let mut refusals = refusals
+            .filter(|refusal| !refusal.is_warning() && refusal.reason() != Reason::RegistrationDiffers);
+        if args.services.contains(key) {
+            reasons.extend(refusals.map(ToString::to_string));
+        } else if reasons.is_empty() && refusals.next().is_some() {
+            problems.refused += 1;
+        }
+        if !reasons.is_empty() {
+            problems.failed.insert(key.clone(), reasons);
+        }
+    }
+    // The members of groups have no namespace.
+    for key in args.services.iter().filter(|key| !key.namespace.is_empty() && !existing.contains(key)) {
+        problems.failed.insert(key.clone(), ["there is no such Service".to_owned()].into());
+    }
+    if let Some(namespace) =
+        args.within_namespace.as_ref().filter(|_| args.services.is_empty() && existing.is_empty())
+    {
+        problems
+            .failed
+            .insert(ServiceKey::new(namespace, "*"), ["the namespace has no Services".to_owned()].into());
+    }
+    problems
+}
