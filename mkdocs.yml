@@ -25,7 +25,11 @@ theme:
 extra_css: [site.css]
 
 # `offline` lets search work on pages that are opened from disk. Without the polyfill, it would load one from a CDN.
-plugins: [search, offline]
+plugins:
+  - search:
+      # Chinese has no spaces, so the plugin lets jieba put a zero-width one between the words.
+      separator: '[\s\u200b\-]+'
+  - offline
 extra:
   polyfills: [assets/iframe-worker/index.js]
 
@@ -123,6 +127,7 @@ nav:
       - Changelog: changelog.md
   - Chinese (中文):
       - zh/quickstart.md
+      - zh/dubbo.md
   - Internals:
       - ARCHITECTURE.md
       - internals/add-a-format.md

@@ -47,4 +47,4 @@ TROUBLESHOOTING = "docs/operations/troubleshooting.md"
 UPGRADE = "docs/operations/upgrade.md"
 
 # Each translation has the blocks of its English page, so the tests of that page cover it.
-TRANSLATIONS = {"docs/zh/quickstart.md": QUICKSTART}
+TRANSLATIONS = {"docs/zh/quickstart.md": QUICKSTART, "docs/zh/dubbo.md": DUBBO}
