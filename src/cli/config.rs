@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use super::chart;
+use crate::cli::help::examples;
 use crate::cli::tools::agreed;
 use crate::cli::tools::agreed::BindingArgs;
 use crate::config::{Config, ConfigError};
@@ -26,6 +27,7 @@ pub(super) enum Command {
     /// Creates a Secret with random passwords for the members and the bridge, unless it exists.
     ///
     /// The Helm chart runs it for `passwords.enabled`.
+    #[command(hide = true)]
     Passwords {
         /// The name of the Secret, in the current namespace.
         secret: String,
@@ -36,9 +38,11 @@ pub(super) enum Command {
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum OfBinding {
     /// Lists the revisions of a binding (the states in which both sides were in sync), newest first.
+    #[command(after_help = examples(&["config log orders"]))]
     Log(BindingArgs),
     /// Shows the values that a revision changed or overwrote. Without a revision, shows the current differences between
     /// the two sides; exit code 3 if there are any.
+    #[command(after_help = examples(&["config diff orders", "config diff orders 7"]))]
     Diff {
         #[command(flatten)]
         of: BindingArgs,
@@ -47,6 +51,7 @@ pub(super) enum OfBinding {
     },
     /// Writes the values of a revision to the ConfigMap, or to the znodes if the binding only reads those. Without --yes
     /// it only shows which keys would change.
+    #[command(after_help = examples(&["config rollback orders 7 --yes"]))]
     Rollback {
         #[command(flatten)]
         of: BindingArgs,
@@ -65,9 +70,14 @@ pub(super) enum OfFile {
     ///
     /// Exit codes: 0 if the file is valid, 1 if it is invalid, 2 if it cannot be read; with --live, 3 if
     /// anything would be withdrawn.
+    #[command(after_help = examples(&["config check zoobridge.yaml", "config check --live new.yaml"]))]
     Check {
         /// The configuration file, or `-` for standard input.
+        #[arg(env = "ZOOBRIDGE_CONFIG", default_value = super::DEFAULT_CONFIG)]
         file: PathBuf,
+        /// The same as FILE, as the other commands take it.
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
         /// Also compare with the live cluster and ZooKeeper, and print what the file would withdraw.
         #[arg(long)]
         live: bool,
@@ -75,6 +85,7 @@ pub(super) enum OfFile {
         servers: chart::Servers,
     },
     /// Prints the JSON Schema of zoobridge.yaml, for editors.
+    #[command(after_help = examples(&["config schema > zoobridge.schema.json"]))]
     Schema,
 }
 
@@ -93,7 +104,7 @@ pub(super) enum Verdict {
 /// The result cannot be printed.
 pub(super) fn run(command: &OfFile) -> anyhow::Result<Verdict> {
     match command {
-        OfFile::Check { file, live, .. } => check(file, *live),
+        OfFile::Check { file, config, live, .. } => check(config.as_ref().unwrap_or(file), *live),
         OfFile::Schema => {
             let schema = serde_json::to_string_pretty(&Config::schema())?;
             writeln!(std::io::stdout(), "{schema}")?;

@@ -2,13 +2,13 @@
 
 mod chart;
 mod config;
+pub(crate) mod help;
 pub(crate) mod kubernetes;
 mod manual;
 mod run;
 mod server;
 mod tools;
 
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -18,6 +18,7 @@ use clap::{Parser, Subcommand};
 use zoobridge_io::kubernetes::api_error::with_causes;
 
 use self::kubernetes::kubernetes;
+use crate::cli::help::examples;
 use crate::config::Config;
 use crate::dev::{bench, demo};
 use crate::release::{RELEASE, REVISION, VERSION};
@@ -35,13 +36,20 @@ const DEFAULT_CONFIG: &str = "/etc/zoobridge/zoobridge.yaml";
 
 /// A two-way service-discovery bridge between Kubernetes and ZooKeeper.
 #[derive(Debug, Parser)]
-#[command(name = "zoobridge", version = RELEASE, about)]
+#[command(name = "zoobridge", version = RELEASE, about, help_template = help::template())]
 pub struct Cli {
     /// The log filter, as `level` or `target=level,…`. Default: `info` for `run` and `server`, otherwise `warn`.
-    #[arg(long, env = "ZOOBRIDGE_LOG", global = true)]
+    #[arg(long, env = "ZOOBRIDGE_LOG", global = true, help_heading = "Log options")]
     log: Option<String>,
     /// The log format.
-    #[arg(long, env = "ZOOBRIDGE_LOG_FORMAT", value_enum, default_value = "human", global = true)]
+    #[arg(
+        long,
+        env = "ZOOBRIDGE_LOG_FORMAT",
+        value_enum,
+        default_value = "human",
+        global = true,
+        help_heading = "Log options"
+    )]
     log_format: LogFormat,
     #[command(flatten)]
     target: kubernetes::Target,
@@ -59,23 +67,30 @@ enum Command {
     /// It matches the Dubbo, Spring Cloud and Curator instances in ZooKeeper to pods. The output is for `kubectl apply`;
     /// its comments have the rules, and everything that cannot be reproduced. It needs `list` on pods, Services and
     /// Deployments.
+    #[command(after_help = examples(&["adopt shop > services.yaml"]))]
     Adopt(tools::AdoptArgs),
     /// Measures the performance of the bridge and of ZooKeeper servers.
+    #[command(after_help = examples(&["bench bridge"]))]
     Bench(bench::Args),
     /// Prints a shell completion script.
+    #[command(after_help = examples(&["completions bash > /etc/bash_completion.d/zoobridge"]))]
     Completions(manual::Completions),
     /// Validates a configuration file, or shows and rolls back the revisions of bindings.
+    #[command(after_help = examples(&["config check zoobridge.yaml", "config log orders"]))]
     Config(config::Args),
     /// Lists the holds of the deletion guard, or confirms one so that its deletions proceed.
     ///
     /// With the name of a hold, it waits until the hold has ended. A confirmation applies to that hold only.
+    #[command(after_help = examples(&["confirm", "confirm rules"]))]
     Confirm(tools::ConfirmArgs),
     /// Runs a self-contained demo in one process, without a cluster or ZooKeeper.
+    #[command(after_help = examples(&["demo", "demo --for 30s"]))]
     Demo(demo::Args),
     /// Shows the writes that the bridge would make now. Exit code 3 if there are any.
     ///
     /// It uses the bridge's own planner, so it can show a change that the bridge is still writing. It does not check
     /// whether the sessions have capacity. For imports it shows Services and EndpointSlices, but not `Endpoints`.
+    #[command(after_help = examples(&["diff -A", "diff shop/orders"]))]
     Diff(tools::SomeArgs),
     /// Checks the prerequisites of a bridge and suggests fixes. Exit code 3 if there is a problem.
     ///
@@ -83,38 +98,55 @@ enum Command {
     /// session timeout, the leader, expired sessions, ACLs, `maxClientCnxns`, unwritten endpoints, holds, failing writes,
     /// imports and refusals. It writes nothing. Run it in the bridge's pod, since it checks the RBAC permissions of its
     /// own account.
-    Doctor(tools::Common),
+    #[command(after_help = examples(&["doctor", "doctor -o json"]))]
+    Doctor(tools::SummaryArgs),
     /// Explains for each endpoint of a Service whether and why it is published, and which rule grants it.
     ///
     /// For an imported Service it explains each instance, and for a binding each key. If ZooKeeper is unavailable, it
     /// prints what Kubernetes and the rules say.
-    Explain(tools::OneArgs),
+    #[command(after_help = examples(&[
+        "explain shop/orders",
+        "explain -n shop svc/orders",
+        "explain -n shop configmap/orders",
+    ]))]
+    Explain(tools::ExplainArgs),
     /// Removes the leftover znodes of a stopped bridge. Without --yes it is a dry run.
     ///
     /// Use it for a bridge whose cluster no longer exists. It needs that bridge's ZooKeeper identity and `paths.own`,
     /// refuses to run while one of its sessions is alive, and changes nothing in Kubernetes.
+    #[command(after_help = examples(&["gc --owner retired", "gc --owner retired --yes"]))]
     Gc(tools::GcArgs),
     /// Shows which znodes of a Service were written, when, by which process and why.
+    #[command(after_help = examples(&["history shop/orders --since 1h"]))]
     History(tools::HistoryArgs),
     /// Prints the manual page, or writes one for each command.
+    #[command(after_help = examples(&["man --into /usr/local/share/man/man1"]))]
     Man(manual::Man),
     /// Shows the desired state of ZooKeeper.
     ///
     /// It lists directories, znodes with their data, imported Services, the keys of bindings, and refusals. It does not
     /// read the last known good records.
+    #[command(after_help = examples(&["plan -n shop", "plan --config new.yaml shop/orders"]))]
     Plan(tools::SomeArgs),
     /// Runs the bridge between Kubernetes and ZooKeeper.
+    #[command(after_help = examples(&["run --config zoobridge.yaml", "run --dry-run"]))]
     Run(run::Args),
     /// Runs a ZooKeeper server.
+    #[command(after_help = examples(&[
+        "server --config zoo.cfg",
+        "server --set dataDir=data --set clientPort=2181",
+    ]))]
     Server(server::Args),
     /// Shows the leader replica, its sessions, and its progress.
     ///
     /// If Kubernetes or ZooKeeper is unavailable, it prints what the other one knows.
-    Status(tools::Common),
+    #[command(after_help = examples(&["status", "status -o json"]))]
+    Status(tools::SummaryArgs),
     /// Hands the registry of a lost cluster to this cluster. Without --yes it is a dry run.
     ///
     /// The bridge's state and history stay. It needs the old bridge's ZooKeeper identity. It waits for that bridge's
     /// sessions to expire, and fails if they are still alive after two session timeouts.
+    #[command(after_help = examples(&["take-over", "take-over --yes"]))]
     TakeOver(tools::TakeOverArgs),
     /// Closes the sessions of a stopped bridge and removes its leftovers from Kubernetes and ZooKeeper. Without --yes
     /// it is a dry run.
@@ -122,6 +154,7 @@ enum Command {
     /// Scale the bridge to 0 first. It removes the znodes and directories that the bridge created, imported Services,
     /// the session Secret and the Lease. It keeps what others created or still use, and lists that with the reason.
     /// After an error, run it again.
+    #[command(after_help = examples(&["uninstall", "uninstall --yes"]))]
     Uninstall(tools::UninstallArgs),
     /// Compares the endpoints that a consumer sees with those that are ready. Exit code 3 if they differ.
     ///
@@ -129,30 +162,38 @@ enum Command {
     /// not ready. `foreign` was registered by another client, or refused by an import, and is not a difference. It does
     /// not read groups, or Dubbo 3's mapping and metadata. It is also a difference if pods register something else than
     /// the bridge would publish for them (`registrationDiffers`).
+    #[command(after_help = examples(&["verify -A", "verify shop/orders --within 30s"]))]
     Verify(tools::VerifyArgs),
     /// Prints the version of this program.
+    #[command(after_help = examples(&["version -o json"]))]
     Version(tools::VersionArgs),
     /// Prints the znodes of any ZooKeeper in human-readable form. Read-only.
     ///
     /// It works with ZooKeeper 3.4 and later. Without --server it uses the ensemble, chroot, identity and TLS settings
     /// of the configuration file; in a server's pod, it reads that server. On a terminal, control characters are escaped,
     /// even with --raw.
+    #[command(after_help = examples(&["zk tree /dubbo --server zk1.example:2181"]))]
     Zk(tools::ZkArgs),
 }
 
 impl Command {
     /// Applies the Kubernetes options. `-n` is the namespace of the command's Services, or else of the bridge.
-    fn aim_at(&mut self, mut target: kubernetes::Target) -> anyhow::Result<()> {
+    async fn aim_at(&mut self, mut target: kubernetes::Target) -> anyhow::Result<()> {
         use Command::{Adopt, Diff, Explain, History, Plan, Verify};
         let has_services = matches!(self, Adopt(_) | Diff(_) | Explain(_) | History(_) | Plan(_) | Verify(_));
-        let namespace = target.namespace.take_if(|_| has_services);
+        let namespace = target.namespace.take_if(|_| has_services).filter(|_| !target.all_namespaces);
+        if target.all_namespaces && matches!(self, Explain(_) | History(_)) {
+            anyhow::bail!(
+                "a Service cannot be found by name in all namespaces; instead of -A, write NAMESPACE/NAME"
+            );
+        }
         target.select();
         match self {
             Adopt(args) => args.namespaces.extend(namespace),
-            Diff(args) | Plan(args) => args.qualify(namespace)?,
-            Explain(args) => args.qualify(namespace.as_deref())?,
-            History(args) => args.of.qualify(namespace.as_deref())?,
-            Verify(args) => args.some.qualify(namespace)?,
+            Diff(args) | Plan(args) => args.qualify(namespace).await?,
+            Explain(args) => args.of.qualify(namespace.as_deref()).await?,
+            History(args) => args.of.qualify(namespace.as_deref()).await?,
+            Verify(args) => args.some.qualify(namespace).await?,
             _ => {}
         }
         Ok(())
@@ -182,9 +223,8 @@ impl Cli {
             Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
             Err(error) => {
                 // Return the exit code even if the error cannot be printed.
-                let lines: Vec<_> =
-                    with_causes(error.as_ref()).lines().map(zoobridge_core::format::printable).collect();
-                let _ = writeln!(std::io::stderr(), "zoobridge: {}", lines.join("\n"));
+                let message = format!("zoobridge: {}", with_causes(error.as_ref()));
+                let _ = message.lines().try_for_each(tools::error_line);
                 ExitCode::FAILURE
             }
         }
@@ -205,7 +245,6 @@ impl Cli {
         let default =
             format!("{default},tokio_zookeeper=off,kube_runtime::watcher=off,kube_client::client=off{quiet}");
         let _log = telemetry::start(self.log.as_deref().unwrap_or(&default), self.log_format)?;
-        self.command.aim_at(self.target)?;
         let keeps_running = match &self.command {
             Command::Run(_) => true,
             Command::Server(args) => args.serves(),
@@ -217,6 +256,7 @@ impl Cli {
         zab::net::process::raise_file_limit();
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         runtime.block_on(async {
+            self.command.aim_at(self.target).await?;
             match self.command {
                 Command::Adopt(args) => return tools::adopt(args).await,
                 Command::Bench(args) => bench::run(args).await?,

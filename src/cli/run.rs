@@ -4,9 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
+use zoobridge_controllers::publish::store_summaries;
 use zoobridge_core::model::EnsembleName;
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::kubernetes::connection::Connection;
@@ -15,7 +17,7 @@ use zoobridge_io::kubernetes::lease::{Election, Elector, Leadership, Timing};
 use super::ConfigFile;
 use crate::config::{Config, Reload, ReloadMetrics};
 use crate::http::{HttpError, HttpServer};
-use crate::supervisor::{Ensembles, MonitoredBridges, Overview};
+use crate::supervisor::{Directions, Ensembles, MonitoredBridges, Overview};
 
 // The command line of `run`.
 #[derive(Debug, clap::Args)]
@@ -59,6 +61,10 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     };
     let (elector, leadership) = elector(&config, &connection, &namespace);
     let _page = status_page(config.http.status_page, ensembles.overview(leadership.me())).await;
+    let mut summaries = JoinSet::new();
+    for Directions { bridge, imports } in ensembles.instruments() {
+        summaries.spawn(store_summaries(bridge, imports.status(), leadership.me().to_owned()));
+    }
     ensembles.run_elected(elector, leadership, stop.clone()).await?;
     if !stop.is_cancelled() {
         bail!("the bridge stopped unexpectedly");

@@ -42,7 +42,10 @@ pub fn start(filter: &str, format: LogFormat) -> anyhow::Result<Guard> {
         .context("cannot start the thread that writes the log")?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_ansi(std::io::stderr().is_terminal())
+        .with_ansi(
+            std::io::stderr().is_terminal()
+                && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()),
+        )
         .log_internal_errors(false)
         .with_writer(move || lines.clone());
     let started = match format {

@@ -9,6 +9,7 @@ mod bindings;
 mod breaker;
 mod budgets;
 mod custom_formats;
+mod diagnosis;
 mod ensembles;
 mod exports;
 mod faults;

@@ -420,19 +420,16 @@ async fn an_ensemble_starts_with_all_its_data() {
 
 #[test]
 fn commands_and_options_of_earlier_releases_exist() {
-    let help = |command: &str| {
-        let words = command.split(' ').filter(|word| !word.is_empty());
-        let output =
-            Command::new(env!("CARGO_BIN_EXE_zoobridge")).args(words).arg("--help").output().unwrap();
-        assert!(output.status.success(), "there is no `{command}`");
-        String::from_utf8(output.stdout).unwrap()
-    };
-    let mut texts = BTreeMap::new();
+    let mut program = <zoobridge::cli::Cli as clap::CommandFactory>::command();
+    program.build();
     for line in RELEASES.map(|release| release.text("commands.txt")).concat().lines() {
-        let (command, option) = line.rsplit_once(' ').unwrap_or(("", line));
-        let text = texts.entry(command.to_owned()).or_insert_with(|| help(command));
-        let is_there = text.split([' ', ',', '\n', '=', '[']).any(|word| word == option);
-        assert!(is_there, "`zoobridge {command}` has no {option}");
+        let (words, option) = line.split_once("--").unwrap();
+        let command = words.split_whitespace().try_fold(&program, clap::Command::find_subcommand);
+        let arguments = command.into_iter().flat_map(clap::Command::get_arguments);
+        // A renamed option keeps its old name as an alias, which the help does not show.
+        let mut names =
+            arguments.flat_map(|arg| arg.get_all_aliases().into_iter().flatten().chain(arg.get_long()));
+        assert!(names.any(|name| name == option), "there is no `zoobridge {line}`");
     }
 }
 

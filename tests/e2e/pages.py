@@ -22,6 +22,8 @@ RECOVERY = "docs/server/recovery.md"
 KUSTOMIZE = "docs/operations/deployment.md"
 # Its commands run against `zoobridge demo`.
 DEMO = "docs/getting-started/demo.md"
+# Its commands run beside a bridge with one Service.
+TOOLS = "docs/operations/tools.md"
 # Its `sh` blocks run as one script.
 STANDALONE = "docs/server/standalone.md"
 

@@ -51,6 +51,10 @@ fn sections(command: &Command, global: &[Row], shared: &[Row]) -> String {
     let usage = command.clone().render_usage().to_string().replace("Usage: ", "").replace("\n       ", "\n");
     let level = if name.split(' ').count() > 2 { "###" } else { "##" };
     let mut text = format!("{level} `{name}`\n\n{about}\n\n```text\n{usage}\n```\n\n");
+    if let Some(examples) = command.get_after_help().map(ToString::to_string) {
+        let lines: Vec<_> = examples.lines().skip(1).map(str::trim).collect();
+        text += &format!("For example:\n\n```text\n{}\n```\n\n", lines.join("\n"));
+    }
 
     let not_global = rows(command).into_iter().filter(|row| !global.contains(row));
     let (inherited, own): (Vec<_>, Vec<_>) = not_global.partition(|row| shared.contains(row));

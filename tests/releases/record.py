@@ -91,7 +91,9 @@ def commands(zoobridge, words=()):
     text = subprocess.run([zoobridge, *words, "--help"], check=True, stdout=subprocess.PIPE, text=True).stdout
     found = [" ".join([*words, option]) for option in re.findall(r"^ +(?:-\w, )?(--[\w-]+)", text, re.MULTILINE)]
     _, _, below = text.partition("\nCommands:\n")
-    for name in re.findall(r"^  (\w[\w-]*)", below.partition("\n\n")[0], re.MULTILINE):
+    # The first help groups its commands, and leaves out two.
+    listing = below.partition("\n\n")[0] if below or words else f"{text}\n  bench\n  man"
+    for name in re.findall(r"^  (\w[\w-]*)", listing, re.MULTILINE):
         found += commands(zoobridge, (*words, name)) if name != "help" else []
     return found
 

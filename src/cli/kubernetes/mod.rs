@@ -46,8 +46,11 @@ pub(super) struct Target {
     /// commands, that of the bridge.
     #[arg(short, long, value_parser = namespace, global = true, help_heading = HEADING)]
     pub(super) namespace: Option<String>,
-    /// The namespace of the bridge's Lease and Secret, unless the configuration sets it. By default, that of the context
-    /// or the pod.
+    /// The Services of all namespaces, even with -n. This is the default.
+    #[arg(short = 'A', long, global = true, help_heading = HEADING)]
+    pub(super) all_namespaces: bool,
+    /// The namespace of the bridge's Lease and Secret, unless the configuration sets it. By default, the one that the
+    /// bridge has recorded in ZooKeeper, or else that of the context or the pod.
     #[arg(long, value_name = "NAMESPACE", value_parser = namespace, global = true, help_heading = HEADING)]
     bridge_namespace: Option<String>,
 }
@@ -62,6 +65,16 @@ impl Target {
     pub(super) fn select(self) {
         let _ = TARGET.set(self);
     }
+}
+
+/// Whether `--bridge-namespace` is set.
+pub(super) fn has_bridge_namespace() -> bool {
+    TARGET.get().is_some_and(|target| target.bridge_namespace.is_some())
+}
+
+/// Whether `-n` or `--bridge-namespace` names the namespace of the bridge.
+pub(super) fn has_namespace_option() -> bool {
+    has_bridge_namespace() || TARGET.get().is_some_and(|target| target.namespace.is_some())
 }
 
 /// Parses the name of a namespace.

@@ -9,6 +9,7 @@ use admin_server::AdminServer;
 use anyhow::{Context, bail};
 use zab::{AdminConfig, Server, ServerConfig};
 
+use crate::cli::help::examples;
 use crate::http::HttpServer;
 use crate::telemetry::{MonitoredServer, warn_about_voters};
 
@@ -29,12 +30,17 @@ pub(super) struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Shows or changes the members of an ensemble.
+    #[command(after_help = examples(&[
+        "server members --server zk1.example:2181",
+        "server members --digest-file super --remove 2",
+    ]))]
     Members(members::Args),
     /// Tools for data directories: dump, verify, back up, restore, and inspect past states.
     ///
     /// They read the files of zoobridge and of Apache ZooKeeper, even while the server runs. Only `restore`, `rescue`,
     /// `reset` and `fork` write to a data directory. Znode data is printed only with --data, and the hashes in digest
     /// ACLs never.
+    #[command(after_help = examples(&["server tool verify --dir /data"]))]
     Tool(tool::Args),
 }
 

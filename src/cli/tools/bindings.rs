@@ -236,9 +236,9 @@ impl Bound {
             [format!("  {}", key.key), equal.to_owned(), key.because.to_owned()]
         };
         table(["  KEY", "EQUAL", "BECAUSE"], &keys.iter().map(row).collect::<Vec<_>>())?;
-        refusals
-            .iter()
-            .try_for_each(|it| writeln!(out, "refused ({}): {}", it.reason, printable(&it.message)))
+        refusals.iter().try_for_each(|Refused { reason, message }| {
+            super::terminal::line(&format!("refused ({reason}): {}", printable(message)))
+        })
     }
 }
 

@@ -14,6 +14,7 @@ use super::kept::KeptZnode;
 use super::observed::ObservedState;
 use super::output::count;
 use super::table::table;
+use super::terminal;
 use super::{SomeArgs, ToolResult};
 use crate::cli::kubernetes;
 use crate::config::Config;
@@ -156,10 +157,10 @@ fn human(Diff { writes, imports, bindings, refusals, kept }: &Diff) -> std::io::
     }
     for kept in others {
         let service = kept.service.clone().unwrap_or_else(orphaned);
-        writeln!(out, "{service}: {} is {}", printable(&kept.path), kept.describe())?;
+        terminal::line(&format!("{service}: {} is {}", printable(&kept.path), kept.describe()))?;
     }
     for Of { service, refused } in refusals {
-        writeln!(out, "refused {service}: {}", printable(&refused.message))?;
+        terminal::line(&format!("refused {service}: {}", printable(&refused.message)))?;
     }
     match rows.len() {
         0 => writeln!(out, "nothing to write"),

@@ -10,6 +10,7 @@ use zoobridge_core::model::EnsembleName;
 use zoobridge_io::kubernetes::api_error::with_causes;
 
 use super::output::{Output, json};
+use super::terminal::with_progress;
 use super::{Common, exit};
 use crate::config::Config;
 
@@ -58,7 +59,7 @@ impl Common {
         human: impl Fn(&T) -> io::Result<()>,
     ) -> anyhow::Result<ExitCode> {
         if let [config] = meant {
-            let ToolResult { what, differs, problems } = about(config).await?;
+            let ToolResult { what, differs, problems } = with_progress(about(config)).await?;
             match self.output {
                 Output::Json => json(&what)?,
                 Output::Human => human(&what)?,
@@ -71,7 +72,7 @@ impl Common {
         let (mut all, mut any_differs, mut failed) = (Map::new(), false, Vec::new());
         for config in meant {
             let name = config.ensemble.as_str();
-            let result = about(config).await;
+            let result = with_progress(about(config)).await;
             if self.output == Output::Human {
                 writeln!(io::stdout(), "ensemble {name}")?;
             }

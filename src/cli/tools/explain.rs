@@ -1,12 +1,12 @@
 //! `zoobridge explain`: why each endpoint of a Service is published or not.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write as _;
 use std::process::ExitCode;
 
 use anyhow::bail;
 use jiff::Timestamp;
 use serde::Serialize;
+use zoobridge_controllers::publish::{StoredRefusal, Summary};
 use zoobridge_core::format::printable;
 use zoobridge_core::model::{Known, MemberSource, ServiceKey, ZnodePath};
 use zoobridge_core::publish::{Fate, Refused, Roots};
@@ -20,9 +20,21 @@ use super::kept::KeptZnode;
 use super::members::explain_members;
 use super::observed::ObservedState;
 use super::table::table;
+use super::terminal;
 use super::{OneArgs, ToolResult};
 use crate::cli::kubernetes;
 use crate::config::Config;
+
+// The command line of `explain`.
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct Args {
+    #[command(flatten)]
+    pub(in crate::cli) of: OneArgs,
+    /// Read all Services and znodes of a large installation, instead of using the leader's summary. This needs
+    /// twice the bridge's memory, so run it outside the bridge's pod.
+    #[arg(long)]
+    full: bool,
+}
 
 #[derive(Serialize)]
 pub(super) struct Explanation {
@@ -62,7 +74,7 @@ pub(super) struct Endpoint {
     pub(super) znode: Option<String>,
 }
 
-pub(in crate::cli) async fn run(args: OneArgs) -> anyhow::Result<ExitCode> {
+pub(in crate::cli) async fn run(Args { of: args, full }: Args) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
     let (client, namespace) = kubernetes().await?;
     if bindings::is_object(&args.service) {
@@ -87,7 +99,8 @@ pub(in crate::cli) async fn run(args: OneArgs) -> anyhow::Result<ExitCode> {
         return args.common.each(&meant, of, |bound| bound.iter().try_for_each(Bound::explain)).await;
     }
     let of = async |config: &Config| {
-        let (observed, why) = ObservedState::read_partial(config, &client, &namespace).await?;
+        let (observed, why) =
+            ObservedState::read_about(config, &client, &namespace, &args.service, full).await?;
         let result = match MemberSource::of(&args.service) {
             Some(source) => explain_members(&source, config, &observed),
             None => explain(&args.service, &config.roots()?, &observed),
@@ -108,9 +121,13 @@ fn explain(
     // A dry run cannot tell which Service had the znode of an endpoint that is gone.
     let directories: BTreeSet<_> =
         explained.iter().flatten().filter_map(|one| one.directory.clone()).collect();
+    // In a large installation, it may also be a Service that was not read.
     kept.retain(|kept| match &kept.key {
         Some(owner) => owner == key,
-        None => kept.znode.parent().is_some_and(|directory| directories.contains(&directory)),
+        None => {
+            !observed.is_partial
+                && kept.znode.parent().is_some_and(|directory| directories.contains(&directory))
+        }
     });
     if explained.is_none() && import.is_none() {
         bail!("there is no Service {key}");
@@ -165,12 +182,24 @@ fn explain(
     });
     let refusals = observed.dry_run_result.refusals.get(key);
     let mut refusals: Vec<_> = refusals.into_iter().flatten().map(Refused::from).collect();
+    if observed.is_partial {
+        add_leaders_refusals(key, observed, &mut refusals);
+    }
     refusals.extend(failing_writes(key, !waiting.is_empty(), observed));
     let imported = matches!(observed.store.get(key), Known::Known((Some(service), _)) if service.is_imported);
     let (service, publications) = (key.to_string(), publications.collect());
     let ignored = observed.dry_run.ignored(&observed.store, key);
     let explanation = Explanation { service, imported, publications, refusals, kept, import, ignored };
     Ok(explanation.into())
+}
+
+/// In a large installation, only the leader knows what the other Services take away from this one.
+fn add_leaders_refusals(key: &ServiceKey, observed: &ObservedState, refusals: &mut Vec<Refused>) {
+    let stored = Summary::refusals(&observed.records, key);
+    refusals.retain(|refused| stored.iter().all(|stored| stored.reason != refused.reason));
+    let refused =
+        |stored: StoredRefusal| Refused { reason: printable(&stored.reason).leak(), message: stored.message };
+    refusals.extend(stored.into_iter().map(refused));
 }
 
 /// The servers' responses to the leader's writes for a Service or a group, if they keep failing.
@@ -227,26 +256,23 @@ fn itself(path: ZnodePath) -> (Option<bool>, String, Option<String>) {
 fn human(
     Explanation { service, imported, publications, refusals, kept, import, ignored }: &Explanation,
 ) -> std::io::Result<()> {
-    let mut out = std::io::stdout();
     if let Some(import) = import {
         explain_import(import)?;
     } else if *imported {
-        writeln!(
-            out,
+        terminal::line(&format!(
             "{service} was imported from ZooKeeper; its annotation zoobridge.io/source has the source"
-        )?;
+        ))?;
     } else if publications.is_empty() && refusals.is_empty() && kept.is_empty() && ignored.is_empty() {
-        writeln!(
-            out,
+        terminal::line(&format!(
             "{service} does not request publication, and no rule publishes it automatically. The annotations and \
              registrations of pods count only with zoobridge.io/exports on the Service, and unless they are disabled"
-        )?;
+        ))?;
     }
     for Publication { format, view, name, directory, rule, endpoints } in publications {
         let directory = printable(directory.as_deref().unwrap_or("no directory: the format has no root"));
         let rule = rule.as_deref().unwrap_or("no rule");
         let view = view.as_ref().map(|view| format!(" in view {view:?}")).unwrap_or_default();
-        writeln!(out, "{format} {name:?}{view}: granted by {rule}, in {directory}")?;
+        terminal::line(&format!("{format} {name:?}{view}: granted by {rule}, in {directory}"))?;
         let yes = |published: Option<bool>| {
             published.map_or("unknown", |it| if it { "yes" } else { "no" }).to_owned()
         };
@@ -259,18 +285,17 @@ fn human(
     let endpoints = publications.iter().flat_map(|publication| &publication.endpoints);
     let shown: BTreeSet<_> = endpoints.filter_map(|endpoint| endpoint.znode.as_ref()).collect();
     for kept in kept.iter().filter(|kept| !shown.contains(&kept.path)) {
-        writeln!(out, "{} is {}", printable(&kept.path), kept.describe())?;
+        terminal::line(&format!("{} is {}", printable(&kept.path), kept.describe()))?;
     }
     ignored::print(ignored)?;
     for Refused { reason, message } in refusals {
-        writeln!(out, "refused ({reason}): {}", printable(message))?;
+        terminal::line(&format!("refused ({reason}): {}", printable(message)))?;
     }
     Ok(())
 }
 
 fn explain_import(import: &Imported) -> std::io::Result<()> {
-    let mut out = std::io::stdout();
-    writeln!(out, "{}: {}", import.service, printable(&import.origin()))?;
+    terminal::line(&format!("{}: {}", import.service, printable(&import.origin())))?;
     let mut rows = Vec::new();
     for endpoint in &import.endpoints {
         let because = match (endpoint.ready, endpoint.written) {
@@ -294,7 +319,7 @@ fn explain_import(import: &Imported) -> std::io::Result<()> {
     }
     table(["  INSTANCE", "CALLED", "BECAUSE"], &rows)?;
     for Refused { reason, message } in &import.refusals {
-        writeln!(out, "refused ({reason}): {}", printable(message))?;
+        terminal::line(&format!("refused ({reason}): {}", printable(message)))?;
     }
     Ok(())
 }

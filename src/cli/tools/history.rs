@@ -1,7 +1,6 @@
 //! `zoobridge history`: when, why and by which replica a Service's znodes, or the endpoints of an imported Service, were
 //! written.
 
-use std::io::Write as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -105,12 +104,15 @@ pub(super) async fn last_expiry(
         .iter()
         .take(LAST_RECORDS)
         .map(|name| async move { session.get(&format!("{history}/{name}")).await });
-    let last: Vec<_> = futures::stream::iter(last).buffered(READS).try_collect().await?;
-    let expiry = last.into_iter().flatten().find(|(data, _)| {
-        let record = serde_json::from_slice::<HistoryEntry>(data);
-        record.is_ok_and(|record| record.writes.iter().any(|write| write.cause == Cause::SessionExpired))
-    });
-    Ok(expiry.and_then(|(_, stat)| Timestamp::from_millisecond(stat.ctime).ok()))
+    let mut last = futures::stream::iter(last).buffered(READS);
+    while let Some(found) = last.try_next().await? {
+        let Some((data, stat)) = found else { continue };
+        let record = serde_json::from_slice::<HistoryEntry>(&data);
+        if record.is_ok_and(|record| record.writes.iter().any(|write| write.cause == Cause::SessionExpired)) {
+            return Ok(Timestamp::from_millisecond(stat.ctime).ok());
+        }
+    }
+    Ok(None)
 }
 
 fn human(service: &str, is_whole: bool, history: &[Entry]) -> std::io::Result<()> {
@@ -119,7 +121,7 @@ fn human(service: &str, is_whole: bool, history: &[Entry]) -> std::io::Result<()
             true => "the bridge has written nothing for it, or the record has been pruned",
             false => "the bridge has written nothing for it in this period",
         };
-        writeln!(std::io::stdout(), "there is no record of {service}: {why}")?;
+        super::terminal::line(&format!("there is no record of {service}: {why}"))?;
     }
     table(
         ["TIME", "WHAT", "DIRECTORY", "ENDPOINT", "BECAUSE", "BY"],

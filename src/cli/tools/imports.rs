@@ -9,11 +9,11 @@ use serde::Serialize;
 use zk_wire::ids::SessionId;
 use zoobridge_controllers::import::{ImportDryRun, PlannedImport};
 use zoobridge_core::import::{Caveat, ProblemKind};
-use zoobridge_core::model::{ServiceKey, ZnodePath};
+use zoobridge_core::model::{ServiceKey, ZnodePath, is_label};
 use zoobridge_core::publish::Refused;
-use zoobridge_io::zookeeper::{FailedWrite, Tree, read_failures};
+use zoobridge_io::zookeeper::{FailedWrite, read_failures};
 
-use super::observed::session;
+use super::observed::{Registry, session};
 use crate::config::Config;
 
 /// The importer's plan for each Service.
@@ -72,13 +72,42 @@ pub(super) struct RefusedInstance {
     pub(super) refused: Refused,
 }
 
-/// Reads the registries of the imports, and does a dry run. `tree` has the bridge's persistent znodes, and `ours` its
-/// sessions.
+/// Reads the registries of the imports, and does a dry run.
 pub(super) async fn imports(
     config: &Config,
     client: &Client,
     namespace: &str,
-    (tree, ours): (&Tree, &BTreeSet<SessionId>),
+    registry: &Registry,
+) -> anyhow::Result<Imports> {
+    read(config, client, namespace, registry, None).await
+}
+
+/// Like [`imports`], but only the plan of this Service is meaningful.
+pub(super) async fn import_of(
+    config: &Config,
+    client: &Client,
+    namespace: &str,
+    registry: &Registry,
+    key: &ServiceKey,
+) -> anyhow::Result<Imports> {
+    let is_service = is_label(&key.namespace) && is_label(&key.name);
+    if !is_service || !config.imports.iter().any(|import| import.may_write_to(&key.namespace)) {
+        return Ok(Imports::default());
+    }
+    let alone = read(config, client, namespace, registry, Some(key)).await?;
+    if alone.get(key).is_none_or(|planned| planned.writes.is_empty()) {
+        return Ok(alone);
+    }
+    // The leader may omit these writes because of other Services, such as their cluster IPs or their number.
+    imports(config, client, namespace, registry).await
+}
+
+async fn read(
+    config: &Config,
+    client: &Client,
+    namespace: &str,
+    Registry { tree, ours, .. }: &Registry,
+    only: Option<&ServiceKey>,
 ) -> anyhow::Result<Imports> {
     let importing = config.importing(namespace);
     if importing.imports.is_empty() && !importing.deletes_leftovers {
@@ -87,7 +116,7 @@ pub(super) async fn imports(
     let session = session(config).await?;
     let (ours, statics) = (ours.clone(), tree.statics.clone());
     let is_ours = move |path: &ZnodePath, owner: SessionId| ours.contains(&owner) || statics.contains(path);
-    let read = ImportDryRun::read(importing, &session, client, is_ours).await;
+    let read = ImportDryRun::read_about(only, importing, &session, client, is_ours).await;
     let dry_run = read.context("cannot plan the imports")?;
     let failures = read_failures(&session, &config.own()?).await.context("cannot read the failing writes")?;
     let failures = failures.into_iter().filter(|((kind, _), _)| *kind == FailedWrite::Import);

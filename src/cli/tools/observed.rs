@@ -1,5 +1,7 @@
 //! Reads Kubernetes and ZooKeeper for the tools.
 
+mod one;
+
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::io::{self, Write as _};
@@ -23,7 +25,9 @@ use zoobridge_io::kubernetes::{LeaseObject, Observation, PodMetadata, Store};
 use zoobridge_io::zookeeper::{AttemptError, Ensemble, LEADER, Records, Tree, read_state, stored_holds};
 
 use super::imports::{Imports, imports};
+use super::installation::Installation;
 use crate::config::Config;
+pub(super) use one::objects_of;
 pub(super) use zoobridge_io::clock::now_ms;
 
 /// The state of Kubernetes and ZooKeeper, and what the bridge would do now.
@@ -32,6 +36,8 @@ pub(super) struct ObservedState {
     /// Empty if ZooKeeper cannot be read.
     pub(super) tree: Tree,
     pub(super) knows_zookeeper: bool,
+    /// Whether only the znodes of one Service were read.
+    pub(super) is_partial: bool,
     /// The sessions of the bridge's Secret.
     pub(super) ours: BTreeSet<SessionId>,
     /// The state that the leader has stored for its successors.
@@ -40,6 +46,14 @@ pub(super) struct ObservedState {
     pub(super) dry_run_result: DryRunResult,
     /// The importer's current plan.
     pub(super) imports: Imports,
+}
+
+/// What was read from ZooKeeper. See [`ObservedState`] for the fields.
+#[derive(Default)]
+pub(super) struct Registry {
+    pub(super) tree: Tree,
+    pub(super) ours: BTreeSet<SessionId>,
+    pub(super) records: Records,
 }
 
 /// What a dry run assumes about the leader's holds.
@@ -65,8 +79,7 @@ impl ObservedState {
         client: &Client,
         namespace: &str,
     ) -> anyhow::Result<ObservedState> {
-        let (store, there) = tokio::try_join!(services(config, client), there(config, client, namespace))?;
-        Self::of(config, client, namespace, store, Some(there), Holds::Continued).await
+        Self::read_all(config, client, namespace, Holds::Continued).await
     }
 
     /// Like [`ObservedState::read`], as if all holds had ended.
@@ -75,22 +88,7 @@ impl ObservedState {
         client: &Client,
         namespace: &str,
     ) -> anyhow::Result<ObservedState> {
-        let (store, there) = tokio::try_join!(services(config, client), there(config, client, namespace))?;
-        Self::of(config, client, namespace, store, Some(there), Holds::Ended).await
-    }
-
-    /// Reads both sides. If ZooKeeper cannot be read, returns the state from Kubernetes and the rules, and the error.
-    pub(super) async fn read_partial(
-        config: &Config,
-        client: &Client,
-        namespace: &str,
-    ) -> anyhow::Result<(ObservedState, Option<anyhow::Error>)> {
-        let (store, there) = tokio::join!(services(config, client), there(config, client, namespace));
-        let (there, why) = match there {
-            Ok(there) => (Some(there), None),
-            Err(why) => (None, Some(why)),
-        };
-        Ok((Self::of(config, client, namespace, store?, there, Holds::Continued).await?, why))
+        Self::read_all(config, client, namespace, Holds::Ended).await
     }
 
     /// Warns of holds that keep znodes published, for a report that ignores them. Returns whether there is one.
@@ -115,28 +113,45 @@ impl ObservedState {
         Ok(dry_run)
     }
 
-    async fn of(
+    async fn read_all(
         config: &Config,
         client: &Client,
         namespace: &str,
-        store: Store,
-        there: Option<(Tree, BTreeSet<SessionId>, Records)>,
         holds: Holds,
     ) -> anyhow::Result<ObservedState> {
-        let knows_zookeeper = there.is_some();
-        let (tree, ours, records) = there.unwrap_or_default();
+        let (store, (registry, namespace)) =
+            tokio::try_join!(services(config, client), registry(config, client, namespace))?;
+        let imports = imports(config, client, &namespace, &registry).await?;
+        Ok(ObservedState { imports, ..Self::plan(config, store, Some(registry), holds).await? })
+    }
+
+    /// Plans everything but the imports.
+    async fn plan(
+        config: &Config,
+        store: Store,
+        registry: Option<Registry>,
+        holds: Holds,
+    ) -> anyhow::Result<ObservedState> {
+        let knows_zookeeper = registry.is_some();
+        let Registry { tree, ours, records } = registry.unwrap_or_default();
         let dry_run = dry_run(config, config.rules.clone(), &tree, &ours, &records)?;
         let mut dry_run = match holds {
             Holds::Continued => dry_run.with_holds(&records, now_ms()),
             Holds::Ended => dry_run.with_records(&records),
         };
         let dry_run_result = dry_run.settle(&store).await;
-        // Without ZooKeeper, the imports cannot be planned.
-        let imports = match knows_zookeeper {
-            true => imports(config, client, namespace, (&tree, &ours)).await?,
-            false => Default::default(),
-        };
-        Ok(ObservedState { store, tree, knows_zookeeper, ours, records, dry_run, dry_run_result, imports })
+        let imports = Imports::default();
+        Ok(ObservedState {
+            store,
+            tree,
+            knows_zookeeper,
+            is_partial: false,
+            ours,
+            records,
+            dry_run,
+            dry_run_result,
+            imports,
+        })
     }
 }
 
@@ -223,21 +238,35 @@ pub(super) async fn there(
     client: &Client,
     namespace: &str,
 ) -> anyhow::Result<(Tree, BTreeSet<SessionId>, Records)> {
-    let kept = config.credentials(client.clone(), namespace).load().await?;
-    let ours = kept.into_iter().map(|credentials| credentials.id).collect();
+    let (Registry { tree, ours, records }, _) = registry(config, client, namespace).await?;
+    Ok((tree, ours, records))
+}
+
+/// Like [`there`], and also returns the namespace in which the bridge was found.
+pub(super) async fn registry(
+    config: &Config,
+    client: &Client,
+    namespace: &str,
+) -> anyhow::Result<(Registry, String)> {
     let groups = config.groups_here().0.into_iter().map(|group| group.path);
     let (roots, own) =
         (config.roots()?.0.into_values().chain(groups).chain(config.export_sources().staging), config.own()?);
     let session = session(config).await?;
+    let installation = Installation::find(config, client, namespace, &session).await?;
+    let ours = installation.sessions(config, client, &session).await?;
     let tree = async { Tree::read(&session, roots).await?.with_statics(&session, &own).await };
     let read = tokio::try_join!(tree, read_state(&session, &own, None));
     let (tree, records) = read.context("cannot read ZooKeeper")?;
     // The session holds no znodes. If this request is lost, the session expires.
     let _ = session.close().await;
+    warn_of_unreadable(&tree);
+    Ok((Registry { tree, ours, records }, installation.namespace))
+}
+
+fn warn_of_unreadable(tree: &Tree) {
     for path in &tree.unreadable {
         tracing::warn!(%path, "no permission to read this znode; skipping its descendants");
     }
-    Ok((tree, ours, records))
 }
 
 /// The name of the leader replica, as recorded in an ensemble. `fence` is the directory of the fence.

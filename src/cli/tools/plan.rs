@@ -13,7 +13,7 @@ use zoobridge_io::kubernetes::api_error::with_causes;
 use super::bindings::{self, Bound};
 use super::imports::{Imported, imports};
 use super::members::wanted;
-use super::observed::{services, there};
+use super::observed::{registry, services};
 use super::table::table;
 use super::{SomeArgs, ToolResult, readable};
 use crate::cli::kubernetes;
@@ -125,8 +125,8 @@ async fn imported(
     client: &Client,
     namespace: &str,
 ) -> anyhow::Result<Vec<Imported>> {
-    let (tree, ours, _) = there(config, client, namespace).await?;
-    let imports = imports(config, client, namespace, (&tree, &ours)).await?;
+    let (registry, namespace) = registry(config, client, namespace).await?;
+    let imports = imports(config, client, &namespace, &registry).await?;
     Ok(imports
         .keys()
         .filter(|key| args.is_about(key))
@@ -168,6 +168,11 @@ fn human(Plan { services, imports, bindings }: &Plan) -> std::io::Result<()> {
             }
         }
         bound.refusals.iter().for_each(|refused| row("refused", refused.message.clone()));
+    }
+    if rows.is_empty() {
+        return super::terminal::line(
+            "nothing to publish, import or bind; `zoobridge explain NAME` shows why",
+        );
     }
     table(["SERVICE", "WHAT", ""], &rows)
 }

@@ -1,9 +1,12 @@
 //! The Services that a command line names, also in kubectl's forms.
 
+use k8s_openapi::api::core::v1::Service;
+use kube::Api;
+use kube::api::ListParams;
 use zoobridge_core::model::{MemberSource, ServiceKey};
 
 use super::{Common, bindings};
-use crate::cli::kubernetes::current_namespace;
+use crate::cli::kubernetes::{current_namespace, kubernetes};
 
 // The command line of tools for some Services, or for all.
 #[derive(Debug, clap::Args)]
@@ -32,9 +35,9 @@ pub(in crate::cli) struct OneArgs {
 
 impl SomeArgs {
     /// Applies `-n`.
-    pub(in crate::cli) fn qualify(&mut self, namespace: Option<String>) -> anyhow::Result<()> {
+    pub(in crate::cli) async fn qualify(&mut self, namespace: Option<String>) -> anyhow::Result<()> {
         for key in &mut self.services {
-            *key = qualified(key, namespace.as_deref())?;
+            *key = resolved(key, namespace.as_deref()).await?;
         }
         self.within_namespace = namespace;
         Ok(())
@@ -58,8 +61,8 @@ impl SomeArgs {
 
 impl OneArgs {
     /// Applies `-n`.
-    pub(in crate::cli) fn qualify(&mut self, namespace: Option<&str>) -> anyhow::Result<()> {
-        self.service = qualified(&self.service, namespace)?;
+    pub(in crate::cli) async fn qualify(&mut self, namespace: Option<&str>) -> anyhow::Result<()> {
+        self.service = resolved(&self.service, namespace).await?;
         Ok(())
     }
 }
@@ -79,6 +82,22 @@ fn service(text: &str) -> Result<ServiceKey, String> {
 
 fn is_service(key: &ServiceKey) -> bool {
     MemberSource::of(key).is_none() && !bindings::is_object(key)
+}
+
+/// Without `-n`, `svc/NAME` is in the current namespace as in kubectl, unless a namespace `svc` has Services.
+async fn resolved(key: &ServiceKey, namespace: Option<&str>) -> anyhow::Result<ServiceKey> {
+    let is_kind = matches!(&*key.namespace, "service" | "svc" | "configmap" | "secret" | "lease");
+    if namespace.is_none() && is_kind && lacks_services(&key.namespace).await {
+        return qualified(key, Some(&current_namespace()?));
+    }
+    qualified(key, namespace)
+}
+
+async fn lacks_services(namespace: &str) -> bool {
+    let Ok((client, _)) = kubernetes().await else { return false };
+    let page =
+        Api::<Service>::namespaced(client, namespace).list_metadata(&ListParams::default().limit(1)).await;
+    page.is_ok_and(|page| page.items.is_empty())
 }
 
 /// With `-n`, `A/B` is KIND/NAME as in kubectl, if A is a kind. Otherwise A is the namespace.

@@ -10,17 +10,20 @@ use kube::{Api, Client};
 use serde::Serialize;
 use zk_wire::ids::SessionId;
 use zoobridge_controllers::import::PlannedImport;
+use zoobridge_controllers::publish::{ImportCounts, Summary};
 use zoobridge_core::guard::{ActiveHold, HoldStatus};
 use zoobridge_core::publish::{KeptStatus, Reason, Refusal};
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::zookeeper::{LEADER, read_holds};
 
+use super::ToolResult;
 use super::bindings::{self, Bound};
 use super::history::last_expiry;
+use super::installation::Installation;
 use super::kept;
 use super::observed::{ObservedState, leader_name, refused, session};
+use super::size::{Args, NO_SUMMARY, Size};
 use super::table::lines;
-use super::{Common, ToolResult};
 use crate::cli::kubernetes;
 use crate::config::Config;
 
@@ -106,20 +109,9 @@ struct Counts {
     self_registered: usize,
     /// Malformed Kubernetes objects.
     skipped: u64,
-    imports: Imports,
-}
-
-/// Counts of the imported objects.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Imports {
-    services: usize,
-    endpoints: usize,
-    /// The number of writes to Kubernetes that `zoobridge diff` would print.
-    to_write: usize,
-    /// Services with refusals.
-    refused_services: usize,
-    refused_instances: usize,
+    imports: ImportCounts,
+    /// Whether these are the numbers of the leader, and not of a comparison.
+    reported_by_leader: bool,
 }
 
 /// The Lease, which decides which replica may take over.
@@ -155,28 +147,43 @@ struct Session {
     znodes: usize,
 }
 
-pub(in crate::cli) async fn run(args: Common) -> anyhow::Result<ExitCode> {
-    let meant = args.load()?;
+pub(in crate::cli) async fn run(Args { common, full }: Args) -> anyhow::Result<ExitCode> {
+    let meant = common.load()?;
     let (client, namespace) = kubernetes().await?;
-    args.each(&meant, async |config| status(config, client.clone(), &namespace).await, human).await
+    common.each(&meant, async |config| Ok(status(config, &client, &namespace, full).await), human).await
 }
 
-async fn status(config: &Config, client: Client, namespace: &str) -> anyhow::Result<ToolResult<Status>> {
-    let (leader, ensemble, counts, bindings) = tokio::join!(
-        leader(config, client.clone(), namespace),
-        leads(config),
-        counts(config, &client, namespace),
-        bindings::read(config, &client, |_| true)
-    );
+async fn status(config: &Config, client: &Client, namespace: &str, is_full: bool) -> ToolResult<Status> {
+    let (reader, bindings) = tokio::join!(session(config), bindings::read(config, client, |_| true));
     let mut problems = bindings.problems;
-    let status = Status {
+    let mut status = Status {
         cluster: config.cluster.clone(),
-        leader: known(leader, &mut problems),
-        ensemble: known(ensemble, &mut problems),
-        counts: known(counts, &mut problems),
+        leader: None,
+        ensemble: None,
+        counts: None,
         bindings: bindings.what.into_iter().map(BindingState::new).collect(),
     };
-    Ok(ToolResult { problems, ..status.into() })
+    let Some(reader) = known(reader, &mut problems) else {
+        status.leader = known(leader(config, client.clone(), namespace).await, &mut problems);
+        return ToolResult { problems, ..status.into() };
+    };
+    let lease = async {
+        let installation = Installation::find(config, client, namespace, &reader).await?;
+        leader(config, client.clone(), &installation.namespace).await
+    };
+    let counts = async {
+        let size = if is_full { Size::Small } else { Size::read(config, client, &reader).await? };
+        match size {
+            Size::Small => counts(config, client, namespace).await,
+            Size::Large(summary) => summary.map(|summary| reported(&summary)).context(NO_SUMMARY),
+        }
+    };
+    let (lease, ensemble, counts) = tokio::join!(lease, leads(config, &reader), counts);
+    let _ = reader.close().await;
+    status.leader = known(lease, &mut problems);
+    status.ensemble = known(ensemble, &mut problems);
+    status.counts = known(counts, &mut problems);
+    ToolResult { problems, ..status.into() }
 }
 
 fn known<T>(asked: anyhow::Result<T>, problems: &mut Vec<String>) -> Option<T> {
@@ -204,15 +211,14 @@ async fn leader(config: &Config, client: Client, namespace: &str) -> anyhow::Res
     })
 }
 
-async fn leads(config: &Config) -> anyhow::Result<Leads> {
+async fn leads(config: &Config, reader: &zk_client::Session) -> anyhow::Result<Leads> {
     let directory = config.own()?.fence;
-    let reader = session(config).await?;
     let session_timeout = SessionTimeout {
         configured_ms: millis(config.zookeeper.session_timeout),
         granted_ms: millis(reader.credentials().timeout),
     };
     let cannot_read = || format!("cannot read {directory}");
-    let leads = leader_name(&reader, &directory).await.with_context(cannot_read)?;
+    let leads = leader_name(reader, &directory).await.with_context(cannot_read)?;
     let fences = reader.children(directory.as_str()).await.with_context(cannot_read)?.unwrap_or_default().0;
     let mut fence = None;
     if let Some(name) = fences.iter().find(|&name| name != LEADER) {
@@ -223,10 +229,9 @@ async fn leads(config: &Config) -> anyhow::Result<Leads> {
             since: Timestamp::from_millisecond(stat.ctime).unwrap_or_default().to_string(),
         });
     }
-    let last_expiry = last_expiry(&reader, &config.own()?.history).await.with_context(cannot_read)?;
+    let last_expiry = last_expiry(reader, &config.own()?.history).await.with_context(cannot_read)?;
     let last_expiry = last_expiry.map(|time| time.to_string());
-    let holds = read_holds(&reader, &config.own()?).await.context("cannot read the holds")?;
-    let _ = reader.close().await;
+    let holds = read_holds(reader, &config.own()?).await.context("cannot read the holds")?;
     Ok(Leads {
         leads,
         fence,
@@ -265,29 +270,46 @@ async fn counts(config: &Config, client: &Client, namespace: &str) -> anyhow::Re
         }),
         self_registered,
         skipped: observed.store.skipped(),
-        imports: Imports::of(&observed.imports),
+        imports: import_counts(&observed.imports),
+        reported_by_leader: false,
     })
 }
 
-impl Imports {
-    fn of(imports: &super::imports::Imports) -> Imports {
-        let sum = |of: &dyn Fn(&PlannedImport) -> usize| imports.values().map(of).sum();
-        Imports {
-            services: sum(&|import| usize::from(!import.ports.is_empty())),
-            endpoints: sum(&|import| import.there.len()),
-            to_write: sum(&|import| import.writes.len()),
-            refused_services: imports.keys().filter(|key| imports.refusals(key).next().is_some()).count(),
-            refused_instances: sum(&|import| import.denied.len()),
-        }
+fn reported(summary: &Summary) -> Counts {
+    Counts {
+        sessions: summary.sessions.iter().map(|(id, &znodes)| Session { id: id.clone(), znodes }).collect(),
+        services: summary.services,
+        members: summary.members,
+        znodes: summary.znodes,
+        // The leader does not know how many writes its unplanned changes need.
+        to_write: summary.missing.max(usize::from(summary.is_behind || !summary.is_settled)),
+        kept: summary.kept(),
+        refused_services: summary.refused,
+        foreign_services: summary.foreign,
+        self_registered: summary.self_registered,
+        skipped: summary.skipped,
+        imports: summary.imports,
+        reported_by_leader: true,
     }
+}
 
-    fn human(&self) -> String {
-        let Imports { services, endpoints, to_write, refused_services, refused_instances } = self;
-        format!(
-            "{services} Services, {endpoints} endpoints, {to_write} to write; refused: {refused_services} Services, \
-             {refused_instances} instances"
-        )
+fn import_counts(imports: &super::imports::Imports) -> ImportCounts {
+    let sum = |of: &dyn Fn(&PlannedImport) -> usize| imports.values().map(of).sum();
+    ImportCounts {
+        services: sum(&|import| usize::from(!import.ports.is_empty())),
+        endpoints: sum(&|import| import.there.len()),
+        to_write: sum(&|import| import.writes.len()),
+        refused_services: imports.keys().filter(|key| imports.refusals(key).next().is_some()).count(),
+        refused_instances: sum(&|import| import.denied.len()),
     }
+}
+
+fn describe_imports(counts: &ImportCounts) -> String {
+    let ImportCounts { services, endpoints, to_write, refused_services, refused_instances } = counts;
+    format!(
+        "{services} Services, {endpoints} endpoints, {to_write} to write; refused: {refused_services} Services, \
+         {refused_instances} instances"
+    )
 }
 
 impl SessionTimeout {
@@ -337,13 +359,14 @@ fn human(Status { cluster, leader, ensemble, counts, bindings }: &Status) -> std
             0 => String::new(),
             members => format!("{members} members, "),
         };
+        rows.extend(counts.reported_by_leader.then(|| ("counted by", "the leader".to_owned())));
         rows.push(("published", format!("{} Services, {members}{} znodes", counts.services, counts.znodes)));
         rows.push(("to write", counts.to_write.to_string()));
         rows.extend(counts.kept.iter().map(|status| ("kept", kept::describe(status))));
         rows.push(("refused", refused));
         rows.push(("not published", format!("{self_registered} endpoints that register themselves")));
         rows.push(("unreadable", format!("{skipped} Kubernetes objects")));
-        rows.push(("imported", counts.imports.human()));
+        rows.push(("imported", describe_imports(&counts.imports)));
         let sessions = counts.sessions.iter().map(|it| format!("{}, {} znodes", it.id, it.znodes));
         rows.extend(sessions.map(|session| ("session", session)));
     }

@@ -14,6 +14,7 @@ use zoobridge_controllers::import::Imported;
 use zoobridge_controllers::uninstall::{Leftovers, Remover};
 use zoobridge_io::kubernetes::api_object::{delete_as_read, is_bare};
 
+use super::installation::Installation;
 use super::observed::{attached, leader_name, refused, session};
 use super::removed::Removed;
 use super::{Common, ToolResult};
@@ -34,6 +35,7 @@ pub(in crate::cli) struct Args {
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
     let (client, namespace) = kubernetes().await?;
+    let namespace = bridge_namespace(&meant[0], &client, namespace).await?;
     let lease = LeaseThere::read(&meant[0], &client, &namespace).await?;
     if args.yes
         && let Some(holder) = lease.as_ref().and_then(|there| holder(&there.lease))
@@ -54,6 +56,20 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         }
     };
     args.common.each(&meant, of, Removed::human).await
+}
+
+/// Nothing is removed from another namespace than the command line names.
+async fn bridge_namespace(config: &Config, client: &Client, assumed: String) -> anyhow::Result<String> {
+    if kubernetes::has_namespace_option()
+        || LeaseThere::read(config, client, &assumed).await.is_ok_and(|lease| lease.is_some())
+    {
+        return Ok(assumed);
+    }
+    // The removal reports an ensemble that is unavailable, and continues with the others.
+    let Ok(session) = super::observed::session(config).await else { return Ok(assumed) };
+    let found = Installation::find(config, client, &assumed, &session).await;
+    let _ = session.close().await;
+    Ok(found?.namespace)
 }
 
 /// Removes what the bridge has created for one ensemble.

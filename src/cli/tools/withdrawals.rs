@@ -27,7 +27,7 @@ pub(in crate::cli) async fn run(candidate: &Config) -> anyhow::Result<ExitCode> 
     let (client, namespace) = kubernetes().await?;
     let (mut rows, each) = (Vec::new(), candidate.each());
     for config in &each {
-        let found = withdrawals(config, &client, &namespace).await;
+        let found = super::terminal::with_progress(withdrawals(config, &client, &namespace)).await;
         let mut found = found.with_context(|| format!("cannot compare with ensemble {}", config.ensemble))?;
         if each.len() > 1 {
             found.iter_mut().for_each(|row| row[1] += &format!(" (ensemble {})", config.ensemble));

@@ -15,6 +15,8 @@ mod reverse;
 mod stage;
 mod visibility;
 
+use crate::cli::help::examples;
+
 // The command line of `bench`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -25,21 +27,28 @@ pub(crate) struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum What {
     /// Measures how long a change of an EndpointSlice takes to reach a consumer that watches ZooKeeper.
+    #[command(after_help = examples(&["bench visibility"]))]
     Visibility(visibility::Args),
     /// Measures a bridge with many Services, in a separate process.
+    #[command(after_help = examples(&["bench bridge --rate 100 --seconds 30"]))]
     Bridge(bridge::Args),
     /// Measures the bytes sent to Dubbo consumers during a rolling update, with and without the bridge.
+    #[command(after_help = examples(&["bench churn"]))]
     Churn(churn::Args),
     /// Measures the imports of a bridge with many registered instances, in a separate process.
+    #[command(after_help = examples(&["bench reverse"]))]
     Reverse(reverse::Args),
     /// Measures the memory of a bridge that publishes the same Dubbo providers from each source of exports.
+    #[command(after_help = examples(&["bench exports"]))]
     Exports(exports::Args),
     /// Measures a bridge with many labelled ConfigMaps, in a separate process.
+    #[command(after_help = examples(&["bench bindings"]))]
     Bindings(bindings::Args),
     /// Serves the Kubernetes API of the bridge benchmarks.
     #[command(hide = true)]
     Api(api::Args),
     /// Load-tests a ZooKeeper server.
+    #[command(after_help = examples(&["bench zk load --server localhost:2181"]))]
     Zk(zk_load::Args),
 }
 

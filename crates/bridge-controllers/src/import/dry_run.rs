@@ -19,7 +19,7 @@ use zk_client::{RequestError, Session};
 use zk_wire::ids::SessionId;
 use zoobridge_core::import::{
     Caveat, Change, Denied, IMPORT_ANNOTATION, Import, Lookup, Ports, Refused, ServiceThere, Source, State,
-    Version,
+    Version, Znode,
 };
 use zoobridge_core::model::{HostName, ServiceKey, ZnodePath};
 use zoobridge_io::kubernetes::api_error::said;
@@ -107,6 +107,18 @@ impl ImportDryRun {
         client: &Client,
         ours: impl Fn(&ZnodePath, SessionId) -> bool + Send + Sync + 'static,
     ) -> Result<Self, DryRunError> {
+        Self::read_about(None, importing, session, client, ours).await
+    }
+
+    /// Like [`ImportDryRun::read`]. With `only`, it reads less, and only the plan of that Service is meaningful.
+    #[doc(hidden)]
+    pub async fn read_about(
+        only: Option<&ServiceKey>,
+        importing: Importing,
+        session: &Session,
+        client: &Client,
+        ours: impl Fn(&ZnodePath, SessionId) -> bool + Send + Sync + 'static,
+    ) -> Result<Self, DryRunError> {
         let Importing { mut imports, owner, .. } = importing;
         for import in &mut imports {
             import.writes_per_second = NonZeroU32::MAX;
@@ -117,13 +129,22 @@ impl ImportDryRun {
         let mut planner = Planner::new(owner.clone(), imports.clone(), ReportMetrics::default(), refused);
         planner.use_for_dry_run();
         // Without imports, only the Services of former ones matter.
-        let services = match imports.is_empty() {
+        let mut services = match imports.is_empty() {
             true => ListParams::default().labels(&owner.selector()),
             false => ListParams::default(),
         };
-        list(Api::<Service>::all(client.clone()), services, &mut planner, Observation::Service).await?;
-        let slices = ListParams::default().labels(&format!("{MANAGED_BY}={OUR_SLICES}"));
-        list(Api::<EndpointSlice>::all(client.clone()), slices, &mut planner, Observation::Slice).await?;
+        let mut slices = format!("{MANAGED_BY}={OUR_SLICES}");
+        if let Some(key) = only {
+            services = services.fields(&format!("metadata.name={}", key.name));
+            slices += &format!(",kubernetes.io/service-name={}", key.name);
+        }
+        list::<Service>(api(client, only), services, &mut planner, Observation::Service).await?;
+        let slices = ListParams::default().labels(&slices);
+        list::<EndpointSlice>(api(client, only), slices, &mut planner, Observation::Slice).await?;
+        let source = only.and_then(|key| match planner.state(key).service? {
+            ServiceThere::Ours(service) => service.source,
+            _ => None,
+        });
         session.sync("/").await?;
         planner.lead(Box::new(ours));
         if imports.iter().any(Import::has_dubbo_rules) {
@@ -131,7 +152,8 @@ impl ImportDryRun {
         }
         let reading = Reading::new(session, 0);
         for (index, import) in imports.iter().enumerate() {
-            if let Some(finding) = read_all(&reading, import).await? {
+            let narrowed = source.as_ref().and_then(|source| narrowed(import, source));
+            if let Some(finding) = read_all(&reading, narrowed.as_ref().unwrap_or(import)).await? {
                 planner.handle(RegistryEvent::Found(index, finding, None));
             }
         }
@@ -287,6 +309,23 @@ impl ImportDryRun {
         metadata["resourceVersion"] = (FIRST_VERSION + self.writes).to_string().into();
         serde_json::from_value(body).ok()
     }
+}
+
+/// The objects in the namespace of this Service, or all.
+fn api<K>(client: &Client, only: Option<&ServiceKey>) -> Api<K>
+where
+    K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
+{
+    only.map_or_else(|| Api::all(client.clone()), |key| Api::namespaced(client.clone(), &key.namespace))
+}
+
+/// An import that wants only the directory of this source.
+fn narrowed(import: &Import, source: &Source) -> Option<Import> {
+    let Znode::Directory(place) = import.znode(&source.directory)? else { return None };
+    let name = Some(place.service).filter(|name| !name.contains(['*', '?', '[']))?;
+    let mut narrowed = import.clone();
+    narrowed.names = vec![name.try_into().ok()?];
+    Some(narrowed)
 }
 
 /// A deleted object, of which only the name and the uid matter.

@@ -62,6 +62,8 @@ pub(super) struct Leader<O> {
     origins: HashMap<Owner, Origin>,
     /// The writes in flight, each with the EndpointSlice event that caused it.
     writes: HashMap<Owner, Option<Received>>,
+    /// See [`LeaderView::self_registered`].
+    self_registered: HashMap<Owner, usize>,
     /// The number of reads in flight.
     reads: usize,
     /// The number of lists of pods in flight.
@@ -190,6 +192,7 @@ impl<O> Leader<O> {
             received: HashMap::new(),
             origins: HashMap::new(),
             writes: HashMap::new(),
+            self_registered: HashMap::new(),
             reads: 0,
             pod_lists: 0,
             relisting: None,
@@ -364,6 +367,8 @@ impl<O> Leader<O> {
             false => self.origins.remove(&owner),
         };
         self.instruments.apply.plans.inc();
+        self.self_registered.remove(&owner);
+        self.self_registered.extend((!foreign.is_empty()).then(|| (owner.clone(), foreign.len())));
         if let Some((path, reason)) = kept.first_key_value() {
             let first = zoobridge_core::format::without_query(path.as_str());
             tracing::debug!(service = %owner, znodes = kept.len(), %first, ?reason, "keeping znodes");
@@ -430,7 +435,14 @@ impl<O> Leader<O> {
     fn view(&self, now: Duration) -> LeaderView<'_> {
         let received = self.received.values().chain(self.writes.values().flatten());
         let waiting = received.map(|received| received.at.elapsed()).max();
-        LeaderView { store: &self.store, planner: &self.planner, pool: &self.pool, now, waiting }
+        LeaderView {
+            store: &self.store,
+            planner: &self.planner,
+            pool: &self.pool,
+            self_registered: &self.self_registered,
+            now,
+            waiting,
+        }
     }
 
     /// Reports the status, holds and failing writes, and starts the writes of readiness gates.

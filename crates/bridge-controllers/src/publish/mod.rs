@@ -35,6 +35,7 @@ mod registrations;
 mod report;
 mod standby;
 mod status;
+mod summary;
 mod warnings;
 mod watch;
 mod write;
@@ -48,5 +49,7 @@ pub use in_memory_tree::Write;
 pub use metrics::Instruments;
 pub use overview::{Lag, Overview, Publication, Published};
 pub use status::Status;
+#[doc(hidden)]
+pub use summary::{ImportCounts, StoredRefusal, Summary, store_summaries};
 #[doc(hidden)]
 pub use {guard::stored_expiry, postponed::Postponed};

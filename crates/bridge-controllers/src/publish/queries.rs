@@ -1,10 +1,12 @@
 //! Queries to the bridge's main task, which owns all state. It answers between two events, and keeps no
 //! state for them.
 
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
+use zoobridge_core::owner::Owner;
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::zookeeper::Pool;
 
@@ -18,6 +20,8 @@ pub(super) struct LeaderView<'a> {
     pub(super) store: &'a Store,
     pub(super) planner: &'a Planner,
     pub(super) pool: &'a Pool,
+    /// How many znodes of each Service are omitted because the endpoints register themselves.
+    pub(super) self_registered: &'a HashMap<Owner, usize>,
     /// The planner's time.
     pub(super) now: Duration,
     /// The age of the oldest change of an EndpointSlice that is not written yet.

@@ -141,7 +141,8 @@ impl Import {
     }
 
     /// Whether its Services may be in this namespace.
-    pub(super) fn may_write_to(&self, namespace: &str) -> bool {
+    #[doc(hidden)]
+    pub fn may_write_to(&self, namespace: &str) -> bool {
         match self.namespace.fixed() {
             Some(fixed) => fixed == namespace,
             None => namespace.starts_with(self.namespace.beginning().trim_end_matches('-')),

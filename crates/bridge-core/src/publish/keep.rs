@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::{Desired, Roots};
 use crate::guard::{HoldKind, NO_SLICES, NOT_READY};
 use crate::model::ZnodePath;
 
 /// Every reason to keep a znode, in the order in which a plan applies them. A znode has the first one that applies.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum KeepReason {
     /// The Service's current request is refused, so an earlier one is in effect.
     LastKnownGood,

@@ -36,16 +36,24 @@ pub struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum What {
     /// Send a mix of requests over many connections, as fast as the server answers or at a fixed rate.
+    #[command(after_help = "Examples:\n  zoobridge bench zk load --server localhost:2181")]
     Load(load::Args),
     /// Measure how long a change of one znode takes to reach many connections that watch it.
+    #[command(after_help = "Examples:\n  zoobridge bench zk fan-out --server localhost:2181")]
     FanOut(fan_out::Args),
     /// Open and close many sessions with ephemeral znodes, or open many at once.
+    #[command(after_help = "Examples:\n  zoobridge bench zk sessions --server localhost:2181")]
     Sessions(sessions::Args),
     /// Add a provider to a directory that many consumers watch, and measure until all have listed it again.
+    #[command(after_help = "Examples:\n  zoobridge bench zk herd --server localhost:2181")]
     Herd(herd::Args),
     /// Measure how long many clients take to resume their sessions and restore their watches after a failure.
+    #[command(
+        after_help = "Examples:\n  zoobridge bench zk reconnect --server localhost:2181 -- ./restart-server"
+    )]
     Reconnect(reconnect::Args),
     /// Answer `load` and `herd` with prepared bytes from one thread, to measure the limit of this machine.
+    #[command(after_help = "Examples:\n  zoobridge bench zk limit --port 2181 --txn-log scratch.log")]
     Limit(limit::Args),
 }
 
@@ -62,8 +70,11 @@ struct Target {
     /// Connect with TLS, and trust the certificates in this PEM file.
     #[arg(long, value_name = "FILE")]
     tls_ca: Option<PathBuf>,
-    /// Print JSON instead of a table.
-    #[arg(long)]
+    /// The output format.
+    #[arg(short, long, value_parser = ["human", "json"], default_value = "human")]
+    output: String,
+    /// The same as `--output json`.
+    #[arg(long, hide = true, default_value_if("output", "json", "true"))]
     json: bool,
 }
 

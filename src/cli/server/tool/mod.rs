@@ -22,6 +22,7 @@ use zab::ServerConfig;
 use zab::storage::{Archive, Moment};
 use zk_wire::ids::Zxid;
 
+use crate::cli::help::examples;
 use line::{Format, Lines};
 
 /// The command line of `server tool`.
@@ -30,13 +31,22 @@ pub(super) struct Args {
     #[command(subcommand)]
     what: What,
     /// The output format.
-    #[arg(short = 'o', long, alias = "output", value_enum, default_value = "text", global = true)]
+    #[arg(
+        short = 'o',
+        long = "output",
+        alias = "format",
+        value_name = "OUTPUT",
+        value_enum,
+        default_value = "text",
+        global = true
+    )]
     format: Format,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum What {
     /// Prints each record of logs and each item of snapshots.
+    #[command(after_help = examples(&["server tool dump /data/version-2/log.1"]))]
     Dump(dump::Args),
     /// Verifies all checksums, and all digests by replaying the log; or compares the trees of running servers. Exit
     /// code 1 if a check fails.
@@ -45,40 +55,55 @@ enum What {
     /// unpacked in `TMPDIR`.
     ///
     /// An incomplete record at the end of the newest log is not corruption: a crash or a running server leaves one.
+    #[command(after_help = examples(&[
+        "server tool verify --dir backup.tar",
+        "server tool verify --server zk1.example:2181,zk2.example:2181",
+    ]))]
     Verify(verify::Args),
     /// Prints the settings that Apache ZooKeeper needs to use the data directory.
+    #[command(after_help = examples(&["server tool apache --dir /data"]))]
     Apache(Dirs),
     /// Makes a consistent backup, even while the server is running, and verifies it.
     ///
     /// With `--to -`, the report goes to standard error, and digests are not verified, because that needs as much
     /// memory as the server has. `restore` verifies them.
+    #[command(after_help = examples(&["server tool backup --dir /data --to - > backup.tar"]))]
     Backup(backup::BackupArgs),
     /// Lists the backups that `backup --keep` has written, oldest first.
+    #[command(after_help = examples(&["server tool backups --dir /backups"]))]
     Backups {
         /// The directory that was given as --to.
         #[arg(long, value_name = "DIR")]
         dir: PathBuf,
     },
     /// Verifies a backup, restores it into the data directory of a stopped server, and verifies the copy.
+    #[command(after_help = examples(&["server tool restore --from backup.tar --dir /data"]))]
     Restore(backup::RestoreArgs),
     /// Lists the znodes at a point in time.
     ///
     /// This needs a snapshot from before that time, or the server's first log.
+    #[command(after_help = examples(&["server tool tree --dir /data --at 2026-01-31T12:00:00Z"]))]
     Tree(past::TreeArgs),
     /// Lists the znodes that differ between two points in time.
+    #[command(after_help = examples(&["server tool diff --dir /data --from 2026-01-31T12:00:00Z"]))]
     Diff(past::DiffArgs),
     /// Lists the changes to znodes, and the session that made each.
+    #[command(after_help = examples(&["server tool history --dir /data --path /services/orders"]))]
     History(past::HistoryArgs),
     /// Turns a member into a single-member ensemble after a permanent loss of quorum.
+    #[command(after_help = examples(&["server tool rescue --config zoo.cfg"]))]
     Rescue(rescue::RescueArgs),
     /// Moves the data of a stopped member aside, so that it resynchronizes from the leader.
+    #[command(after_help = examples(&["server tool reset --config zoo.cfg"]))]
     Reset(Configuration),
     /// Makes a copy of a member's data part of a new ensemble, with the members listed in the configuration.
     ///
     /// It removes the stored ensemble id and membership, and keeps all znodes. It refuses to run while a majority of
     /// the configured members is running.
+    #[command(after_help = examples(&["server tool fork --config zoo.cfg"]))]
     Fork(Configuration),
     /// Waits for SIGTERM. It keeps a pod running in which you run the other tools, since the image has no shell.
+    #[command(after_help = examples(&["server tool idle"]))]
     Idle,
 }
 

@@ -1,10 +1,11 @@
 //! The facts that `zoobridge doctor` checks, as plain values. `gather.rs` collects them, and `judge.rs` evaluates them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use zk_wire::acl::Acl;
+use zoobridge_controllers::publish::StoredRefusal;
 use zoobridge_core::guard::Hold;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::Access;
@@ -50,6 +51,27 @@ pub(super) struct Ensemble {
     pub(super) published: Known<Published>,
     pub(super) acls: Vec<Directory>,
     pub(super) needs: Needs,
+    pub(super) foreign_pods: Vec<ForeignPods>,
+    /// The namespace of the bridge.
+    pub(super) namespace: String,
+    /// Whether the last leader ran in another cluster.
+    pub(super) is_in_other_cluster: bool,
+}
+
+/// Pods of another workload behind the Service of the servers.
+#[derive(Debug)]
+pub(super) struct ForeignPods {
+    pub(super) service: String,
+    pub(super) pods: Vec<String>,
+}
+
+/// The refusals of one kind of objects.
+#[derive(Debug, Default)]
+pub(super) struct Refusals {
+    /// How many objects have any.
+    pub(super) objects: usize,
+    /// The first one with each reason. Its object is named as `explain` takes it.
+    pub(super) examples: BTreeMap<String, StoredRefusal>,
 }
 
 /// The configuration's requirements for an ensemble.
@@ -80,6 +102,8 @@ pub(super) struct Voters {
     pub(super) all: usize,
     /// Those that neither lead nor follow, each with the reason.
     pub(super) missing: Vec<String>,
+    /// Those that claim to lead.
+    pub(super) leaders: Vec<String>,
     /// The pods of their headless Service that are not members.
     pub(super) other_pods: Vec<String>,
 }
@@ -96,6 +120,10 @@ pub(super) struct Session {
     pub(super) holds: Vec<Hold>,
     /// The servers' responses to writes that keep failing.
     pub(super) failures: Vec<String>,
+    /// Whether the leader postpones all deletions until the API server responds to it.
+    pub(super) awaits_api_server: bool,
+    /// The empty znodes that Dubbo 3 consumers have created by watching an application below the wrong root.
+    pub(super) misplaced_watches: Vec<String>,
     /// Who may read the bridge's records.
     pub(super) record_readers: RecordReaders,
     /// The data of `/zookeeper/config`; empty if it is not visible, as below a chroot.
@@ -130,10 +158,11 @@ pub(super) struct Published {
     pub(super) sessions: usize,
     /// Writes that have been pending for a while, such as `create /services/a/10.1.2.3:80`, with their Services.
     pub(super) waiting: Vec<(Option<String>, String)>,
-    /// Services with refusals.
-    pub(super) refused: Vec<String>,
-    /// The objects of bindings with refusals, as `explain` names them.
-    pub(super) refused_bindings: Vec<String>,
+    pub(super) refused: Refusals,
+    pub(super) refused_imports: Refusals,
+    pub(super) refused_bindings: Refusals,
+    /// Whether the facts are from the leader's summary.
+    pub(super) is_reported: bool,
     /// The imports whose root does not exist or may not be read.
     pub(super) rootless_imports: Vec<String>,
     /// The paths of groups whose Lease is missing or has no holder, each with a message.

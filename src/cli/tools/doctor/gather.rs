@@ -1,6 +1,6 @@
 //! Collects the facts. Nothing is written, and each part has a timeout of a few seconds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use axum::http::Request;
@@ -20,19 +20,19 @@ use zk_wire::acl::perms;
 use zk_wire::codes::ErrorCode;
 use zk_wire::reply::Response;
 use zk_wire::request::{PathRequest, Request as ZkRequest};
+use zoobridge_controllers::publish::Postponed;
+use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::rules::Policy;
 use zoobridge_io::kubernetes::api_error::{said, with_causes};
-use zoobridge_io::zookeeper::{Access, read_failures, read_holds};
+use zoobridge_io::zookeeper::{Access, read_failures, read_holds, read_state};
 
-use super::super::bindings;
-use super::super::diff::op_and_path;
 use super::super::history::last_expiry;
-use super::super::members::missing_holder;
-use super::super::observed::{ObservedState, leader_name, session};
-use super::facts::{
-    Cluster, Directory, Ensemble, Granted, Known, Needs, Published, RecordReaders, Server, Session,
-};
+use super::super::installation::{Installation, children};
+use super::super::observed::{leader_name, session};
+use super::facts::{Cluster, Directory, Ensemble, Granted, Known, Needs, RecordReaders, Server, Session};
+use super::foreign_pods::foreign_pods;
+use super::publishing::published;
 use super::voters::voters;
 use crate::config::{Config, Permission};
 
@@ -40,8 +40,6 @@ use crate::config::{Config, Permission};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for reading everything that is published.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(8);
-/// A write that is pending for longer than this is blocked.
-const PENDING_THRESHOLD: Duration = Duration::from_secs(1);
 /// How many requests run at the same time.
 const REQUESTS: usize = 64;
 /// The maximum number of ACLs to read.
@@ -74,8 +72,12 @@ pub(super) async fn cluster(kubernetes: &Kubernetes<'_>) -> Known<Cluster> {
     .await
 }
 
-pub(super) async fn permissions(config: &Config, kubernetes: &Kubernetes<'_>) -> Known<Vec<Granted>> {
-    let (client, namespace) = kubernetes.clone()?;
+pub(super) async fn permissions(
+    config: &Config,
+    kubernetes: &Kubernetes<'_>,
+    namespace: &str,
+) -> Known<Vec<Granted>> {
+    let (client, _) = kubernetes.clone()?;
     within(async {
         let asked = config.rights(namespace).into_iter().map(|right| async move {
             let mut missing = Vec::new();
@@ -112,27 +114,43 @@ async fn may(client: &Client, right: &Permission, verb: &str) -> kube::Result<bo
 }
 
 /// Collects all facts about one ensemble.
-pub(super) async fn ensemble(config: &Config, kubernetes: &Kubernetes<'_>) -> anyhow::Result<Ensemble> {
+pub(super) async fn ensemble(
+    config: &Config,
+    kubernetes: &Kubernetes<'_>,
+    is_full: bool,
+) -> anyhow::Result<Ensemble> {
+    let (servers, opened) = tokio::join!(servers(config), within(open(config)));
+    let servers = servers?;
+    let session = opened.as_ref().map(|(session, _)| session).map_err(Clone::clone);
     let published = async {
         let (client, namespace) = kubernetes.clone()?;
-        match tokio::time::timeout(REGISTRY_TIMEOUT, published(config, client, namespace)).await {
+        let timeout = if is_full { Duration::MAX } else { REGISTRY_TIMEOUT };
+        match tokio::time::timeout(timeout, published(config, client, namespace, session.clone()?, is_full))
+            .await
+        {
             Ok(published) => published.map_err(|error| with_causes(error.as_ref())),
             // A timeout is not a fault if the registry is large.
-            Err(_) => {
-                let seconds = REGISTRY_TIMEOUT.as_secs();
-                Err(format!("reading timed out after {seconds} s; `zoobridge diff` has a longer timeout"))
-            }
+            Err(_) => Err(format!("reading timed out after {} s; --full waits longer", timeout.as_secs())),
         }
     };
-    let zookeeper = async {
-        let (servers, opened) = tokio::join!(servers(config), within(async { open(config).await }));
-        let servers = servers?;
-        let members = opened.as_ref().map_or("", |(_, session)| &session.members);
-        let voters = voters(config, kubernetes, &servers, members).await;
-        anyhow::Ok((servers, opened, voters))
+    let mut namespace = kubernetes.as_ref().map_or("zoobridge", |(_, namespace)| namespace).to_owned();
+    let mut is_in_other_cluster = false;
+    let members = opened.as_ref().map_or("", |(_, session)| &session.members);
+    let foreign_pods = async {
+        let Ok((client, assumed)) = kubernetes else { return Vec::new() };
+        let finding = async {
+            Installation::find(config, client, assumed, session.clone()?)
+                .await
+                .map_err(|error| error.to_string())
+        };
+        if let Ok(installation) = within(finding).await {
+            namespace = installation.namespace;
+            is_in_other_cluster = installation.is_in_other_cluster;
+        }
+        foreign_pods(config, client, &namespace, members).await
     };
-    let (zookeeper, published) = tokio::join!(zookeeper, published);
-    let (servers, opened, voters) = zookeeper?;
+    let (voters, published, foreign_pods) =
+        tokio::join!(voters(config, kubernetes, &servers, members), published, foreign_pods);
     let mut acls = Vec::new();
     let known = match opened {
         Err(why) => Err(why),
@@ -154,7 +172,17 @@ pub(super) async fn ensemble(config: &Config, kubernetes: &Kubernetes<'_>) -> an
         extra_connections: EXTRA_CONNECTIONS
             + usize::from(config.imports.iter().any(|import| import.ensemble == config.ensemble)),
     };
-    Ok(Ensemble { servers, voters, session: known, published, acls, needs })
+    Ok(Ensemble {
+        servers,
+        voters,
+        session: known,
+        published,
+        acls,
+        needs,
+        foreign_pods,
+        namespace,
+        is_in_other_cluster,
+    })
 }
 
 async fn servers(config: &Config) -> anyhow::Result<Vec<Server>> {
@@ -184,7 +212,41 @@ async fn open(config: &Config) -> Known<(zk_client::Session, Session)> {
     let members = members.map(|(data, _)| String::from_utf8_lossy(&data).into_owned()).unwrap_or_default();
     let failures = failures.into_values().collect();
     let record_readers = record_readers(&session, &own.state()).await?;
-    Ok((session, Session { granted, leads, expired, holds, failures, record_readers, members }))
+    let postponed = read_state(&session, &own, Some("deletions")).await.map_err(|error| error.to_string())?;
+    let awaits_api_server = Postponed::stored(&postponed).reason(None).is_some();
+    let misplaced_watches = misplaced_watches(config, &session).await.map_err(|error| error.to_string())?;
+    let facts = Session {
+        granted,
+        leads,
+        expired,
+        holds,
+        failures,
+        awaits_api_server,
+        misplaced_watches,
+        record_readers,
+        members,
+    };
+    Ok((session, facts))
+}
+
+/// A Dubbo 3 consumer creates the directory of each application that it watches. If its registry has a `group`, it
+/// does so below the root of the interfaces, where the application has no instances.
+async fn misplaced_watches(config: &Config, session: &zk_client::Session) -> anyhow::Result<Vec<String>> {
+    let roots = config.roots()?.0;
+    let mut found = Vec::new();
+    let Some((wrong, right)) = roots.get(&Format::Dubbo).zip(roots.get(&Format::Dubbo3)) else {
+        return Ok(found);
+    };
+    let mut applications = BTreeSet::from_iter(children(session, right).await?);
+    applications.retain(|name| wrong != right && !["config", "mapping", "metadata"].contains(&name.as_str()));
+    for name in children(session, wrong).await?.iter().filter(|name| applications.contains(*name)) {
+        let instances =
+            async |root| Some(session.exists(&format!("{root}/{name}")).await.ok()??.num_children);
+        if instances(wrong).await == Some(0) && instances(right).await > Some(0) {
+            found.push(format!("{wrong}/{name}"));
+        }
+    }
+    Ok(found)
 }
 
 async fn record_readers(session: &zk_client::Session, state: &ZnodePath) -> Known<RecordReaders> {
@@ -194,46 +256,6 @@ async fn record_readers(session: &zk_client::Session, state: &ZnodePath) -> Know
         Ok(_) | Err(RequestError::Refused(ErrorCode::NoAuth)) => Ok(RecordReaders::Hidden),
         Err(error) => Err(format!("cannot read the ACL of {state}: {error}")),
     }
-}
-
-async fn published(config: &Config, client: &Client, namespace: &str) -> anyhow::Result<Published> {
-    let (observed, bound) = tokio::join!(
-        ObservedState::read(config, client, namespace),
-        bindings::read(config, client, |_| true)
-    );
-    let observed = observed?;
-    let refused_bindings = bound.what.into_iter().filter(|bound| !bound.refusals.is_empty());
-    let waiting = |observed: &ObservedState| -> Vec<_> {
-        let writes = observed.dry_run_result.writes.iter();
-        let said = writes.map(|(key, write)| (key.as_ref().map(ToString::to_string), op_and_path(write)));
-        said.map(|(key, (verb, path))| (key, format!("{verb} {path}"))).collect()
-    };
-    let mut first = waiting(&observed);
-    if !first.is_empty() {
-        tokio::time::sleep(PENDING_THRESHOLD).await;
-        let still = waiting(&ObservedState::read(config, client, namespace).await?);
-        first.retain(|write| still.contains(write));
-    }
-    let empty_groups = config.groups_here().0.into_iter().filter_map(|group| {
-        Some((group.path.to_string(), missing_holder(&group.source(), &observed.store)?.message))
-    });
-    let mut published = Published {
-        empty_groups: empty_groups.collect(),
-        sessions: observed.ours.len(),
-        waiting: first,
-        refused: observed.dry_run_result.refusals.keys().map(ToString::to_string).collect(),
-        refused_bindings: refused_bindings.map(|bound| bound.object).collect(),
-        rootless_imports: observed.imports.rootless.clone(),
-        ..Published::default()
-    };
-    let newest = observed.tree.znodes.values().map(|znode| znode.stat.mtime).max().unwrap_or(i64::MIN);
-    published.servers_ahead_ms = newest.saturating_sub(Timestamp::now().as_millisecond());
-    for key in observed.store.keys() {
-        let desired = observed.dry_run.desired(&observed.store, &key);
-        published.services += usize::from(!desired.leaves.is_empty());
-        published.directories.extend(desired.leaves.keys().filter_map(ZnodePath::parent));
-    }
-    Ok(published)
 }
 
 /// The ACL permissions that the bridge needs, by path.

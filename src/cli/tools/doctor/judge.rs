@@ -1,18 +1,19 @@
 //! Evaluates the facts: a verdict for each check, and a remedy where one is needed. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use serde::Serialize;
 use zk_wire::acl::{Acl, perms};
+use zoobridge_controllers::publish::StoredRefusal;
 use zoobridge_core::format::printable;
 use zoobridge_core::guard::Hold;
 
 use super::super::readable::acl_entry;
 use super::facts::{
-    Cluster, Directory, Ensemble, File, Granted, Known, Needs, Published, RecordReaders, Server, Session,
-    Voters,
+    Cluster, Directory, Ensemble, File, ForeignPods, Granted, Known, Needs, Published, RecordReaders,
+    Refusals, Server, Session, Voters,
 };
 
 /// The outcome of a check, from best to worst.
@@ -147,13 +148,17 @@ pub(super) fn permissions(permissions: &Known<Vec<Granted>>) -> Vec<Check> {
 
 /// All checks of one ensemble.
 pub(super) fn ensemble(ensemble: &Ensemble) -> Vec<Check> {
-    let Ensemble { servers, voters: members, session, published, acls, needs } = ensemble;
+    let Ensemble { servers, voters: members, session, published, acls, needs, .. } = ensemble;
     let is_unavailable = session.is_err();
     let mut checks: Vec<_> = servers.iter().map(|one| server(one, is_unavailable)).collect();
     checks.extend(members.iter().flat_map(voters));
+    checks.extend(member_lists(servers));
+    checks.extend(ensemble.foreign_pods.iter().map(foreign_pods));
     match session {
         Ok(session) => {
-            checks.push(leader(session));
+            checks.push(leader(session, ensemble));
+            checks.extend((session.awaits_api_server && session.leads.is_some()).then(unverified));
+            checks.extend(misplaced_watches(&session.misplaced_watches));
             checks.push(timeout(session, needs));
             checks.push(expiry(session));
             checks.push(access(acls));
@@ -218,7 +223,7 @@ fn server(Server { address, srvr, .. }: &Server, is_unavailable: bool) -> Check 
 
 fn voters(voters: &Known<Voters>) -> Vec<Check> {
     let check = "voters";
-    let Voters { all, missing, other_pods } = match voters {
+    let Voters { all, missing, leaders, other_pods } = match voters {
         Ok(voters) => voters,
         Err(why) => return vec![Check::new(check, Verdict::CannotTell, why)],
     };
@@ -237,6 +242,12 @@ fn voters(voters: &Known<Voters>) -> Vec<Check> {
     } else {
         Check::new(check, Verdict::Warning, format!("{serving} of {all} are serving: {named}")).remedy(remedy)
     }];
+    if leaders.len() > 1 {
+        let found = format!("{} each lead, so clients see different data", leaders.join(" and "));
+        checks.push(Check::new("ensemble leaders", Verdict::Problem, found).remedy(
+            "back up each of them, since the writes of one will be lost. Then give all members the same server.N lines",
+        ));
+    }
     if !other_pods.is_empty() {
         let pods = other_pods.join(",");
         let remedy = format!("run `zoobridge server members --add {pods}` in a server's pod, or scale down");
@@ -245,13 +256,96 @@ fn voters(voters: &Known<Voters>) -> Vec<Check> {
     checks
 }
 
-fn leader(Session { leads, .. }: &Session) -> Check {
-    match leads {
-        Some(leads) => Check::ok("leader", printable(leads)),
-        None => Check::new("leader", Verdict::Problem, "no replica is the leader, so no change is published").remedy(
-            "check that the bridge is running (kubectl -n zoobridge get pods); its log shows what it is waiting for",
-        ),
+/// Compares only the ids, since a member may list its own address differently.
+fn member_lists(servers: &[Server]) -> Option<Check> {
+    let mut lists = BTreeMap::new();
+    for Server { address, conf, .. } in servers {
+        let lines = conf.iter().flat_map(|conf| conf.lines()).filter(|line| !line.contains(":observer"));
+        let ids: BTreeSet<_> =
+            lines.filter_map(|line| Some(line.strip_prefix("server.")?.split_once('=')?.0)).collect();
+        if !ids.is_empty() {
+            lists.entry(Vec::from_iter(ids).join(",")).or_insert(address);
+        }
     }
+    let found: Vec<_> =
+        lists.iter().map(|(ids, address)| format!("{address} has the voters {ids}")).collect();
+    (found.len() > 1).then(|| {
+        Check::new("member lists", Verdict::Warning, found.join("; ")).remedy(
+            "complete the change: give all members the same server.N lines, and restart them one at a time",
+        )
+    })
+}
+
+fn foreign_pods(ForeignPods { service, pods }: &ForeignPods) -> Check {
+    let pods = examples(pods.iter().take(EXAMPLES).cloned().collect(), pods.len());
+    let found = format!("the Service {service} also selects {pods}, so clients may reach another ZooKeeper");
+    Check::new("foreign pods", Verdict::Problem, found).remedy(
+        "narrow the Service's selector. With Helm, run `helm upgrade` again with your values. For rendered manifests, \
+         set `strictSelectors: true`; with kustomize, add the component strict-selectors",
+    )
+}
+
+fn leader(Session { leads, .. }: &Session, ensemble: &Ensemble) -> Check {
+    let problem = |found: &str| Check::new("leader", Verdict::Problem, found);
+    match leads {
+        Some(leads) if ensemble.is_in_other_cluster => {
+            problem(&format!("{} leads from another cluster, so this one publishes nothing", printable(leads))).remedy(
+                "if both clusters should publish, give each its own `cluster` name. If the other one is lost, wait until \
+                 its session has expired, and run `zoobridge take-over --yes`. On a workstation, check --context first",
+            )
+        }
+        None if ensemble.is_in_other_cluster => problem(
+            "the registry belongs to another cluster, as after a restore into a new one, so nothing is published",
+        )
+        .remedy(
+            "if that cluster is gone for good, run `zoobridge take-over --yes`. Otherwise give each cluster its own \
+             `cluster` name",
+        ),
+        Some(leads) => Check::ok("leader", printable(leads)),
+        None => problem("no replica is the leader, so no change is published").remedy(format!(
+            "check that the bridge is running (`kubectl -n {} get pods`); its log shows what it is waiting for",
+            ensemble.namespace
+        )),
+    }
+}
+
+fn unverified() -> Check {
+    let found = "the leader is waiting for the API server, and removes no endpoint meanwhile";
+    Check::new("deletions", Verdict::Warning, found)
+        .remedy("if this lasts, the leader's log shows whether its requests fail or are throttled (429)")
+}
+
+fn misplaced_watches(paths: &[String]) -> Option<Check> {
+    let named = paths.iter().take(EXAMPLES).map(|path| printable(path)).collect();
+    let found = format!(
+        "a consumer has looked for an application where it has no instances: {}",
+        examples(named, paths.len())
+    );
+    (!paths.is_empty()).then(|| {
+        Check::new("Dubbo 3 consumers", Verdict::Warning, found).remedy(
+            "remove `group` from the registry address that the consumer subscribes to, as in the Dubbo tutorial. Then \
+             delete these empty znodes",
+        )
+    })
+}
+
+/// Names one object for each reason.
+fn refusals(check: &str, Refusals { objects, examples: by_reason }: &Refusals) -> Option<Check> {
+    let mut reasons = BTreeMap::<_, Vec<_>>::new();
+    let mut remedy = String::new();
+    for StoredRefusal { service, reason, message } in by_reason.values() {
+        reasons.entry(service).or_default().push(reason.as_str());
+        let _ = writeln!(remedy, "{}", printable(&format!("{service}: {message}")));
+    }
+    let found = if let Some(first) = reasons.keys().next() {
+        let _ = write!(remedy, "`zoobridge explain {first}` shows what is refused, and why");
+        let named = reasons.iter().map(|(object, reasons)| format!("{object} ({})", reasons.join(", ")));
+        examples(named.collect(), reasons.len().max(*objects))
+    } else {
+        remedy += "`kubectl events -A --types Warning` shows what is refused, and why";
+        objects.to_string()
+    };
+    (*objects > 0).then(|| Check::new(check, Verdict::Warning, found).remedy(remedy))
 }
 
 fn timeout(Session { granted, .. }: &Session, needs: &Needs) -> Check {
@@ -421,13 +515,22 @@ fn connections(servers: &[Server], sessions: Option<usize>, needs: &Needs) -> Ch
 fn publishing(published: &Known<Published>) -> Vec<Check> {
     let endpoints = "endpoints";
     let Published {
-        services: count, waiting, refused, refused_bindings, rootless_imports, empty_groups, ..
+        services: count,
+        waiting,
+        refused,
+        refused_imports,
+        refused_bindings,
+        is_reported,
+        rootless_imports,
+        empty_groups,
+        ..
     } = match published {
         Ok(published) => published,
         Err(why) => return vec![Check::new(endpoints, Verdict::CannotTell, why)],
     };
+    let source = if *is_reported { ", according to the leader" } else { "" };
     let mut checks = vec![match waiting.is_empty() {
-        true => Check::ok(endpoints, format!("{count} Services are published and in sync")),
+        true => Check::ok(endpoints, format!("{count} Services are published and in sync{source}")),
         false => {
             let named = waiting.iter().take(EXAMPLES).map(|(_, write)| printable(write)).collect();
             let found = format!("not written yet: {}", examples(named, waiting.len()));
@@ -438,12 +541,9 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
             Check::new(endpoints, Verdict::Problem, found).remedy(remedy)
         }
     }];
-    for (name, refused) in [("refused Services", refused), ("refused bindings", refused_bindings)] {
-        let Some(first) = refused.first() else { continue };
-        let found = examples(refused.iter().take(EXAMPLES).cloned().collect(), refused.len());
-        let remedy = format!("`zoobridge explain {first}` shows what is refused, and why");
-        checks.push(Check::new(name, Verdict::Warning, found).remedy(remedy));
-    }
+    checks.extend(refusals("refused Services", refused));
+    checks.extend(refusals("refused imports", refused_imports));
+    checks.extend(refusals("refused bindings", refused_bindings));
     checks.extend(empty_groups.iter().map(|(path, found)| {
         Check::new(format!("group {path}"), Verdict::Warning, found)
             .remedy("check `lease` in the configuration, and that the application runs")

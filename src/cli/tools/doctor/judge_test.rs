@@ -22,11 +22,16 @@ fn healthy() -> Ensemble {
             expired: None,
             holds: Vec::new(),
             failures: Vec::new(),
+            awaits_api_server: false,
+            misplaced_watches: Vec::new(),
             record_readers: RecordReaders::NoRecords,
             members: String::new(),
         }),
         published: Ok(Published { services: 3, sessions: 1, ..Published::default() }),
         acls: vec![directory("/services", &["world:anyone:cdrwa"])],
+        foreign_pods: Vec::new(),
+        namespace: "zoobridge".to_owned(),
+        is_in_other_cluster: false,
         needs: Needs {
             session_timeout: Duration::from_secs(30),
             lease_duration: Duration::from_secs(10),
@@ -69,7 +74,7 @@ fn healthy_ensemble_passes_all_checks() {
 #[test]
 fn each_fault_has_its_check() {
     type Fault = fn(&mut Ensemble);
-    let cases: [(Fault, &str); 15] = [
+    let cases: [(Fault, &str); 19] = [
         (
             |it| it.servers[1].srvr = Err("Connection refused".to_owned()),
             "Warning: server zk-1:2181: does not respond: Connection refused",
@@ -100,6 +105,8 @@ fn each_fault_has_its_check() {
                     expired: None,
                     holds: Vec::new(),
                     failures: Vec::new(),
+                    awaits_api_server: false,
+                    misplaced_watches: Vec::new(),
                     record_readers: RecordReaders::NoRecords,
                     members: String::new(),
                 })
@@ -148,8 +155,36 @@ fn each_fault_has_its_check() {
             "Problem: endpoints: not written yet: create /services/payments/10.1.2.3:80",
         ),
         (
-            |it| it.published.as_mut().unwrap().refused_bindings = vec!["configmap/shop/orders".to_owned()],
-            "Warning: refused bindings: configmap/shop/orders",
+            |facts| {
+                let service = "configmap/shop/orders".to_owned();
+                let example =
+                    StoredRefusal { service, reason: "NotGranted".to_owned(), message: String::new() };
+                let examples = [(example.reason.clone(), example)].into();
+                facts.published.as_mut().unwrap().refused_bindings = Refusals { objects: 3, examples };
+            },
+            "Warning: refused bindings: configmap/shop/orders (NotGranted); and 2 more",
+        ),
+        (
+            |facts| facts.is_in_other_cluster = true,
+            "Problem: leader: bridge-0 leads from another cluster, so this one publishes nothing",
+        ),
+        (
+            |facts| facts.session.as_mut().unwrap().awaits_api_server = true,
+            "Warning: deletions: the leader is waiting for the API server, and removes no endpoint meanwhile",
+        ),
+        (
+            |facts| {
+                let leaders = vec!["a".to_owned(), "b".to_owned()];
+                facts.voters = Some(Ok(Voters { all: 5, leaders, ..Voters::default() }));
+            },
+            "Problem: ensemble leaders: a and b each lead, so clients see different data",
+        ),
+        (
+            |facts| {
+                facts.servers[0].conf.as_mut().unwrap().push_str("server.1=a:1:2\nserver.9=o:1:2:observer\n");
+                facts.servers[1].conf.as_mut().unwrap().push_str("server.1=a:1:2\nserver.2=b:1:2\n");
+            },
+            "Warning: member lists: zk-0:2181 has the voters 1; zk-1:2181 has the voters 1,2",
         ),
         (
             |it| {
@@ -220,7 +255,12 @@ fn cluster_version_and_clock_skew_are_checked() {
 fn missing_voters_are_judged_by_the_failures_that_remain_tolerable() {
     let judged = |all, missing: &[&str], other_pods: &[&str]| {
         let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        failed(&voters(&Ok(Voters { all, missing: owned(missing), other_pods: owned(other_pods) })))
+        failed(&voters(&Ok(Voters {
+            all,
+            missing: owned(missing),
+            other_pods: owned(other_pods),
+            leaders: Vec::new(),
+        })))
     };
     assert_eq!(judged(5, &["a"], &[]), ["Warning: voters: 4 of 5 are serving: a"]);
     assert_eq!(

@@ -1,8 +1,10 @@
 //! `zoobridge doctor`: checks everything that a bridge needs, and suggests remedies.
 
 mod facts;
+mod foreign_pods;
 mod gather;
 mod judge;
+mod publishing;
 mod voters;
 
 use std::cmp::Reverse;
@@ -16,8 +18,9 @@ use zoobridge_core::format::printable;
 use zoobridge_io::kubernetes::api_error::with_causes;
 
 use super::output::{Output, count, json};
+use super::size::Args;
 use super::table::table;
-use super::{Common, exit, meant};
+use super::{exit, meant, terminal};
 use crate::cli::kubernetes;
 use crate::config::{Config, ConfigError};
 use facts::File;
@@ -28,8 +31,11 @@ struct Report {
     checks: Vec<Check>,
 }
 
+/// In a narrower terminal, the longest name of a check leaves too little room for the findings.
+const THREE_COLUMNS: usize = 120;
+
 /// Exit code 3 if there is a problem.
-pub(in crate::cli) async fn run(args: Common) -> anyhow::Result<ExitCode> {
+pub(in crate::cli) async fn run(Args { common: args, full }: Args) -> anyhow::Result<ExitCode> {
     let path = &args.file.config;
     let read = Config::load(path);
     // This includes warnings.
@@ -47,15 +53,21 @@ pub(in crate::cli) async fn run(args: Common) -> anyhow::Result<ExitCode> {
         Err(_) => checks.extend(judge::cluster(&gather::cluster(&kubernetes).await)),
         Ok(config) => {
             let ensembles = meant(&config, args.ensemble.as_ref())?;
-            let (cluster, permissions, of_ensembles) = tokio::join!(
-                gather::cluster(&kubernetes),
-                gather::permissions(&config, &kubernetes),
-                try_join_all(ensembles.iter().map(|config| gather::ensemble(config, &kubernetes)))
-            );
+            let gathering = async {
+                let each = ensembles.iter().map(|config| gather::ensemble(config, &kubernetes, full));
+                let (cluster, of_ensembles) = tokio::join!(gather::cluster(&kubernetes), try_join_all(each));
+                let of_ensembles = of_ensembles?;
+                let permissions = match &cluster {
+                    Ok(_) => gather::permissions(&config, &kubernetes, &of_ensembles[0].namespace).await,
+                    Err(why) => Err(why.clone()),
+                };
+                anyhow::Ok((cluster, permissions, of_ensembles))
+            };
+            let (cluster, permissions, of_ensembles) = terminal::with_progress(gathering).await?;
             checks.extend(judge::cluster(&cluster));
             checks.extend(judge::permissions(&permissions));
             let is_alone = config.ensembles.is_empty();
-            for (config, facts) in ensembles.iter().zip(of_ensembles?) {
+            for (config, facts) in ensembles.iter().zip(of_ensembles) {
                 let name = (!is_alone).then(|| config.ensemble.to_string());
                 checks.extend(
                     judge::ensemble(&facts).into_iter().map(|it| Check { ensemble: name.clone(), ..it }),
@@ -91,12 +103,17 @@ fn human(mut checks: Vec<Check>) -> io::Result<()> {
             [result.to_owned(), name(check), check.found.trim().to_owned()]
         })
         .collect();
-    table(["RESULT", "CHECK", "FOUND"], &rows)?;
+    if terminal::width().is_some_and(|width| width < THREE_COLUMNS) {
+        let joined = rows.into_iter().map(|[result, check, found]| [result, format!("{check}: {found}")]);
+        table(["RESULT", "CHECK"], &Vec::from_iter(joined))?;
+    } else {
+        table(["RESULT", "CHECK", "FOUND"], &rows)?;
+    }
     let mut out = io::stdout().lock();
     for check in &checks {
         if let Some(remedy) = &check.remedy {
             writeln!(out, "\n{}:", printable(&name(check)))?;
-            remedy.lines().try_for_each(|line| writeln!(out, "{}", printable(line)))?;
+            remedy.lines().try_for_each(|line| terminal::line(&printable(line)))?;
         }
     }
     let with = |verdict| checks.iter().filter(|check| check.verdict == verdict).count();

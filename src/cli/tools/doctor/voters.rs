@@ -31,17 +31,21 @@ pub(super) async fn voters(
         return Some(Err("no server lists the members; add conf to 4lw.commands.whitelist".to_owned()));
     };
     let voters = members.iter().filter(|member| member.kind == Kind::Participant);
-    let asked = voters.map(async |voter| {
-        let why = match srvr(config, servers, voter).await {
-            Ok(answer) if votes(&answer) => return None,
-            Ok(_) => "is not serving".to_owned(),
-            Err(why) => format!("does not respond ({why})"),
-        };
-        Some(format!("{} {why}", voter.host))
-    });
+    let asked = voters.map(async |voter| (&voter.host, srvr(config, servers, voter).await));
     let (answers, other_pods) = tokio::join!(join_all(asked), other_pods(kubernetes, &members));
-    let (all, missing) = (answers.len(), answers.into_iter().flatten().collect());
-    Some(Ok(Voters { all, missing, other_pods: other_pods.unwrap_or_default() }))
+    let mut voters =
+        Voters { all: answers.len(), other_pods: other_pods.unwrap_or_default(), ..Voters::default() };
+    for (host, answer) in answers {
+        match answer {
+            Ok(answer) if answer.contains("Mode: leader") => voters.leaders.push(host.clone()),
+            Ok(answer) if votes(&answer) => {}
+            Ok(_) => voters.missing.push(format!("{host} is not serving")),
+            Err(why) => voters.missing.push(format!("{host} does not respond ({why})")),
+        }
+    }
+    // Members on one host may have been asked at the same port.
+    voters.leaders.dedup();
+    Some(Ok(voters))
 }
 
 fn votes(srvr: &str) -> bool {

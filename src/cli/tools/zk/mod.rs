@@ -24,6 +24,7 @@ use super::output::Output;
 use super::readable::{self, Data};
 use super::{ConfigFile, meant};
 use crate::cli::DEFAULT_CONFIG;
+use crate::cli::help::examples;
 use crate::config::{Config, ConfigError, connect_string};
 
 // The command line of `zk`.
@@ -36,18 +37,23 @@ pub(in crate::cli) struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum What {
     /// Lists the children of a znode, with a summary of their data.
+    #[command(after_help = examples(&["zk ls /services"]))]
     Ls(listing::Args),
     /// Prints the data of a znode.
     ///
     /// JSON is indented, a Dubbo URL has one parameter per line, and binary data is hexadecimal (`dataHex` in JSON).
+    #[command(after_help = examples(&["zk get /services/orders/10.1.0.4:8080"]))]
     Get(get::Args),
     /// Shows the subtree of a znode.
+    #[command(after_help = examples(&["zk tree /dubbo --server zk1.example:2181"]))]
     Tree(listing::Args),
     /// Prints changes to a znode and its descendants, one per line, until Ctrl-C.
     ///
     /// It follows at most 10,000 znodes. After a connection loss it reconnects, and prints what changed meanwhile.
+    #[command(after_help = examples(&["zk watch /services/orders"]))]
     Watch(Common),
     /// Shows the creation and modification times, ephemeral owner and ACL of a znode.
+    #[command(after_help = examples(&["zk stat /services/orders"]))]
     Stat(Common),
 }
 

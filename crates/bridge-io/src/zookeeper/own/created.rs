@@ -124,7 +124,7 @@ pub fn has_records(shard: &str) -> bool {
 }
 
 /// Whether a directory of this name has records of leaves.
-pub(in crate::zookeeper) fn has_leaves(shard: &str) -> bool {
+pub fn has_leaves(shard: &str) -> bool {
     shard.starts_with(OF_LEAVES)
 }
 

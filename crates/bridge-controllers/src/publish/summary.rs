@@ -1,0 +1,250 @@
+//! What the leader of a large installation stores for `status`, `doctor` and `explain`. To compute it themselves, they
+//! would need more memory than the bridge whose container they share.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use zoobridge_core::model::ServiceKey;
+use zoobridge_core::publish::{KeepReason, KeptStatus, Reason, Refusal};
+use zoobridge_io::zookeeper::{RecordKey, Records};
+
+use super::metrics::Instruments;
+use super::queries::LeaderView;
+use crate::import::ImportStatus;
+
+/// The leader's counts, with examples of what is wrong.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Summary {
+    /// The replica that has stored it.
+    pub leader: String,
+    /// Whether it has planned and written each Service once.
+    pub is_settled: bool,
+    /// Whether a change has been waiting for longer than a write takes.
+    pub is_behind: bool,
+    /// The number of ephemerals of each session.
+    pub sessions: BTreeMap<String, usize>,
+    /// Services with at least one znode.
+    pub services: usize,
+    /// Members of groups.
+    pub members: usize,
+    /// Znodes of endpoints and members.
+    pub znodes: usize,
+    /// Znodes of ready endpoints that are not in ZooKeeper.
+    pub missing: usize,
+    /// The first Services that have such endpoints and no refusal.
+    pub incomplete: Vec<String>,
+    /// Services with a refusal.
+    pub refused: usize,
+    /// The first Service with each reason, and its refusal.
+    pub examples: BTreeMap<String, StoredRefusal>,
+    /// The refused Services whose directory has foreign instances.
+    pub foreign: usize,
+    /// Endpoints that register themselves, counted once for each directory.
+    pub self_registered: usize,
+    /// Malformed Kubernetes objects.
+    pub skipped: u64,
+    /// The counts of the imports.
+    pub imports: ImportCounts,
+    kept: Vec<Kept>,
+}
+
+/// The counts of the imports.
+#[derive(Debug, Default, Clone, Copy, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ImportCounts {
+    /// Imported Services.
+    pub services: usize,
+    /// Their endpoints.
+    pub endpoints: usize,
+    /// Pending writes to Kubernetes. The leader counts each Service once.
+    pub to_write: usize,
+    /// Services with refusals.
+    pub refused_services: usize,
+    /// Instances that are not imported.
+    pub refused_instances: usize,
+}
+
+/// A refusal, as its Event has it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct StoredRefusal {
+    /// The Service.
+    pub service: String,
+    /// The reason of the Event.
+    pub reason: String,
+    /// The note of the Event.
+    pub message: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Kept {
+    reason: KeepReason,
+    znodes: usize,
+    services: Vec<String>,
+}
+
+const INTERVAL: Duration = Duration::from_secs(2);
+const EXAMPLES: usize = 3;
+/// Keeps the record of refusals below the maximum size of a record.
+const MAX_REFUSAL_BYTES: usize = 256 * 1024;
+
+impl Summary {
+    /// The directory of its records.
+    pub const DIRECTORY: &str = "summary";
+    /// An installation is large from this number of Services, endpoints and znodes on. Reading one takes about 2 kB.
+    const LARGE: usize = 5_000;
+
+    /// What the last leader has stored; `None` if the installation is small.
+    pub fn stored(records: &Records) -> Option<Summary> {
+        parse(records, "counts")
+    }
+
+    /// The leader's refusals of a Service that may depend on more than that Service and the rules.
+    pub fn refusals(records: &Records, key: &ServiceKey) -> Vec<StoredRefusal> {
+        let service = key.to_string();
+        let all: Vec<StoredRefusal> = parse(records, "refusals").unwrap_or_default();
+        all.into_iter().filter(|refusal| refusal.service == service).collect()
+    }
+
+    /// The znodes that are kept, by reason.
+    pub fn kept(&self) -> Vec<KeptStatus> {
+        let status = |Kept { reason, znodes, services }: &Kept| KeptStatus {
+            reason: *reason,
+            znodes: *znodes,
+            services: services.iter().cloned().collect(),
+            because: reason.because(),
+            until: reason.until(),
+        };
+        self.kept.iter().map(status).collect()
+    }
+}
+
+/// Keeps the summary current whenever this process is the leader. `replica` is its name. Never ends.
+pub async fn store_summaries(
+    instruments: Instruments,
+    imports: watch::Receiver<ImportStatus>,
+    replica: String,
+) {
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let status = *instruments.status().borrow();
+        let imports = *imports.borrow();
+        let summary = Summary {
+            leader: replica.clone(),
+            is_settled: status.settled,
+            services: status.services,
+            members: status.members,
+            znodes: status.znodes,
+            missing: status.missing,
+            refused: status.refused,
+            skipped: status.skipped,
+            imports: ImportCounts {
+                services: imports.imported,
+                endpoints: imports.endpoints,
+                to_write: imports.pending,
+                refused_services: imports.refused,
+                refused_instances: imports.refused_instances,
+            },
+            ..Summary::default()
+        };
+        if status.leading && status.synced {
+            instruments.queries.ask(move |leader| leader.store_summary(summary)).await;
+        }
+    }
+}
+
+impl LeaderView<'_> {
+    /// Nothing is written unless a record has changed.
+    fn store_summary(&self, counts: Summary) {
+        let summary = self.is_large(&counts).then(|| self.complete(counts));
+        let refusals = summary.as_ref().map(|_| self.refusals());
+        self.pool.state().set(key("counts"), summary.and_then(json));
+        self.pool.state().set(key("refusals"), refusals.and_then(json));
+    }
+
+    fn is_large(&self, counts: &Summary) -> bool {
+        let mut size =
+            counts.znodes + counts.imports.endpoints + self.self_registered.values().sum::<usize>();
+        let mut services = self.store.services();
+        while size < Summary::LARGE
+            && let Some(service) = services.next()
+        {
+            size +=
+                1 + self.store.slices_of(&service.key).map(|(slice, _)| slice.endpoints.len()).sum::<usize>();
+        }
+        size >= Summary::LARGE
+    }
+
+    fn complete(&self, counts: Summary) -> Summary {
+        let kept = self.planner.kept().into_iter().map(|status| Kept {
+            reason: status.reason,
+            znodes: status.znodes,
+            services: status.services.into_iter().collect(),
+        });
+        let mut summary = Summary {
+            is_behind: self.waiting.is_some_and(|waiting| waiting > INTERVAL),
+            sessions: self.pool.loads().into_iter().map(|load| (load.id, load.znodes)).collect(),
+            self_registered: self.self_registered.values().sum(),
+            kept: kept.collect(),
+            ..counts
+        };
+        for state in self.planner.ledger.service_states() {
+            let mut reasons = state.refusals.iter().map(Refusal::reason);
+            summary.foreign +=
+                usize::from(reasons.any(|reason| matches!(reason, Reason::NameTaken | Reason::NameShared)));
+            if state.missing > 0 && state.refusals.is_empty() && summary.incomplete.len() < EXAMPLES {
+                summary.incomplete.push(state.key.to_string());
+            }
+            for refusal in state.refusals {
+                let example = summary.examples.entry(refusal.event_reason().to_owned());
+                example.or_insert_with(|| StoredRefusal::new(state.key, refusal));
+            }
+        }
+        summary
+    }
+
+    /// Leaves out the most frequent refusals, which `explain` derives from the Service and the rules.
+    fn refusals(&self) -> Vec<StoredRefusal> {
+        let all = self.planner.ledger.service_states().flat_map(|state| {
+            let refusals = state.refusals.iter().filter(|refusal| {
+                !matches!(
+                    refusal.reason(),
+                    Reason::NotGranted | Reason::UnknownAnnotation | Reason::BadAnnotation
+                )
+            });
+            refusals.map(move |refusal| StoredRefusal::new(state.key, refusal))
+        });
+        let mut bytes = 0;
+        let fits = |refusal: &StoredRefusal| {
+            bytes += json(refusal).map_or(0, |data| data.len());
+            bytes <= MAX_REFUSAL_BYTES
+        };
+        all.take_while(fits).collect()
+    }
+}
+
+impl StoredRefusal {
+    fn new(key: &ServiceKey, refusal: &Refusal) -> Self {
+        StoredRefusal {
+            service: key.to_string(),
+            reason: refusal.event_reason().to_owned(),
+            message: refusal.to_string(),
+        }
+    }
+}
+
+fn key(name: &str) -> RecordKey {
+    RecordKey::new(Summary::DIRECTORY, name)
+}
+
+fn json(value: impl Serialize) -> Option<Bytes> {
+    serde_json::to_vec(&value).ok().map(Bytes::from)
+}
+
+fn parse<T: DeserializeOwned>(records: &Records, name: &str) -> Option<T> {
+    serde_json::from_slice(records.get(&key(name))?).ok()
+}

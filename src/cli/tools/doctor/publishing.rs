@@ -1,0 +1,135 @@
+//! Collects the facts about what is published: by a dry run, or in a large installation from the leader's summary.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::bail;
+use jiff::Timestamp;
+use kube::Client;
+use zk_client::{RequestError, Session};
+use zk_wire::codes::ErrorCode;
+use zoobridge_controllers::publish::{StoredRefusal, Summary};
+use zoobridge_core::model::{MemberSource, ZnodePath};
+use zoobridge_core::publish::Refused;
+
+use super::super::bindings;
+use super::super::diff::op_and_path;
+use super::super::members::missing_holder;
+use super::super::observed::{ObservedState, objects_of};
+use super::super::size::{NO_SUMMARY, Size};
+use super::facts::{Published, Refusals};
+use crate::config::Config;
+
+/// A write that is pending for longer than this is blocked.
+const PENDING_THRESHOLD: Duration = Duration::from_secs(1);
+
+pub(super) async fn published(
+    config: &Config,
+    client: &Client,
+    namespace: &str,
+    session: &Session,
+    is_full: bool,
+) -> anyhow::Result<Published> {
+    let size = if is_full { Size::Small } else { Size::read(config, client, session).await? };
+    let mut published = match size {
+        Size::Small => compared(config, client, namespace).await?,
+        Size::Large(Some(summary)) => {
+            Published { rootless_imports: rootless_imports(config, session).await?, ..reported(*summary) }
+        }
+        Size::Large(None) => bail!(NO_SUMMARY),
+    };
+    let bound = bindings::read(config, client, |_| true).await.what;
+    published.refused_bindings = refusals(bound.into_iter().map(|bound| (bound.object, bound.refusals)));
+    for group in config.groups_here().0 {
+        let source @ MemberSource::Lease(_) = group.source() else { continue };
+        let missing = missing_holder(&source, &objects_of(config, client, &source.key()).await?);
+        published.empty_groups.extend(missing.map(|missing| (group.path.to_string(), missing.message)));
+    }
+    Ok(published)
+}
+
+async fn compared(config: &Config, client: &Client, namespace: &str) -> anyhow::Result<Published> {
+    // The first state is dropped before the second is read.
+    let mut published = observed(&ObservedState::read(config, client, namespace).await?);
+    if !published.waiting.is_empty() {
+        tokio::time::sleep(PENDING_THRESHOLD).await;
+        let still = BTreeSet::from_iter(waiting(&ObservedState::read(config, client, namespace).await?));
+        published.waiting.retain(|write| still.contains(write));
+    }
+    Ok(published)
+}
+
+fn observed(state: &ObservedState) -> Published {
+    let of_services = state.dry_run_result.refusals.iter();
+    let of_services =
+        of_services.map(|(key, all)| (key.to_string(), all.iter().map(Refused::from).collect()));
+    let of_imports = state.imports.keys().map(|key| (key.to_string(), state.imports.refusals(key).collect()));
+    let newest = state.tree.znodes.values().map(|znode| znode.stat.mtime).max().unwrap_or(i64::MIN);
+    let mut published = Published {
+        sessions: state.ours.len(),
+        waiting: waiting(state),
+        refused: refusals(of_services),
+        refused_imports: refusals(of_imports),
+        rootless_imports: state.imports.rootless.clone(),
+        servers_ahead_ms: newest.saturating_sub(Timestamp::now().as_millisecond()),
+        ..Published::default()
+    };
+    for key in state.store.keys() {
+        let desired = state.dry_run.desired(&state.store, &key);
+        published.services += usize::from(!desired.leaves.is_empty());
+        published.directories.extend(desired.leaves.keys().filter_map(ZnodePath::parent));
+    }
+    published
+}
+
+fn waiting(state: &ObservedState) -> Vec<(Option<String>, String)> {
+    let writes = state.dry_run_result.writes.iter().map(|(key, write)| {
+        let (verb, path) = op_and_path(write);
+        (key.as_ref().map(ToString::to_string), format!("{verb} {path}"))
+    });
+    writes.collect()
+}
+
+fn reported(summary: Summary) -> Published {
+    let mut waiting = Vec::new();
+    if !summary.is_settled {
+        waiting.push((None, "the leader's first round of writes".to_owned()));
+    } else if summary.is_behind {
+        waiting.push((None, "changes that are more than 2 s old".to_owned()));
+        let services = summary.incomplete.iter();
+        waiting.extend(services.map(|service| (Some(service.clone()), format!("endpoints of {service}"))));
+    }
+    Published {
+        is_reported: true,
+        services: summary.services,
+        sessions: summary.sessions.len(),
+        waiting,
+        refused: Refusals { objects: summary.refused, examples: summary.examples },
+        refused_imports: Refusals { objects: summary.imports.refused_services, examples: BTreeMap::new() },
+        ..Published::default()
+    }
+}
+
+async fn rootless_imports(config: &Config, session: &Session) -> Result<Vec<String>, RequestError> {
+    let mut rootless = Vec::new();
+    for import in config.imports.iter().filter(|import| import.ensemble == config.ensemble) {
+        match session.get(import.root.as_str()).await {
+            Ok(Some(_)) => {}
+            Ok(None) | Err(RequestError::Refused(ErrorCode::NoAuth)) => rootless.push(import.name.clone()),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(rootless)
+}
+
+fn refusals(objects: impl Iterator<Item = (String, Vec<Refused>)>) -> Refusals {
+    let mut refusals = Refusals::default();
+    for (object, all) in objects {
+        refusals.objects += usize::from(!all.is_empty());
+        for Refused { reason, message } in all {
+            let example = || StoredRefusal { service: object.clone(), reason: reason.to_owned(), message };
+            refusals.examples.entry(reason.to_owned()).or_insert_with(example);
+        }
+    }
+    refusals
+}

@@ -1,0 +1,184 @@
+//! Reads only what concerns one Service, or one source of members, so that the cost does not grow with the cluster.
+
+use std::collections::BTreeSet;
+
+use anyhow::Context;
+use kube::api::ListParams;
+use kube::runtime::watcher::Event;
+use kube::{Api, Client};
+use zk_client::{RequestError, Session};
+use zoobridge_core::exports::RegistrationRoots;
+use zoobridge_core::guard::fingerprint;
+use zoobridge_core::model::{MemberSource, ServiceKey, ZnodePath, is_label};
+use zoobridge_io::kubernetes::{LeaseObject, Observation, PodMetadata, Store};
+use zoobridge_io::zookeeper::own::created::has_leaves;
+use zoobridge_io::zookeeper::{Own, RecordKey, Records, Tree};
+
+use super::super::imports::import_of;
+use super::super::installation::{Installation, children};
+use super::super::size::Size;
+use super::{Holds, ObservedState, Registry, list, session, warn_of_unreadable};
+use crate::config::Config;
+
+impl ObservedState {
+    /// Reads at least what concerns `key`. If ZooKeeper cannot be reached, returns the state from Kubernetes and the rules,
+    /// and the error.
+    pub(in crate::cli::tools) async fn read_about(
+        config: &Config,
+        client: &Client,
+        namespace: &str,
+        key: &ServiceKey,
+        is_full: bool,
+    ) -> anyhow::Result<(ObservedState, Option<anyhow::Error>)> {
+        let both = async {
+            let session = session(config).await?;
+            let size = if is_full { Size::Small } else { Size::read(config, client, &session).await? };
+            let read = match size {
+                Size::Small => ObservedState::read(config, client, namespace).await,
+                Size::Large(_) => read_one(config, client, namespace, key, &session).await,
+            };
+            let _ = session.close().await;
+            read
+        };
+        match both.await {
+            Ok(observed) => Ok((observed, None)),
+            Err(why) => {
+                let store = objects_of(config, client, key).await?;
+                Ok((ObservedState::plan(config, store, None, Holds::Continued).await?, Some(why)))
+            }
+        }
+    }
+}
+
+async fn read_one(
+    config: &Config,
+    client: &Client,
+    namespace: &str,
+    key: &ServiceKey,
+    session: &Session,
+) -> anyhow::Result<ObservedState> {
+    let installation = Installation::find(config, client, namespace, session).await?;
+    let own = config.own()?;
+    let (store, ours, records) = tokio::try_join!(
+        objects_of(config, client, key),
+        installation.sessions(config, client, session),
+        async { records_of(session, &own, key).await.context("cannot read ZooKeeper") },
+    )?;
+    // A plan for an empty registry shows which znodes matter.
+    let empty = Registry { tree: Tree::default(), ours, records };
+    let ObservedState { store, ours, records, dry_run, .. } =
+        ObservedState::plan(config, store, Some(empty), Holds::Continued).await?;
+    let desired = dry_run.desired(&store, key);
+    let mut paths: BTreeSet<_> = desired.companions.into_iter().map(|znode| znode.path).collect();
+    paths.extend(dry_run.names(&store, key).into_iter().map(|(directory, _)| directory));
+    let roots = RegistrationRoots::real(&config.roots()?);
+    let tree = znodes(session, &own, &roots, paths).await.context("cannot read ZooKeeper")?;
+    warn_of_unreadable(&tree);
+    let registry = Registry { tree, ours, records };
+    let imports = import_of(config, client, &installation.namespace, &registry, key).await?;
+    Ok(ObservedState {
+        imports,
+        is_partial: true,
+        ..ObservedState::plan(config, store, Some(registry), Holds::Continued).await?
+    })
+}
+
+/// A store with only the objects that the plan of `key` reads.
+pub(in crate::cli::tools) async fn objects_of(
+    config: &Config,
+    client: &Client,
+    key: &ServiceKey,
+) -> anyhow::Result<Store> {
+    let extra = config.extra();
+    let sources = config.export_sources();
+    let mut store = Store::with(&extra).with_exports(&sources);
+    list_nothing(&mut store, Observation::Service);
+    list_nothing(&mut store, Observation::Slice);
+    list_nothing(&mut store, Observation::Node);
+    list_nothing(&mut store, Observation::Pod);
+    let all = ListParams::default;
+    let named = |key: &ServiceKey| all().fields(&format!("metadata.name={}", key.name));
+    match MemberSource::of(key) {
+        Some(source) if !extra.members.contains(&source) => {}
+        Some(MemberSource::Nodes) => {
+            list(Api::all(client.clone()), all(), &mut store, Observation::Node).await?
+        }
+        Some(MemberSource::Lease(lease)) => {
+            let api = Api::<LeaseObject>::namespaced(client.clone(), &lease.namespace);
+            list(api, named(&lease), &mut store, |event| Observation::Lease(lease.clone(), event)).await?;
+        }
+        // No Service has such a name, and it must not become part of a URL or a selector.
+        None if !is_label(&key.namespace) || !is_label(&key.name) => {}
+        None => {
+            let namespace = &*key.namespace;
+            list(Api::namespaced(client.clone(), namespace), named(key), &mut store, Observation::Service)
+                .await?;
+            let slices = all().labels(&format!("kubernetes.io/service-name={}", key.name));
+            list(Api::namespaced(client.clone(), namespace), slices, &mut store, Observation::Slice).await?;
+            let Some(service) = store.service(key) else { return Ok(store) };
+            let selector: Vec<_> =
+                service.selector.iter().map(|(name, value)| format!("{name}={value}")).collect();
+            let pods = all().labels(&selector.join(","));
+            if extra.nodes && service.ports.iter().any(|port| port.node_port.is_some()) {
+                list(Api::all(client.clone()), all(), &mut store, Observation::Node).await?;
+            }
+            if extra.pods {
+                list(Api::namespaced(client.clone(), namespace), pods, &mut store, Observation::Pod).await?;
+            } else if sources.pod_annotations {
+                list(Api::namespaced(client.clone(), namespace), pods, &mut store, PodMetadata::observation)
+                    .await?;
+            }
+        }
+    }
+    Ok(store)
+}
+
+fn list_nothing<K>(store: &mut Store, seen: impl Fn(Event<K>) -> Observation) {
+    store.observe(seen(Event::Init));
+    store.observe(seen(Event::InitDone));
+}
+
+/// The records of one Service, and those that belong to none. Records of Services are in directories named `KIND-SHARD`.
+async fn records_of(session: &Session, own: &Own, key: &ServiceKey) -> Result<Records, RequestError> {
+    let service = format!("{}.{}", key.namespace, key.name);
+    let is_its = |name: &&String| {
+        name.strip_prefix(&service).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    };
+    let mut paths = Vec::new();
+    for name in children(session, &own.state()).await? {
+        let Ok(directory) = own.state().child(&name) else { continue };
+        match name.rsplit_once('-').filter(|(_, shard)| shard.len() == 1) {
+            None => paths.push(directory),
+            Some((_, shard)) if fingerprint([&service]).starts_with(shard) => {
+                let names = children(session, &directory).await?;
+                paths.extend(names.iter().filter(is_its).filter_map(|name| directory.child(name).ok()));
+            }
+            Some(_) => {}
+        }
+    }
+    let znodes = Tree::read(session, paths).await?.znodes.into_iter();
+    Ok(znodes.filter_map(|(path, znode)| Some((RecordKey::of(&path, own)?, znode.data?))).collect())
+}
+
+/// These subtrees, the metadata of the Dubbo 3 instances in them, and the paths of the bridge's persistent leaves.
+async fn znodes(
+    session: &Session,
+    own: &Own,
+    roots: &RegistrationRoots,
+    paths: BTreeSet<ZnodePath>,
+) -> Result<Tree, RequestError> {
+    let mut tree = Tree::read(session, paths).await?;
+    let metadata =
+        tree.znodes.iter().filter_map(|(path, znode)| roots.metadata_of(path, znode.data.as_ref()?));
+    let metadata = Tree::read(session, metadata).await?;
+    tree.znodes.extend(metadata.znodes);
+    let shards = children(session, &own.created).await?;
+    let shards =
+        shards.iter().filter(|name| has_leaves(name)).filter_map(|name| own.created.child(name).ok());
+    for leaf in Tree::read(session, shards).await?.recorded(&own.created) {
+        if tree.znodes.get(&leaf.record.path).is_none_or(|znode| znode.stat.czxid == leaf.czxid) {
+            tree.statics.insert(leaf.record.path);
+        }
+    }
+    Ok(tree)
+}

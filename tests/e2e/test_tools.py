@@ -1,0 +1,66 @@
+"""What the tools print: in the manual, and in a terminal of 80 columns. Run it with `-s` to look at it."""
+
+import contextlib
+import os
+import pty
+import re
+import socket
+import subprocess
+import termios
+
+from e2e import pages
+from framework.kubernetes import PODS
+from framework.process import attempt, eventually, run
+
+COLOUR = re.compile(r"\x1b\[[\d;]*m")
+GREEN_OK = "\x1b[32mok\x1b[0m"
+
+
+def on_terminal(*command, until=None, **variables):
+    """What the command prints, up to its end or to the text `until`."""
+    screen, device = pty.openpty()
+    termios.tcsetwinsize(device, (24, 80))
+    environment = {name: os.environ[name] for name in ("KUBECONFIG", "ZOOBRIDGE_CONFIG") if name in os.environ}
+    output = b""
+    with subprocess.Popen(command, stdout=device, stderr=device, env={**environment, "TERM": "xterm", **variables}) as process:
+        os.close(device)
+        # Reading fails once the process has closed the terminal.
+        with contextlib.suppress(OSError):
+            while not (until and until.encode() in output):
+                output += os.read(screen, 4096)
+        process.kill()
+    os.close(screen)
+    return output.decode().replace("\r\n", "\n")
+
+
+def test_output_fits_and_verdicts_have_colours(demo, zoobridge, monkeypatch):
+    monkeypatch.setenv("ZOOBRIDGE_CONFIG", demo.config)
+    service = eventually("a Service has znodes", lambda: re.search(r"(\S+) +znode", run(zoobridge, "plan")))[1]
+    commands = ["--help", "explain -h", "doctor --help", "server tool -h", "status", "doctor", "verify", "diff", "plan", "confirm"]
+    for command in [*commands, f"explain {service}", f"history {service} --last 1", "uninstall", "gc"]:
+        # A slow machine shows progress, which is erased again.
+        text = re.sub(r".*\x1b\[2K", "", COLOUR.sub("", on_terminal(zoobridge, *command.split())))
+        print(f"$ zoobridge {command}\n{text}")
+        assert text and not [line for line in text.splitlines() if len(line) > 80 and len(line.split()) > 1], command
+    assert GREEN_OK in on_terminal(zoobridge, "doctor")
+    assert not COLOUR.search(on_terminal(zoobridge, "doctor", NO_COLOR="1"))
+    assert "\x1b" not in run(zoobridge, "explain", service)
+
+
+def test_a_slow_tool_shows_progress(zoobridge, tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        config = tmp_path / "zoobridge.yaml"
+        config.write_text(f"cluster: test\nzookeeper: {{connect: '127.0.0.1:{silent.getsockname()[1]}'}}\nrules: []")
+        assert "working (" in on_terminal(zoobridge, "confirm", "--config", config, until="working (")
+
+
+def test_page_of_the_tools(page, api, server, processes, zoobridge, monkeypatch):
+    config = processes.directory / "zoobridge.yaml"
+    zookeeper = f"{{connect: '{server.address}', sessionTimeout: 20s}}"
+    config.write_text(f"cluster: test\nzookeeper: {zookeeper}\nrules: [{{formats: [curator], names: ['*']}}]")
+    monkeypatch.setenv("ZOOBRIDGE_CONFIG", str(config))
+    api.service({"curator": "orders"}, ports=[{"name": "http", "port": 8080}])
+    api.ready(PODS[:2])
+    processes.start("bridge", zoobridge, "run")
+    eventually("all is written", lambda: attempt(zoobridge, "diff").returncode == 0)
+    page(pages.TOOLS).run()
