@@ -1,0 +1,5 @@
+package com.acme.api;
+
+public interface Stock {
+    String address();
+}
