@@ -15,6 +15,7 @@ mod list;
 pub mod metric_label;
 pub mod model;
 pub mod owner;
+pub mod problem;
 pub mod publish;
 pub mod queue;
 pub mod rules;

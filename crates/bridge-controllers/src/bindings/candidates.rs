@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::core::v1::ObjectReference;
 use zoobridge_core::bindings::{Cause, Resolved, Spec};
+use zoobridge_core::problem::{ObjectReference, Problem, named};
 
-use crate::report::{Events, Lasting, Warning, named};
+use crate::report::{Events, Problems};
 
 /// Reports on the ConfigMaps that are not chosen. The chosen one has the reporter of its binding.
 pub(super) struct CandidateReporter {
     events: Events,
-    lasting: Lasting<String>,
+    problems: Problems<String>,
     /// The uids of the ConfigMaps that have a warning, by their binding name.
     warned: BTreeMap<String, BTreeSet<Option<String>>>,
     /// The same for the superseded ones.
@@ -21,7 +21,7 @@ impl CandidateReporter {
     pub(super) fn new(events: &Events) -> Self {
         CandidateReporter {
             events: events.clone(),
-            lasting: Lasting::new(events),
+            problems: Problems::new(events),
             warned: BTreeMap::new(),
             superseded: BTreeMap::new(),
         }
@@ -43,17 +43,17 @@ impl CandidateReporter {
         if let (Some(first), Some(live)) =
             (all.first(), spec.as_ref().filter(|spec| !spec.is_refused_for(Cause::Ambiguous)))
         {
-            all.push(Warning { about: reference(live), ..first.clone() });
+            all.push(Problem { subject: reference(live), ..first.clone() });
         }
         let warned = self.warned.remove(name).unwrap_or_default();
         let new: Vec<_> =
-            all.iter().filter(|warning| !warned.contains(&warning.about.uid)).cloned().collect();
-        new.first().into_iter().for_each(Warning::log);
+            all.iter().filter(|warning| !warned.contains(&warning.subject.uid)).cloned().collect();
+        new.first().into_iter().for_each(Problem::log);
         if !all.is_empty() {
             self.warned
-                .insert(name.to_owned(), all.iter().map(|warning| warning.about.uid.clone()).collect());
+                .insert(name.to_owned(), all.iter().map(|warning| warning.subject.uid.clone()).collect());
         }
-        self.lasting.set(name.to_owned(), new, all);
+        self.problems.set(name.to_owned(), new, all);
     }
 
     /// A successor with another path is usually a ConfigMap whose annotations were copied.
@@ -61,17 +61,17 @@ impl CandidateReporter {
         let Some(mut warning) = warning(predecessor) else { return };
         let path = &predecessor.binding.path;
         if successor.is_some_and(|successor| successor.binding.path == *path) {
-            return self.events.inform(warning.about, warning.reason, warning.note);
+            return self.events.inform(warning.subject, warning.reason, warning.message);
         }
-        warning.note += &format!("; {path} is no longer synced");
-        warning.report(&self.events);
+        warning.message += &format!("; {path} is no longer synced");
+        self.events.report_once(warning);
     }
 }
 
-fn warning(spec: &Spec) -> Option<Warning> {
+fn warning(spec: &Spec) -> Option<Problem> {
     let (subject, why) = spec.refusal.as_ref()?;
-    let note = format!("binding {}: {why}", spec.binding.name);
-    Some(Warning { about: reference(spec), related: None, reason: subject.name(), note })
+    let message = format!("binding {}: {why}", spec.binding.name);
+    Some(Problem { subject: reference(spec), related: None, reason: subject.name(), message })
 }
 
 fn reference(Spec { binding, request, .. }: &Spec) -> ObjectReference {

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::core::v1::ObjectReference;
 use zoobridge_core::bindings::{Binding, Cause, Change, Object, Revision, Side, Spec, Subject, Written};
+use zoobridge_core::problem::{ObjectReference, Problem, group_by_reason, named};
 use zoobridge_core::rules::Direction;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
 use super::failures;
 use super::write::RoundError;
-use crate::report::{BindingMetrics, Events, Lasting, Warning, named, new_problems};
+use crate::report::{BindingMetrics, Events, Problems};
 
 /// Reports on one binding. However many keys are concerned, there is one Event for each reason.
 pub(super) struct Reporter {
@@ -21,7 +21,7 @@ pub(super) struct Reporter {
     reported: BTreeMap<Subject, String>,
     /// The uid and the resourceVersion of the object when it was last read.
     object: Option<(String, String)>,
-    lasting: Lasting<()>,
+    problems: Problems<()>,
     /// Whether `Synced` is due once there is no problem.
     is_changed: bool,
     /// Whether the changes since the last `Synced` needed several transactions.
@@ -35,7 +35,7 @@ impl Reporter {
         Reporter {
             binding,
             pool,
-            lasting: Lasting::new(&events),
+            problems: Problems::new(&events),
             events,
             metrics,
             reported: BTreeMap::new(),
@@ -89,10 +89,10 @@ impl Reporter {
     /// Writes the Event about the end of the binding.
     pub(super) fn ended(&self) {
         let Binding { name, path, .. } = &self.binding;
-        let note = format!(
+        let message = format!(
             "binding {name}: it has ended, so {path} is no longer synced; both sides are left unchanged"
         );
-        self.events.inform(self.reference(None), "Unbound", note);
+        self.events.inform(self.reference(None), "Unbound", message);
     }
 
     /// Adds an error that keeps recurring to the current problems.
@@ -110,39 +110,29 @@ impl Reporter {
     pub(super) fn problems(&mut self, problems: BTreeMap<Subject, String>, is_read: bool) {
         let name = &self.binding.name;
         self.pool.failures().set(FailedWrite::Binding, name, failures::summary(name, &problems, is_read));
-        let new = self.warnings(&self.reported, &problems);
-        new.iter().for_each(Warning::log);
-        self.lasting.set((), new, self.warnings(&BTreeMap::new(), &problems));
+        let object = self.reference(None);
+        let describe = |subjects| describe(name, &object, subjects, &problems);
+        self.problems.update((), self.reported.keys(), problems.keys(), describe);
         if problems.is_empty() && !self.reported.is_empty() {
             tracing::info!("both sides are equal again");
         }
         self.is_changed |= !problems.is_empty();
         if problems.is_empty() && self.object.is_some() && std::mem::take(&mut self.is_changed) {
             let Binding { path, .. } = &self.binding;
-            let mut note =
+            let mut message =
                 format!("binding {name}: the {} and {path} are in sync{}", self.binding.kind(), self.foreign);
             if std::mem::take(&mut self.is_split) {
-                note += "; the change exceeded one transaction, so readers may have seen a part of it";
+                message += "; the change exceeded one transaction, so readers may have seen a part of it";
             }
-            self.events.inform(self.reference(None), "Synced", note);
+            self.events.inform(self.reference(None), "Synced", message);
         }
         self.metrics.unequal(i64::from(!problems.is_empty()) - i64::from(!self.reported.is_empty()));
         self.reported = problems;
     }
 
-    /// The warnings about the problems of `now` that `before` lacks.
-    fn warnings(&self, before: &BTreeMap<Subject, String>, now: &BTreeMap<Subject, String>) -> Vec<Warning> {
-        let warnings =
-            new_problems(before.keys(), now.keys(), |it| (it.name(), it.key.is_some())).map(|new| {
-                let text = format!("{}{}", now[new[0]], more(new.len() - 1, "`zoobridge explain` lists"));
-                self.warning(new[0].key.as_deref(), None, new[0].name(), &text)
-            });
-        warnings.collect()
-    }
-
     /// Writes the Event about an accident that this revision deals with.
     pub(super) fn accident(&self, reason: &'static str, number: u64, text: &str) {
-        self.warning(None, Some(number), reason, text).report(&self.events);
+        self.events.report_once(self.warning(None, number, reason, text));
     }
 
     /// Writes the Event about the changes of a revision that undo the other side's last change. `manager` is the last
@@ -162,13 +152,13 @@ impl Reporter {
             self.remedy(number),
             more(undoing.len() - 1, "the revision has")
         );
-        self.warning(Some(key), Some(number), "ChangeUndone", &text).report(&self.events);
+        self.events.report_once(self.warning(Some(key), number, "ChangeUndone", &text));
     }
 
-    fn warning(&self, key: Option<&str>, revision: Option<u64>, reason: &'static str, text: &str) -> Warning {
+    fn warning(&self, key: Option<&str>, number: u64, reason: &'static str, text: &str) -> Problem {
         let name = &self.binding.name;
-        let related = revision.map(|number| named("Revision", format!("{name}/{number}")));
-        Warning { about: self.reference(key), related, reason, note: format!("binding {name}: {text}") }
+        let related = Some(named("Revision", format!("{name}/{number}")));
+        Problem { subject: self.reference(key), related, reason, message: format!("binding {name}: {text}") }
     }
 
     /// Writes the Event about the values that a revision has overwritten in a conflict. A value of the object is only
@@ -182,10 +172,10 @@ impl Reporter {
         let mut notes = revision
             .losses()
             .filter_map(|change| Some((&change.key, self.note(number, revision, change, written)?)));
-        let Some((key, note)) = notes.next() else { return Ok(()) };
+        let Some((key, message)) = notes.next() else { return Ok(()) };
         let others = notes.count();
-        let text = format!("{note}{}", more(others, "the revision has"));
-        let warning = self.warning(Some(key), Some(number), "ChangeReplaced", &text);
+        let text = format!("{message}{}", more(others, "the revision has"));
+        let warning = self.warning(Some(key), number, "ChangeReplaced", &text);
         warning.log();
         self.events.write(&warning).await.map_err(|answer| {
             tracing::warn!("cannot write an Event: {answer}");
@@ -238,9 +228,34 @@ impl Reporter {
             name: Some(self.binding.object_name().to_owned()),
             uid,
             resource_version,
-            field_path: key.filter(|key| !key.is_empty()).map(|key| format!("data[{key:.253}]")),
+            field_path: field_path(key),
         }
     }
+}
+
+/// Converts the problems of a plan. Keys with the same reason share one.
+fn describe(
+    binding: &str,
+    object: &ObjectReference,
+    subjects: Vec<&Subject>,
+    texts: &BTreeMap<Subject, String>,
+) -> Vec<Problem> {
+    let groups = group_by_reason(subjects, |subject| (subject.name(), subject.key.is_some()));
+    let problems = groups.map(|group| {
+        let first = group[0];
+        let others = more(group.len() - 1, "`zoobridge explain` lists");
+        Problem {
+            subject: ObjectReference { field_path: field_path(first.key.as_deref()), ..object.clone() },
+            related: None,
+            reason: first.name(),
+            message: format!("binding {binding}: {}{others}", texts[first]),
+        }
+    });
+    problems.collect()
+}
+
+fn field_path(key: Option<&str>) -> Option<String> {
+    key.filter(|key| !key.is_empty()).map(|key| format!("data[{key:.253}]"))
 }
 
 /// The suffix of a note that counts further keys.

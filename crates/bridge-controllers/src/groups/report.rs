@@ -1,20 +1,18 @@
 //! Warnings about members of groups that cannot be written.
 
-use k8s_openapi::api::core::v1::ObjectReference;
 use zoobridge_core::format::member_id;
 use zoobridge_core::model::{MemberSource, ZnodePath};
+use zoobridge_core::problem::{ObjectReference, Problem, named};
 use zoobridge_core::publish::Refusal;
 
-use crate::report::{Warning, named};
-
 /// The warning about a refusal, on the Node or the Lease that it is about.
-pub(crate) fn warning(source: &MemberSource, refusal: &Refusal) -> Warning {
+pub(crate) fn warning(source: &MemberSource, refusal: &Refusal) -> Problem {
     let related = refusal.path().map(|path| named("Znode", path));
-    Warning {
-        about: about(source, refusal.path()),
+    Problem {
+        subject: about(source, refusal.path()),
         related,
         reason: refusal.event_reason(),
-        note: refusal.to_string(),
+        message: refusal.to_string(),
     }
 }
 

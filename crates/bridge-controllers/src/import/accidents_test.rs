@@ -11,10 +11,11 @@ use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
 use zoobridge_core::format::{Format, Overrides};
 use zoobridge_core::import::{
-    Change, Directory, Finding, Import, ImportHold, Leaf, Lookup, Problem, ProblemKind, Version, WriteError,
-    service_name,
+    Change, Directory, Finding, Import, ImportHold, Leaf, Lookup, ProblemKind, Version, WriteError,
+    WriteFailure, service_name,
 };
 use zoobridge_core::model::{HostName, ServiceKey, ZnodePath};
+use zoobridge_core::problem::Problem;
 use zoobridge_io::metrics::GaugeBy;
 
 use super::cluster::Observation;
@@ -22,7 +23,7 @@ use super::objects::ImportOwner;
 use super::planner::Planner;
 use super::watch::{Backup, RegistryEvent};
 use super::write::{Answer, failed};
-use crate::report::{ReportMetrics, Warning};
+use crate::report::ReportMetrics;
 
 const SERVICE: &str = "Service";
 const SLICE: &str = "EndpointSlice";
@@ -51,8 +52,8 @@ struct World {
     revision: u64,
     requests: usize,
     lists: usize,
-    warnings: Vec<Warning>,
-    problems: BTreeMap<ServiceKey, Problem>,
+    warnings: Vec<Problem>,
+    problems: BTreeMap<ServiceKey, WriteFailure>,
     /// The holds that a leader has stored.
     holds: BTreeMap<String, ImportHold>,
 }
@@ -293,7 +294,7 @@ impl World {
         self.warnings
             .iter()
             .filter(|warning| warning.reason == reason)
-            .map(|warning| warning.note.as_str())
+            .map(|warning| warning.message.as_str())
             .collect()
     }
 

@@ -28,7 +28,7 @@ use super::resolver::{Resolution, Resolver};
 use super::watch::{Past, RegistryEvent, watch_registries};
 use super::write::{Written, write};
 use crate::driver::{Driver, Ended, Reconciler, leading, received};
-use crate::report::{Events, Holds, Lasting, ReportMetrics};
+use crate::report::{Events, Holds, Problems, ReportMetrics};
 
 /// The reverse direction: imports instances registered in ZooKeeper as Services.
 ///
@@ -126,7 +126,7 @@ struct Controller {
     deadlines: Deadlines<Timer>,
     /// `None` on standby.
     leader: Option<(Pool, Holds)>,
-    lasting: Lasting<ServiceKey>,
+    problems: Problems<ServiceKey>,
     /// Whether there are imports, or Services of former ones. Otherwise nothing is watched.
     is_active: bool,
     /// When the last relist was due.
@@ -234,7 +234,7 @@ impl Reconciler<'_> for Controller {
             driver.spawn(lookup.map(Box::new).map(Event::Resolved));
         }
         if let Some((pool, holds)) = &self.leader {
-            report::report(&mut self.planner, pool, holds, &mut self.lasting, now);
+            report::report(&mut self.planner, pool, holds, &mut self.problems, now);
         }
         if self.is_active {
             self.importer.instruments.set_status(self.planner.status());
@@ -251,7 +251,7 @@ impl Controller {
         let Importer { importing: Importing { imports, owner, .. }, metrics, instruments, .. } = &importer;
         let by = std::env::var("POD_NAME");
         Controller {
-            lasting: Lasting::new(&importer.events),
+            problems: Problems::new(&importer.events),
             planner: Planner::new(
                 owner.clone(),
                 imports.clone(),

@@ -59,7 +59,7 @@ pub(super) enum Obstacle {
     /// The import refuses it.
     Refusal(Reason),
     /// It cannot be written.
-    Problem(ProblemKind),
+    WriteFailure(ProblemKind),
     /// It may differ from what its users expect.
     Caveat(CaveatKind),
 }
@@ -92,8 +92,8 @@ impl Label for Written {
 impl Label for Obstacle {
     const NAME: &'static str = Reason::NAME;
     const ALL: &'static [Self] = &{
-        let mut all = [Obstacle::Problem(ProblemKind::Rejected); Reason::ALL.len() + 5];
-        all[1] = Obstacle::Problem(ProblemKind::Reverted);
+        let mut all = [Obstacle::WriteFailure(ProblemKind::Rejected); Reason::ALL.len() + 5];
+        all[1] = Obstacle::WriteFailure(ProblemKind::Reverted);
         all[2] = Obstacle::Caveat(CaveatKind::RuleNotEvaluated);
         all[3] = Obstacle::Caveat(CaveatKind::InstancesDiffer);
         all[4] = Obstacle::Caveat(CaveatKind::HeadlessDiffers);
@@ -108,7 +108,7 @@ impl Label for Obstacle {
     fn value(self) -> &'static str {
         match self {
             Obstacle::Refusal(reason) => reason.name(),
-            Obstacle::Problem(kind) => kind.name(),
+            Obstacle::WriteFailure(kind) => kind.name(),
             Obstacle::Caveat(kind) => kind.name(),
         }
     }

@@ -7,10 +7,11 @@ use zk_wire::ids::SessionId;
 use zoobridge_core::guard::DEFAULT_HOLD;
 use zoobridge_core::import::{
     Admitted, Backoff, Caveat, Change, Claims, Denied, Finding, Import, Kept, Lookup, Plan, PlanContext,
-    Problem, Reason, Refused, Registry, Room, ServiceThere, Source, State, WriteError, headless_caveat,
+    Reason, Refused, Registry, Room, ServiceThere, Source, State, WriteError, WriteFailure, headless_caveat,
     plan_keeping,
 };
 use zoobridge_core::model::{HostName, ServiceKey, ZnodePath};
+use zoobridge_core::problem::Problem;
 use zoobridge_io::metrics::GaugeBy;
 
 use super::cluster::{Cluster, Observation};
@@ -22,7 +23,7 @@ use super::refusals::Refusals;
 use super::report::warning;
 use super::watch::RegistryEvent;
 use super::write::Answer;
-use crate::report::{Direction, ReportMetrics, Warning};
+use crate::report::{Direction, ReportMetrics};
 
 /// Whether a leaf came from Kubernetes, by its path and its session.
 pub(super) type IsOurs = Box<dyn Fn(&ZnodePath, SessionId) -> bool + Send + Sync>;
@@ -314,7 +315,7 @@ impl Planner {
     }
 
     /// The Services whose warnings may have changed since the last call, each with its new ones and all current ones.
-    pub(super) fn warnings(&mut self) -> Vec<(ServiceKey, Vec<Warning>, Vec<Warning>)> {
+    pub(super) fn warnings(&mut self) -> Vec<(ServiceKey, Vec<Problem>, Vec<Problem>)> {
         let changed = self.refusals.take_warnings().into_iter().map(|(key, new)| {
             let all = self.refusals.current(&key, self.cluster.state(&key).service.as_ref());
             (key, new, all)
@@ -323,7 +324,7 @@ impl Planner {
     }
 
     /// The Services whose writes have started or stopped failing since the last call.
-    pub(super) fn problems(&mut self) -> BTreeMap<ServiceKey, Option<Problem>> {
+    pub(super) fn problems(&mut self) -> BTreeMap<ServiceKey, Option<WriteFailure>> {
         self.refusals.take_problems()
     }
 
@@ -564,12 +565,12 @@ impl Planner {
         };
         let import = self.registries[index].import();
         if let Some((name, _)) = self.claims.renamed(index, import, ours) {
-            let note = format!(
+            let message = format!(
                 "its instances are imported as {name} now; move its clients there. This Service keeps following the \
                  instances, and is deleted after the import's keepFor ({:#})",
                 jiff::SignedDuration::try_from(import.keep_for).unwrap_or(jiff::SignedDuration::MAX)
             );
-            self.refusals.warn(key, warning(key, state.service.as_ref(), None, "Renamed", note));
+            self.refusals.warn(key, warning(key, state.service.as_ref(), None, "Renamed", message));
         }
     }
 }

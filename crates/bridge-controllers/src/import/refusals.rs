@@ -3,24 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zoobridge_core::format::{shortened, without_query};
-use zoobridge_core::import::{Caveat, Denied, Import, Problem, Reason, Refused, ServiceThere};
+use zoobridge_core::import::{Caveat, Denied, Import, Reason, Refused, ServiceThere, WriteFailure};
 use zoobridge_core::model::{ServiceKey, ZnodePath};
+use zoobridge_core::problem::{Problem, group_by_reason};
 use zoobridge_io::metrics::{GaugeBy, Label};
 
 use super::metrics::Obstacle;
 use super::report::warning;
-use crate::report::{Warning, new_problems};
 
 pub(super) struct Refusals {
     gauge: GaugeBy<Obstacle>,
     /// The new warnings of each Service whose warnings may have changed.
-    warnings: BTreeMap<ServiceKey, Vec<Warning>>,
+    warnings: BTreeMap<ServiceKey, Vec<Problem>>,
     /// The refusals in the plan of each Service, and why its writes fail.
-    planned: BTreeMap<ServiceKey, (BTreeSet<Refused>, Option<Problem>)>,
+    planned: BTreeMap<ServiceKey, (BTreeSet<Refused>, Option<WriteFailure>)>,
     /// The caveats of each Service.
     caveats: BTreeMap<ServiceKey, Vec<Caveat>>,
     /// Problems that have begun, changed or ended since they were last taken.
-    problems: BTreeMap<ServiceKey, Option<Problem>>,
+    problems: BTreeMap<ServiceKey, Option<WriteFailure>>,
     /// Instances that are not imported, by the position of their import and by their directory.
     instances: BTreeMap<(usize, ZnodePath), Instances>,
     /// Refused instances that are not logged yet.
@@ -55,13 +55,13 @@ impl Group {
         there: Option<&ServiceThere>,
         reason: Reason,
         others: usize,
-    ) -> Warning {
+    ) -> Problem {
         let (Group { first, why, .. }, path) = (self, shortened(without_query(self.first.as_str())));
-        let note = match self.more + others {
+        let message = match self.more + others {
             0 => format!("{path} is not imported: {why}"),
             more => format!("{path} is not imported: {why}; there are {more} more such instances"),
         };
-        warning(key, there, Some(first), reason.name(), note)
+        warning(key, there, Some(first), reason.name(), message)
     }
 }
 
@@ -89,12 +89,12 @@ impl Refusals {
     }
 
     /// The Services whose warnings may have changed since the last call, each with its new ones.
-    pub(super) fn take_warnings(&mut self) -> BTreeMap<ServiceKey, Vec<Warning>> {
+    pub(super) fn take_warnings(&mut self) -> BTreeMap<ServiceKey, Vec<Problem>> {
         std::mem::take(&mut self.warnings)
     }
 
     /// The warnings about everything that is refused or fails now, one for each reason.
-    pub(super) fn current(&self, key: &ServiceKey, there: Option<&ServiceThere>) -> Vec<Warning> {
+    pub(super) fn current(&self, key: &ServiceKey, there: Option<&ServiceThere>) -> Vec<Problem> {
         let denied = Vec::from_iter(self.denied.get(key).into_iter().flatten());
         let of_instances = denied.chunk_by(|(one, _), (other, _)| one.0 == other.0).map(|groups| {
             let ((reason, ..), first) = groups[0];
@@ -108,7 +108,7 @@ impl Refusals {
     }
 
     /// The Services whose problem has changed since the last call.
-    pub(super) fn take_problems(&mut self) -> BTreeMap<ServiceKey, Option<Problem>> {
+    pub(super) fn take_problems(&mut self) -> BTreeMap<ServiceKey, Option<WriteFailure>> {
         std::mem::take(&mut self.problems)
     }
 
@@ -227,7 +227,7 @@ impl Refusals {
         key: &ServiceKey,
         there: Option<&ServiceThere>,
         now: BTreeSet<Refused>,
-        problem: Option<Problem>,
+        problem: Option<WriteFailure>,
     ) {
         let (before, former_problem) = self.planned.remove(key).unwrap_or_default();
         let unreported = self.unreported.remove(key).unwrap_or_default();
@@ -246,9 +246,11 @@ impl Refusals {
         if problem != former_problem {
             self.problems.insert(key.clone(), problem.clone());
         }
-        let obstacles = |refused: &BTreeSet<Refused>, problem: &Option<Problem>| {
+        let obstacles = |refused: &BTreeSet<Refused>, problem: &Option<WriteFailure>| {
             let refused = refused.iter().map(|refused| Obstacle::Refusal(refused.reason()));
-            refused.chain(problem.iter().map(|problem| Obstacle::Problem(problem.kind))).collect::<Vec<_>>()
+            refused
+                .chain(problem.iter().map(|problem| Obstacle::WriteFailure(problem.kind)))
+                .collect::<Vec<_>>()
         };
         let (old, new) = (obstacles(&before, &former_problem), obstacles(&now, &problem));
         if new.is_empty() && !old.is_empty() {
@@ -287,7 +289,7 @@ impl Refusals {
     }
 
     /// Logs a warning, and queues it for an Event.
-    pub(super) fn warn(&mut self, key: &ServiceKey, warning: Warning) {
+    pub(super) fn warn(&mut self, key: &ServiceKey, warning: Problem) {
         if !self.is_quiet {
             warning.log();
         }
@@ -299,7 +301,7 @@ impl Refusals {
     }
 }
 
-fn of_caveat(key: &ServiceKey, there: Option<&ServiceThere>, caveat: &Caveat) -> Warning {
+fn of_caveat(key: &ServiceKey, there: Option<&ServiceThere>, caveat: &Caveat) -> Problem {
     warning(key, there, Some(&caveat.directory), caveat.kind.name(), caveat.message.clone())
 }
 
@@ -309,17 +311,17 @@ fn of_plan(
     there: Option<&ServiceThere>,
     before: &BTreeSet<Refused>,
     now: &BTreeSet<Refused>,
-    problem: Option<&Problem>,
-) -> Vec<Warning> {
-    let refused = new_problems(before, now, Refused::reason).map(|new| {
+    problem: Option<&WriteFailure>,
+) -> Vec<Problem> {
+    let refused = group_by_reason(now.difference(before), Refused::reason).map(|new| {
         let (first, more) = (new[0], new.len() - 1);
-        let note = match more {
+        let message = match more {
             0 => first.to_string(),
             _ => format!("{first}; there are {more} more such refusals"),
         };
-        warning(key, there, Some(&first.what().directory), first.reason().name(), note)
+        warning(key, there, Some(&first.what().directory), first.reason().name(), message)
     });
     let problem =
-        problem.map(|Problem { kind, message }| warning(key, there, None, kind.name(), message.clone()));
+        problem.map(|WriteFailure { kind, message }| warning(key, there, None, kind.name(), message.clone()));
     refused.chain(problem).collect()
 }

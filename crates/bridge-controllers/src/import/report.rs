@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::ObjectReference;
 use zoobridge_core::guard::{ActiveHold, Hold, HoldKind, ms_after, time_until};
 use zoobridge_core::import::{HoldCause, ImportHold, ProblemKind, ServiceThere};
 use zoobridge_core::model::{ServiceKey, ZnodePath};
+use zoobridge_core::problem::{ObjectReference, Problem, named, reference};
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
 use super::planner::Planner;
-use crate::report::{Holds, Lasting, Warning, named, reference};
+use crate::report::{Holds, Problems};
 
 /// Passes the holds of the previous leader to the planner of a new leader.
 pub(super) fn inherit(planner: &mut Planner, holds: &Holds) {
@@ -25,10 +25,10 @@ pub(super) fn report(
     planner: &mut Planner,
     pool: &Pool,
     holds: &Holds,
-    lasting: &mut Lasting<ServiceKey>,
+    problems: &mut Problems<ServiceKey>,
     now: Duration,
 ) {
-    planner.warnings().into_iter().for_each(|(key, new, all)| lasting.set(key, new, all));
+    planner.warnings().into_iter().for_each(|(key, new, all)| problems.set(key, new, all));
     for (key, problem) in planner.problems() {
         let answer = problem.map(|problem| format!("{}: {}", problem.kind.name(), problem.message));
         pool.failures().set(FailedWrite::Import, &key.to_string(), answer);
@@ -70,18 +70,18 @@ pub(super) fn warning(
     there: Option<&ServiceThere>,
     znode: Option<&ZnodePath>,
     reason: &'static str,
-    note: String,
-) -> Warning {
+    message: String,
+) -> Problem {
     // The cause of a rejected write may be the namespace, which then rejects the Event too.
     let namespace = (reason == ProblemKind::Rejected.name()).then(|| ObjectReference {
         api_version: Some("v1".to_owned()),
         ..named("Namespace", &key.namespace)
     });
-    Warning {
-        about: about(key, there),
+    Problem {
+        subject: about(key, there),
         related: znode.map(|path| named("Znode", path)).or(namespace),
         reason,
-        note,
+        message,
     }
 }
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::ObjectReference;
 use zoobridge_core::guard::HoldKind;
 use zoobridge_core::model::{GatedPod, Known, MemberSource, Members, Service, ServiceKey};
 use zoobridge_core::owner::Owner;
+use zoobridge_core::problem::{ObjectReference, Problem, reference};
 use zoobridge_core::publish::Refusal;
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
@@ -14,7 +14,7 @@ use zoobridge_io::zookeeper::{FailedWrite, Pool};
 use super::planner::Planner;
 use super::warnings::warnings;
 use crate::groups;
-use crate::report::{Events, Holds, Lasting, Warning, reference};
+use crate::report::{Events, Holds, Problems};
 
 /// The reports of one leader.
 pub(super) struct Reporter {
@@ -23,8 +23,8 @@ pub(super) struct Reporter {
     holds: [Holds; 2],
     /// The pod of this process, for Events about the bridge itself.
     own_pod: ServiceKey,
-    refused: Lasting<Owner>,
-    failing: Lasting<FailedWrite>,
+    refused: Problems<Owner>,
+    failing: Problems<FailedWrite>,
     /// The Leases of groups that were last seen missing.
     missing: BTreeSet<ServiceKey>,
 }
@@ -34,7 +34,7 @@ impl Reporter {
     pub(super) fn new(events: Events, pool: Pool, namespace: &str) -> Self {
         let name = std::env::var("POD_NAME").unwrap_or_else(|_| "zoobridge".to_owned());
         let holds = [HoldKind::Rules, HoldKind::Endpoints].map(|kind| Holds::new(kind, &pool, &events));
-        let (refused, failing) = (Lasting::new(&events), Lasting::new(&events));
+        let (refused, failing) = (Problems::new(&events), Problems::new(&events));
         let own_pod = ServiceKey::new(namespace, &name);
         Reporter { events, pool, holds, own_pod, refused, failing, missing: BTreeSet::new() }
     }
@@ -68,20 +68,19 @@ impl Reporter {
 
     /// Warns about the new refusals of a Service, and writes a single Event when the last one is gone.
     fn service(&mut self, service: &Service, before: &BTreeSet<Refusal>, now: &BTreeSet<Refusal>) {
-        let new = warnings(service, before, now);
-        new.iter().for_each(Warning::log);
-        self.refused.set(Owner::Service(service.key.clone()), new, warnings(service, &BTreeSet::new(), now));
+        self.refused
+            .update(Owner::Service(service.key.clone()), before, now, |refusals| warnings(service, refusals));
         if now.is_empty() && !before.is_empty() {
             tracing::info!(service = %service.key, "everything that was refused is published now");
             self.published(service, "everything that was asked for is published".to_owned());
         }
     }
 
-    fn published(&self, service: &Service, note: String) {
+    fn published(&self, service: &Service, message: String) {
         self.events.inform(
             reference(&service.key, &service.uid, &service.resource_version),
             "Published",
-            note,
+            message,
         );
     }
 
@@ -89,7 +88,7 @@ impl Reporter {
     fn group(&mut self, source: &MemberSource, before: &BTreeSet<Refusal>, now: &BTreeSet<Refusal>) {
         let (members, warning) = (source.key(), |refusal| groups::warning(source, refusal));
         let new: Vec<_> = now.difference(before).map(warning).collect();
-        new.iter().for_each(|Warning { reason, note, .. }| tracing::warn!(%members, reason, "{note}"));
+        new.iter().for_each(|Problem { reason, message, .. }| tracing::warn!(%members, reason, "{message}"));
         self.refused.set(Owner::Group(source.clone()), new, now.iter().map(warning).collect());
         if now.is_empty() && !before.is_empty() {
             tracing::info!(%members, "everything that was refused is published now");
@@ -140,11 +139,11 @@ impl Reporter {
                 self.failing.remove(&kind);
                 continue;
             };
-            let about = match gate.filter(|_| kind == FailedWrite::Pod) {
+            let subject = match gate.filter(|_| kind == FailedWrite::Pod) {
                 Some((pod, _)) => pod_reference(&pod.key, Some(&pod.uid)),
                 None => pod_reference(&self.own_pod, None),
             };
-            let all = vec![Warning { about, related: None, reason: "WriteFailed", note: answer }];
+            let all = vec![Problem { subject, related: None, reason: "WriteFailed", message: answer }];
             let new = if self.failing.contains(&kind) { Vec::new() } else { all.clone() };
             self.failing.set(kind, new, all);
         }

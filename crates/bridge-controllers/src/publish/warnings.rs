@@ -1,29 +1,23 @@
 //! The warnings about the refusals of a Service. Thousands of znodes, names or annotations may be refused for the same
 //! reason, so they share one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::ObjectReference;
 use zoobridge_core::model::{ANNOTATION_PREFIX, Service, ZnodePath};
+use zoobridge_core::problem::{ObjectReference, Problem, group_by_reason, named, reference};
 use zoobridge_core::publish::Refusal;
-
-use crate::report::{Warning, named, new_problems, reference};
 
 /// More warnings than this with the same reason become one.
 const MAX_PER_REASON: usize = 4;
 
-/// The warnings about the refusals of `now` that `before` lacks.
-pub(super) fn warnings(
-    service: &Service,
-    before: &BTreeSet<Refusal>,
-    now: &BTreeSet<Refusal>,
-) -> Vec<Warning> {
-    new_problems(before, now, Refusal::event_reason)
+/// Converts refusals of a Service into problems.
+pub(super) fn warnings(service: &Service, refusals: Vec<&Refusal>) -> Vec<Problem> {
+    group_by_reason(refusals, Refusal::event_reason)
         .flat_map(|refusals| of_reason(service, &refusals))
         .collect()
 }
 
-fn of_reason(service: &Service, refusals: &[&Refusal]) -> Vec<Warning> {
+fn of_reason(service: &Service, refusals: &[&Refusal]) -> Vec<Problem> {
     let (mut notes, mut by_directory) = (Vec::new(), BTreeMap::<ZnodePath, Vec<&Refusal>>::new());
     for &refusal in refusals {
         match refusal.path().filter(|_| refusal.annotation().is_none()).and_then(ZnodePath::parent) {
@@ -34,28 +28,33 @@ fn of_reason(service: &Service, refusals: &[&Refusal]) -> Vec<Warning> {
     notes.extend(by_directory.iter().map(|(directory, all)| (all[0], Some((directory, all.len() - 1)))));
     if notes.len() > MAX_PER_REASON {
         let (first, more) = (refusals[0], refusals.len() - 1);
-        let note = format!(
+        let message = format!(
             "at least {more} more refusals have this reason (see `zoobridge explain`); the first: {first}"
         );
-        return vec![warning(service, first, note, first.path())];
+        return vec![warning(service, first, message, first.path())];
     }
     let warnings = notes.into_iter().map(|(first, others)| match others.filter(|(_, more)| *more > 0) {
         None => warning(service, first, first.to_string(), first.path()),
         Some((directory, more)) => {
-            let note = format!("{first}; the same is true of {more} more znodes in {directory}");
-            warning(service, first, note, Some(directory))
+            let message = format!("{first}; the same is true of {more} more znodes in {directory}");
+            warning(service, first, message, Some(directory))
         }
     });
     warnings.collect()
 }
 
 /// The references name the annotation and the znode.
-fn warning(service: &Service, refusal: &Refusal, note: String, znode: Option<&ZnodePath>) -> Warning {
-    let about = ObjectReference {
+fn warning(service: &Service, refusal: &Refusal, message: String, znode: Option<&ZnodePath>) -> Problem {
+    let subject = ObjectReference {
         field_path: refusal
             .annotation()
             .map(|annotation| format!("metadata.annotations[{ANNOTATION_PREFIX}{annotation}]")),
         ..reference(&service.key, &service.uid, &service.resource_version)
     };
-    Warning { about, related: znode.map(|path| named("Znode", path)), reason: refusal.event_reason(), note }
+    Problem {
+        subject,
+        related: znode.map(|path| named("Znode", path)),
+        reason: refusal.event_reason(),
+        message,
+    }
 }

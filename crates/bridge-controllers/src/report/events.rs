@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::ObjectReference;
+use k8s_openapi::api::core::v1;
 use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
@@ -14,12 +14,12 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 use tracing::Instrument;
 use zoobridge_core::guard::fingerprint;
-use zoobridge_core::model::{EnsembleName, ServiceKey};
+use zoobridge_core::model::EnsembleName;
+use zoobridge_core::problem::{ObjectReference, Problem};
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::kubernetes::api_error::said;
 
 use super::metrics::{EventOutcome, ReportMetrics};
-use super::problems::Warning;
 
 /// Writes Events for one ensemble.
 #[derive(Clone)]
@@ -84,21 +84,27 @@ impl Events {
     }
 
     /// Writes a Normal Event in the background. It is not retried.
-    pub(crate) fn inform(&self, about: ObjectReference, reason: &'static str, note: String) {
-        self.spawn(Queue::Normal, Warning { about, related: None, reason, note }, || {});
+    pub(crate) fn inform(&self, subject: ObjectReference, reason: &'static str, message: String) {
+        self.spawn(Queue::Normal, Problem { subject, related: None, reason, message }, || {});
+    }
+
+    /// Logs a problem that has happened once, and writes its Event in the background.
+    pub(crate) fn report_once(&self, problem: Problem) {
+        problem.log();
+        self.warn(problem, || {});
     }
 
     /// Writes a warning in the background, and calls `on_failure` if that fails.
-    pub(super) fn warn(&self, warning: Warning, on_failure: impl FnOnce() + Send + 'static) {
+    pub(super) fn warn(&self, warning: Problem, on_failure: impl FnOnce() + Send + 'static) {
         self.spawn(Queue::Warning, warning, on_failure);
     }
 
     /// Writes a warning, and waits for it. The error is the API server's response.
-    pub(crate) async fn write(&self, warning: &Warning) -> Result<(), String> {
+    pub(crate) async fn write(&self, warning: &Problem) -> Result<(), String> {
         self.publish(Queue::Awaited, warning).await
     }
 
-    fn spawn(&self, queue: Queue, content: Warning, on_failure: impl FnOnce() + Send + 'static) {
+    fn spawn(&self, queue: Queue, content: Problem, on_failure: impl FnOnce() + Send + 'static) {
         let Ok(permit) = Arc::clone(&self.0.room).try_acquire_owned() else {
             self.0.metrics.events.inc(EventOutcome::Dropped);
             return on_failure();
@@ -119,13 +125,13 @@ impl Events {
         tokio::spawn(publish.in_current_span());
     }
 
-    async fn publish(&self, queue: Queue, content: &Warning) -> Result<(), String> {
+    async fn publish(&self, queue: Queue, content: &Problem) -> Result<(), String> {
         let _turn = self.0.turns[queue as usize].acquire().await;
         let type_ = if queue == Queue::Normal { "Normal" } else { "Warning" };
         let timeout = if queue == Queue::Awaited { AWAITED_TIMEOUT } else { BACKGROUND_TIMEOUT };
         let record = async {
             let recorded = self.record(self.event(type_, content)).await;
-            match content.swapped_for_namespace() {
+            match swapped_for_namespace(content) {
                 Some(swapped) if recorded.is_err() => self.record(self.event(type_, &swapped)).await,
                 _ => recorded,
             }
@@ -156,30 +162,30 @@ impl Events {
     }
 
     /// An Event whose name depends on its content, but not on the version of its object.
-    fn event(&self, type_: &str, Warning { about, related, reason, note }: &Warning) -> Event {
-        let mut note = format!("{}{note}", self.0.ensemble);
-        if note.len() > NOTE_BYTES {
-            note.truncate(note.floor_char_boundary(NOTE_BYTES));
-            note.push('…');
+    fn event(&self, type_: &str, Problem { subject, related, reason, message }: &Problem) -> Event {
+        let mut message = format!("{}{message}", self.0.ensemble);
+        if message.len() > NOTE_BYTES {
+            message.truncate(message.floor_char_boundary(NOTE_BYTES));
+            message.push('…');
         }
-        let references = std::iter::once(about).chain(related);
+        let references = std::iter::once(subject).chain(related);
         let identity = references.flat_map(|it| [&it.kind, &it.name, &it.uid, &it.field_path]).flatten();
-        let hash = fingerprint(identity.map(String::as_str).chain([*reason, &note]));
-        let object = format!("{:.200}", about.name.as_deref().unwrap_or(CONTROLLER));
+        let hash = fingerprint(identity.map(String::as_str).chain([*reason, &message]));
+        let object = format!("{:.200}", subject.name.as_deref().unwrap_or(CONTROLLER));
         let name = format!("{}.{hash}", object.trim_end_matches(['.', '-']));
         Event {
             metadata: ObjectMeta {
                 name: Some(name),
-                namespace: about.namespace.clone(),
+                namespace: subject.namespace.clone(),
                 ..ObjectMeta::default()
             },
             event_time: Timestamp::from_millisecond(now_ms()).ok().map(MicroTime),
             type_: Some(type_.to_owned()),
             reason: Some((*reason).to_owned()),
             action: Some("Publish".to_owned()),
-            note: Some(note),
-            regarding: Some(about.clone()),
-            related: related.clone(),
+            note: Some(message),
+            regarding: Some(encode(subject.clone())),
+            related: related.clone().map(encode),
             reporting_controller: Some(CONTROLLER.to_owned()),
             reporting_instance: Some(self.0.instance.clone()),
             ..Event::default()
@@ -187,24 +193,14 @@ impl Events {
     }
 }
 
-/// A reference to something that has only a kind and a name, such as a znode. It omits the parameters of a URL.
-pub(crate) fn named(kind: &str, name: impl std::fmt::Display) -> ObjectReference {
-    ObjectReference {
-        kind: Some(kind.to_owned()),
-        name: Some(zoobridge_core::format::without_query(&name.to_string()).to_owned()),
-        ..ObjectReference::default()
-    }
+/// The same problem about its related Namespace, if it has one. A namespace that is missing or terminating accepts
+/// no Events, but those about a Namespace are stored in `default`.
+fn swapped_for_namespace(problem: &Problem) -> Option<Problem> {
+    let subject = problem.related.clone().filter(|related| related.kind.as_deref() == Some("Namespace"))?;
+    Some(Problem { subject, related: Some(problem.subject.clone()), ..problem.clone() })
 }
 
-/// A reference to one version of a Service.
-pub(crate) fn reference(key: &ServiceKey, uid: &str, resource_version: &str) -> ObjectReference {
-    ObjectReference {
-        api_version: Some("v1".to_owned()),
-        kind: Some("Service".to_owned()),
-        namespace: Some(key.namespace.to_string()),
-        name: Some(key.name.to_string()),
-        uid: Some(uid.to_owned()),
-        resource_version: Some(resource_version.to_owned()),
-        field_path: None,
-    }
+fn encode(reference: ObjectReference) -> v1::ObjectReference {
+    let ObjectReference { api_version, kind, namespace, name, uid, resource_version, field_path } = reference;
+    v1::ObjectReference { api_version, kind, namespace, name, uid, resource_version, field_path }
 }

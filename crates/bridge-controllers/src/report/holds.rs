@@ -10,13 +10,12 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::{Stream, StreamExt};
-use k8s_openapi::api::core::v1::ObjectReference;
 use zoobridge_core::guard::{ActiveHold, Hold, HoldKind};
+use zoobridge_core::problem::{ObjectReference, Problem, named};
 use zoobridge_io::zookeeper::Pool;
 
-use super::events::{Events, named};
-use super::lasting::Lasting;
-use super::problems::Warning;
+use super::events::Events;
+use super::problems::Problems;
 use crate::driver::changes;
 
 /// A leader's holds of one kind.
@@ -25,12 +24,12 @@ pub(crate) struct Holds {
     pub(crate) kind: HoldKind,
     pool: Pool,
     /// The Events of each subject.
-    lasting: Arc<Mutex<Lasting<String>>>,
+    problems: Arc<Mutex<Problems<String>>>,
 }
 
 impl Holds {
     pub(crate) fn new(kind: HoldKind, pool: &Pool, events: &Events) -> Self {
-        Holds { kind, pool: pool.clone(), lasting: Arc::new(Mutex::new(Lasting::new(events))) }
+        Holds { kind, pool: pool.clone(), problems: Arc::new(Mutex::new(Problems::new(events))) }
     }
 
     /// The current holds. Those of a new leader are inherited.
@@ -51,18 +50,22 @@ impl Holds {
     pub(crate) fn set(&self, hold: &Hold, objects: impl IntoIterator<Item = ObjectReference>) {
         let related =
             Some(ObjectReference { uid: Some(hold.fingerprint.clone()), ..named("Hold", hold.id()) });
-        let warning =
-            |about| Warning { about, related: related.clone(), reason: "DeletionsHeld", note: hold.note() };
-        let (all, mut lasting) = (Vec::from_iter(objects.into_iter().map(warning)), self.lasting());
+        let warning = |subject| Problem {
+            subject,
+            related: related.clone(),
+            reason: "DeletionsHeld",
+            message: hold.note(),
+        };
+        let (all, mut problems) = (Vec::from_iter(objects.into_iter().map(warning)), self.problems());
         // The Events of an inherited hold may be about to expire.
-        let is_new = self.pool.holds().set(hold.clone()) || !lasting.contains(&hold.subject);
-        lasting.set(hold.subject.clone(), if is_new { all.clone() } else { Vec::new() }, all);
+        let is_new = self.pool.holds().set(hold.clone()) || !problems.contains(&hold.subject);
+        problems.set(hold.subject.clone(), if is_new { all.clone() } else { Vec::new() }, all);
     }
 
     /// Ends the hold of a subject, if there is one.
     pub(crate) fn release(&self, subject: &str) {
         self.pool.holds().release(self.kind, subject);
-        self.lasting().remove(&subject.to_owned());
+        self.problems().remove(&subject.to_owned());
     }
 
     /// Ends the holds of all subjects that `keep` rejects, such as a binding that is no longer configured.
@@ -71,7 +74,7 @@ impl Holds {
         ended.for_each(|active| self.release(&active.hold.subject));
     }
 
-    fn lasting(&self) -> MutexGuard<'_, Lasting<String>> {
-        self.lasting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn problems(&self) -> MutexGuard<'_, Problems<String>> {
+        self.problems.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -31,7 +31,7 @@ pub enum WriteError {
 
 /// Why the objects of a Service stay different from the plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Problem {
+pub struct WriteFailure {
     /// The kind.
     pub kind: ProblemKind,
     /// The text of its Event.
@@ -195,13 +195,13 @@ impl Backoff {
     }
 
     /// What keeps the objects of a Service different from its plan.
-    pub fn problem(&self, key: &ServiceKey) -> Option<Problem> {
+    pub fn problem(&self, key: &ServiceKey) -> Option<WriteFailure> {
         let history = self.services.get(key)?;
         let mut failures = history.failures.iter().filter(|(_, failure)| failure.count >= FAILURES);
         let rejected = failures.find_map(|((object, verb), failure)| {
             let verb = if *verb == Verb::Delete { "delete" } else { "write" };
             let message = format!("cannot {verb} {}: {}", object.describe(key), failure.answer.as_ref()?);
-            Some(Problem { kind: ProblemKind::Rejected, message })
+            Some(WriteFailure { kind: ProblemKind::Rejected, message })
         });
         rejected.or_else(|| {
             let (object, _) = history.written.iter().find(|(_, written)| written.is_reverted())?;
@@ -209,7 +209,7 @@ impl Backoff {
                 "{} changes after each write; exempt it from the mutating webhook or the controller that changes it",
                 object.describe(key)
             );
-            Some(Problem { kind: ProblemKind::Reverted, message })
+            Some(WriteFailure { kind: ProblemKind::Reverted, message })
         })
     }
 

@@ -37,7 +37,7 @@ mod takeover;
 #[cfg(test)]
 mod tests;
 
-pub use backoff::{Admitted, Backoff, Problem, ProblemKind, WriteError};
+pub use backoff::{Admitted, Backoff, ProblemKind, WriteError, WriteFailure};
 pub use caveat::{Caveat, CaveatKind};
 pub use departures::{Departures, have_most_hosts_vanished};
 pub use dubbo_rules::{DUBBO_MAPPING, DUBBO_RULES, DubboRules};

@@ -7,9 +7,10 @@ use kube::api::{DeleteParams, ListParams};
 use kube::{Api, Client, ResourceExt};
 use tower::ServiceExt;
 use zoobridge_core::model::{EnsembleName, ServiceKey};
+use zoobridge_core::problem::reference;
 
 use super::*;
-use crate::report::{ReportMetrics, reference};
+use crate::report::ReportMetrics;
 
 /// An API server that can be made to reject Events.
 struct World {
@@ -54,43 +55,43 @@ impl World {
 }
 
 /// A warning about an object whose name has the maximum length.
-fn warning(uid: &str, note: &str) -> Vec<Warning> {
-    let about = reference(&ServiceKey::new("default", &format!("{}a", "a-".repeat(126))), uid, "1");
-    vec![Warning { about, related: None, reason: "Rejected", note: note.to_owned() }]
+fn warning(uid: &str, message: &str) -> Vec<Problem> {
+    let subject = reference(&ServiceKey::new("default", &format!("{}a", "a-".repeat(126))), uid, "1");
+    vec![Problem { subject, related: None, reason: "Rejected", message: message.to_owned() }]
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_event_lasts_as_long_as_its_problem() {
     let world = World::new();
-    let mut lasting = Lasting::new(&world.events);
-    lasting.set((), warning("1", "a"), warning("1", "a"));
+    let mut problems = Problems::new(&world.events);
+    problems.set((), warning("1", "a"), warning("1", "a"));
     assert_eq!(world.after(20).await, ["1 a x1"]);
     // Reporting the same problem again neither writes nor postpones anything.
-    lasting.set((), Vec::new(), warning("1", "a"));
+    problems.set((), Vec::new(), warning("1", "a"));
     assert_eq!(world.after(10).await, ["1 a x2"]);
     for event in world.api.list(&ListParams::default()).await.unwrap() {
         world.api.delete(&event.name_any(), &DeleteParams::default()).await.unwrap();
     }
     assert_eq!(world.after(30).await, ["1 a x1"]);
-    lasting.set((), Vec::new(), warning("2", "a"));
+    problems.set((), Vec::new(), warning("2", "a"));
     assert_eq!(world.after(1).await, ["1 a x1", "2 a x1"]);
-    lasting.set((), Vec::new(), Vec::new());
+    problems.set((), Vec::new(), Vec::new());
     assert_eq!(world.after(120).await, ["1 a x1", "2 a x1"]);
     // The next leader continues the series, until it stops leading.
-    let mut lasting = Lasting::new(&world.events);
-    lasting.set((), warning("2", "a"), warning("2", "a"));
-    drop(lasting);
+    let mut problems = Problems::new(&world.events);
+    problems.set((), warning("2", "a"), warning("2", "a"));
+    drop(problems);
     assert_eq!(world.after(120).await, ["1 a x1", "2 a x2"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_rejected_event_is_retried_with_the_current_note() {
     let world = World::new();
-    let mut lasting = Lasting::new(&world.events);
+    let mut problems = Problems::new(&world.events);
     world.is_rejecting.store(true, Ordering::Relaxed);
-    lasting.set((), warning("1", "a"), warning("1", "a"));
+    problems.set((), warning("1", "a"), warning("1", "a"));
     assert_eq!(world.after(10).await, [""; 0]);
-    lasting.set((), Vec::new(), warning("1", "b"));
+    problems.set((), Vec::new(), warning("1", "b"));
     world.is_rejecting.store(false, Ordering::Relaxed);
     assert_eq!(world.after(6).await, ["1 b x1"]);
     assert_eq!(world.after(15).await, ["1 b x1"]);
