@@ -11,19 +11,15 @@ use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
 use zoobridge_core::format::{Format, Overrides};
 use zoobridge_core::import::{
-    Change, Directory, Finding, Import, ImportHold, Leaf, Lookup, ProblemKind, Version, WriteError,
-    WriteFailure, service_name,
+    Backup, Change, Directory, Finding, Import, ImportHold, ImportPlanner, Leaf, Lookup, ProblemKind,
+    RegistryEvent, Version, WriteError, WriteFailure, service_name,
 };
 use zoobridge_core::model::{HostName, ServiceKey, ZnodePath};
 use zoobridge_core::problem::Problem;
-use zoobridge_io::metrics::GaugeBy;
 
-use super::cluster::Observation;
 use super::objects::ImportOwner;
-use super::planner::Planner;
-use super::watch::{Backup, RegistryEvent};
+use super::observe::Observation;
 use super::write::{Answer, failed};
-use crate::report::ReportMetrics;
 
 const SERVICE: &str = "Service";
 const SLICE: &str = "EndpointSlice";
@@ -39,7 +35,7 @@ type Admission = fn(&Objects, &mut Value) -> Result<(), String>;
 
 struct World {
     imports: Vec<Import>,
-    planner: Planner,
+    planner: ImportPlanner,
     now: Duration,
     /// The instances by directory: Dubbo URLs, or `host:port`.
     registered: BTreeMap<String, BTreeSet<String>>,
@@ -71,13 +67,8 @@ fn import(changes: Value) -> Import {
     serde_json::from_value(import).unwrap()
 }
 
-fn planner(imports: &[Import]) -> Planner {
-    Planner::new(
-        owner(),
-        imports.to_vec(),
-        ReportMetrics::default(),
-        GaugeBy::new("zoobridge_refused_imports"),
-    )
+fn planner(imports: &[Import]) -> ImportPlanner {
+    ImportPlanner::new(imports.to_vec(), Arc::default())
 }
 
 fn typed<K: DeserializeOwned>(object: &Value) -> K {
@@ -130,16 +121,19 @@ impl World {
     }
 
     fn list(&mut self) {
-        self.planner.observed(Observation::Service(Event::Init));
-        self.planner.observed(Observation::Slice(Event::Init));
+        self.planner.observed(Observation::Service(Event::Init).decode(&owner()));
+        self.planner.observed(Observation::Slice(Event::Init).decode(&owner()));
         for ((kind, _), object) in &self.objects {
-            self.planner.observed(match *kind {
-                SERVICE => Observation::Service(Event::InitApply(typed(object))),
-                _ => Observation::Slice(Event::InitApply(typed(object))),
-            });
+            self.planner.observed(
+                match *kind {
+                    SERVICE => Observation::Service(Event::InitApply(typed(object))),
+                    _ => Observation::Slice(Event::InitApply(typed(object))),
+                }
+                .decode(&owner()),
+            );
         }
-        self.planner.observed(Observation::Service(Event::InitDone));
-        self.planner.observed(Observation::Slice(Event::InitDone));
+        self.planner.observed(Observation::Service(Event::InitDone).decode(&owner()));
+        self.planner.observed(Observation::Slice(Event::InitDone).decode(&owner()));
     }
 
     /// Reads all registries. Everything is registered below `/r`.
@@ -202,11 +196,12 @@ impl World {
         loop {
             self.planner.at(self.now);
             let before = self.requests;
-            while let Some((key, changes)) = self.planner.next() {
+            while let Some((key, changes)) = self.planner.next_write() {
                 let mut answers = Vec::new();
                 let done = changes
                     .iter()
                     .try_for_each(|change| self.execute(&key, change).map(|it| answers.push(it)));
+                let answers = answers.into_iter().map(|answer| answer.decode(&owner())).collect();
                 self.planner.written(key, answers, done.err());
                 assert!(self.requests < before + 50_000, "it writes in a hot loop");
             }
@@ -256,10 +251,13 @@ impl World {
         (self.admission)(&self.objects, &mut object).map_err(WriteError::Failed)?;
         if object.is_null() {
             let gone = self.objects.remove(&id).unwrap();
-            self.planner.observed(match id.0 {
-                SERVICE => Observation::Service(Event::Delete(typed(&gone))),
-                _ => Observation::Slice(Event::Delete(typed(&gone))),
-            });
+            self.planner.observed(
+                match id.0 {
+                    SERVICE => Observation::Service(Event::Delete(typed(&gone))),
+                    _ => Observation::Slice(Event::Delete(typed(&gone))),
+                }
+                .decode(&owner()),
+            );
             return Ok(Answer::Gone);
         }
         self.revision += 1;
@@ -564,10 +562,10 @@ fn an_instance_is_imported_when_the_service_at_its_address_is_gone() {
     let mut world = World::new(json!({}));
     let other =
         json!({"metadata": {"namespace": "n", "name": "other"}, "spec": {"clusterIPs": ["10.0.0.1"]}});
-    world.planner.observed(Observation::Service(Event::Apply(typed(&other))));
+    world.planner.observed(Observation::Service(Event::Apply(typed(&other))).decode(&owner()));
     world.set("carts", &["10.0.0.1:80"]);
     assert_eq!(world.events("ServiceAddress").len(), 1);
-    world.planner.observed(Observation::Service(Event::Delete(typed(&other))));
+    world.planner.observed(Observation::Service(Event::Delete(typed(&other))).decode(&owner()));
     world.wait(0);
     assert_eq!(world.endpoints("carts"), ["10.0.0.1:80"]);
 }
@@ -727,7 +725,7 @@ fn a_hold_lasts_hold_for_even_if_the_previous_leader_gave_it_longer() {
     assert_eq!((world.held(), world.endpoints("").len(), world.services().len()), (None, 0, 60));
 
     let mut world = World::new(json!({}));
-    world.planner.guarding.hold_for = Duration::ZERO;
+    world.planner.set_hold_for(Duration::ZERO);
     world.populate(60);
     world.wipe();
     assert_eq!((world.held(), world.endpoints("").len()), (None, 0));

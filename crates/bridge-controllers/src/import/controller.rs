@@ -11,24 +11,23 @@ use kube::Client;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use zoobridge_core::guard::{DEFAULT_HOLD, HoldKind};
-use zoobridge_core::import::Import;
+use zoobridge_core::import::{Import, ImportPlanner, RegistryEvent};
 use zoobridge_core::model::ServiceKey;
 use zoobridge_core::queue::Deadlines;
 use zoobridge_core::rules::Rules;
 use zoobridge_io::zookeeper::{Ensemble, Pool};
 
-use super::cluster::{Observation, observations};
 use super::history::note;
 use super::imported::{Imported, ImportedError};
 use super::metrics::ImportInstruments;
 use super::objects::ImportOwner;
-use super::planner::Planner;
+use super::observe::{Observation, observations};
 use super::report;
 use super::resolver::{Resolution, Resolver};
-use super::watch::{Past, RegistryEvent, watch_registries};
+use super::watch::{Past, watch_registries};
 use super::write::{Written, write};
 use crate::driver::{Driver, Ended, Reconciler, leading, received};
-use crate::report::{Events, Holds, Problems, ReportMetrics};
+use crate::report::{Direction, Events, Holds, Problems, ReportMetrics};
 
 /// The reverse direction: imports instances registered in ZooKeeper as Services.
 ///
@@ -121,7 +120,7 @@ impl Importer {
 
 struct Controller {
     importer: Importer,
-    planner: Planner,
+    planner: ImportPlanner,
     resolver: Resolver,
     deadlines: Deadlines<Timer>,
     /// `None` on standby.
@@ -171,7 +170,7 @@ impl Reconciler<'_> for Controller {
     type Exit = Result<(), ImportError>;
 
     fn handle(&mut self, event: Event, driver: &mut Driver<'_, Event>) -> ControlFlow<Self::Exit> {
-        let Importer { importing, events, instruments, .. } = &self.importer;
+        let Importer { importing, events, metrics, instruments, .. } = &self.importer;
         match event {
             // The bridge reports the reason itself.
             Event::Leading(None) => return ControlFlow::Break(Ok(())),
@@ -195,8 +194,13 @@ impl Reconciler<'_> for Controller {
                 tracing::warn!("cannot list the Services of earlier imports: {error}");
                 self.deadlines.set(Timer::Leftovers, Some(driver.now() + LEFTOVERS_RETRY));
             }
-            Event::Registry(event) => self.planner.handle(event),
-            Event::Cluster(observation) => self.planner.observed(*observation),
+            Event::Registry(event) => {
+                let missed = self.planner.handle(event);
+                for _ in 0..missed {
+                    metrics.audit_found(Direction::Reverse);
+                }
+            }
+            Event::Cluster(observation) => self.planner.observed(observation.decode(&importing.owner)),
             Event::Resolved(resolution) => {
                 if let Some((name, lookup)) = self.resolver.resolved(*resolution, driver.now()) {
                     self.planner.looked_up(&name, &lookup);
@@ -204,6 +208,7 @@ impl Reconciler<'_> for Controller {
             }
             Event::Written(Written { key, answers, error, at }) => {
                 answers.iter().for_each(|answer| instruments.wrote(answer));
+                let answers = answers.into_iter().map(|answer| answer.decode(&importing.owner)).collect();
                 if let Some(event_time) = self.planner.written(key, answers, error) {
                     instruments.published((at - driver.started()).saturating_sub(event_time));
                 }
@@ -219,7 +224,7 @@ impl Reconciler<'_> for Controller {
     fn reconcile(&mut self, driver: &mut Driver<'_, Event>) {
         let now = driver.now();
         self.planner.at(now);
-        self.planner.guarding.hold_for = self.importer.hold_for();
+        self.planner.set_hold_for(self.importer.hold_for());
         self.start_writes(driver);
         if self.planner.wants_to_list() {
             self.deadlines.no_later_than(Timer::Relist, self.relisted + RELIST_AFTER_CONFLICTS);
@@ -232,6 +237,9 @@ impl Reconciler<'_> for Controller {
         }
         while let Some(lookup) = self.resolver.next(now) {
             driver.spawn(lookup.map(Box::new).map(Event::Resolved));
+        }
+        for (obstacle, count) in self.planner.take_counts() {
+            self.importer.instruments.refused.set(obstacle, count);
         }
         if let Some((pool, holds)) = &self.leader {
             report::report(&mut self.planner, pool, holds, &mut self.problems, now);
@@ -248,16 +256,11 @@ impl Reconciler<'_> for Controller {
 
 impl Controller {
     fn new(importer: Importer) -> Self {
-        let Importer { importing: Importing { imports, owner, .. }, metrics, instruments, .. } = &importer;
+        let Importing { imports, owner, .. } = &importer.importing;
         let by = std::env::var("POD_NAME");
         Controller {
             problems: Problems::new(&importer.events),
-            planner: Planner::new(
-                owner.clone(),
-                imports.clone(),
-                metrics.clone(),
-                instruments.refused.clone(),
-            ),
+            planner: ImportPlanner::new(imports.clone(), Arc::clone(&owner.elsewhere)),
             resolver: Resolver::default(),
             deadlines: Deadlines::default(),
             leader: None,
@@ -280,7 +283,14 @@ impl Controller {
         let is_reset = is_new && pool.last_reset().is_some_and(|time| time.elapsed() < hold_for);
         let past = Past { is_reset, newest_ms: Arc::clone(&instruments.newest_ms) };
         let (sender, receiver) = mpsc::channel(FINDINGS);
-        let watcher = watch_registries(ensemble.clone(), importing.clone(), past, driver.started(), sender);
+        let watcher = watch_registries(
+            ensemble.clone(),
+            importing.imports.clone(),
+            importing.audit,
+            past,
+            driver.started(),
+            sender,
+        );
         driver.spawn(watcher.map(|()| Event::WatchEnded));
         driver.watch("registries", received(receiver).map(Event::Registry));
         driver.watch("holds", holds.changes().map(|()| Event::HoldsChanged));
@@ -289,8 +299,8 @@ impl Controller {
         self.list(driver);
         self.deadlines.set(Timer::Relist, Some(driver.now() + importing.audit.max(RELIST_AFTER_AUDIT)));
         // A standby has no deadline, so the planner's time may be old. Inherited holds count from it.
-        self.planner.now = driver.now();
-        self.planner.guarding.hold_for = hold_for;
+        self.planner.at(driver.now());
+        self.planner.set_hold_for(hold_for);
         report::inherit(&mut self.planner, &holds);
         self.planner.lead(Box::new(move |path, session| pool.has_published(path, session)));
     }
@@ -322,7 +332,7 @@ impl Controller {
         let Importer { importing, client, .. } = &self.importer;
         while self.planner.in_flight() < MAX_WRITES
             && let Some((pool, _)) = &self.leader
-            && let Some((key, changes)) = self.planner.next()
+            && let Some((key, changes)) = self.planner.next_write()
         {
             let note =
                 pool.keeps_records().then(|| note(&key, &self.planner.state(&key), &changes, &self.by));

@@ -18,28 +18,24 @@ use serde_json::{Value, json};
 use zk_client::{RequestError, Session};
 use zk_wire::ids::SessionId;
 use zoobridge_core::import::{
-    Caveat, Change, Denied, IMPORT_ANNOTATION, Import, Lookup, Ports, Refused, ServiceThere, Source, State,
-    Version, Znode,
+    Caveat, Change, Denied, IMPORT_ANNOTATION, Import, ImportPlanner, Lookup, Ports, Refused, RegistryEvent,
+    ServiceThere, Source, State, Version, Znode,
 };
 use zoobridge_core::model::{HostName, ServiceKey, ZnodePath};
 use zoobridge_io::kubernetes::api_error::said;
 use zoobridge_io::kubernetes::decode::{MANAGED_BY, OUR_SLICES};
 
-use super::cluster::Observation;
 use super::controller::Importing;
-use super::metrics::ImportInstruments;
 use super::objects::ImportOwner;
-use super::planner::Planner;
+use super::observe::Observation;
 use super::read::{Reading, read_all};
 use super::read_rules::read_rules;
 use super::resolver::look_up_all;
-use super::watch::RegistryEvent;
 use super::write::Answer;
-use crate::report::ReportMetrics;
 
 /// An importer of one ensemble that only simulates its writes. Its clock is frozen, and it ignores `Endpoints`.
 pub struct ImportDryRun {
-    planner: Planner,
+    planner: ImportPlanner,
     owner: ImportOwner,
     /// The addresses of the hosts that are registered by name.
     hosts: BTreeMap<HostName, Lookup>,
@@ -125,8 +121,7 @@ impl ImportDryRun {
             // The operators' account may not read them.
             import.endpoints = false;
         }
-        let refused = ImportInstruments::default().refused;
-        let mut planner = Planner::new(owner.clone(), imports.clone(), ReportMetrics::default(), refused);
+        let mut planner = ImportPlanner::new(imports.clone(), Arc::clone(&owner.elsewhere));
         planner.use_for_dry_run();
         // Without imports, only the Services of former ones matter.
         let mut services = match imports.is_empty() {
@@ -138,9 +133,9 @@ impl ImportDryRun {
             services = services.fields(&format!("metadata.name={}", key.name));
             slices += &format!(",kubernetes.io/service-name={}", key.name);
         }
-        list::<Service>(api(client, only), services, &mut planner, Observation::Service).await?;
+        list::<Service>(api(client, only), services, &mut planner, &owner, Observation::Service).await?;
         let slices = ListParams::default().labels(&slices);
-        list::<EndpointSlice>(api(client, only), slices, &mut planner, Observation::Slice).await?;
+        list::<EndpointSlice>(api(client, only), slices, &mut planner, &owner, Observation::Slice).await?;
         let source = only.and_then(|key| match planner.state(key).service? {
             ServiceThere::Ours(service) => service.source,
             _ => None,
@@ -174,7 +169,7 @@ impl ImportDryRun {
     #[doc(hidden)]
     #[must_use]
     pub fn caveats(&self) -> BTreeMap<ServiceKey, Vec<Caveat>> {
-        let of = |key: &ServiceKey| self.planner.caveats(key, self.planner.cluster.service(key).as_ref());
+        let of = |key: &ServiceKey| self.planner.caveats(key, self.planner.cluster().service(key).as_ref());
         self.planner.keys().iter().map(|key| (key.clone(), of(key))).collect()
     }
 
@@ -196,10 +191,12 @@ impl ImportDryRun {
         loop {
             let before = self.writes;
             self.planner.at(Duration::ZERO);
-            while let Some((key, changes)) = self.planner.next() {
-                let answers = changes.iter().filter_map(|change| self.execute(&key, change)).collect();
+            while let Some((key, changes)) = self.planner.next_write() {
+                let answers: Vec<_> =
+                    changes.iter().filter_map(|change| self.execute(&key, change)).collect();
                 let writes = changes.iter().map(|change| ImportWrite::of(&key, change));
                 all.entry(key.clone()).or_default().writes.extend(writes);
+                let answers = answers.into_iter().map(|answer| answer.decode(&self.owner)).collect();
                 self.planner.written(key, answers, None);
             }
             if self.writes == before {
@@ -256,7 +253,7 @@ impl ImportDryRun {
             Change::Service { was: Some(was), service } if service.is_release() => {
                 let ports = service.ports.iter().map(|(name, port)| json!({"name": name, "port": port}));
                 let annotations = service.annotations.iter().filter(|(name, _)| *name == IMPORT_ANNOTATION);
-                let selector = self.planner.cluster.has_selector(key).then(|| json!({"simulated": "true"}));
+                let selector = self.planner.cluster().has_selector(key).then(|| json!({"simulated": "true"}));
                 let released = json!({
                     "metadata": {
                         "namespace": &*key.namespace,
@@ -279,16 +276,20 @@ impl ImportDryRun {
                 self.written(key, change, was.as_ref()).map(|it| Answer::Endpoints(Box::new(it)))
             }
             Change::DeleteService { was } => {
-                self.planner.observed(Observation::Service(Event::Delete(gone(key, &key.name, was)?)));
+                self.planner.observed(
+                    Observation::Service(Event::Delete(gone(key, &key.name, was)?)).decode(&self.owner),
+                );
                 Some(Answer::Gone)
             }
             Change::DeleteSlice { was, name } => {
-                self.planner.observed(Observation::Slice(Event::Delete(gone(key, name, was)?)));
+                self.planner
+                    .observed(Observation::Slice(Event::Delete(gone(key, name, was)?)).decode(&self.owner));
                 Some(Answer::Gone)
             }
             Change::DeleteEndpoints { was } => {
                 let event = Event::Delete(gone(key, &key.name, was)?);
-                self.planner.observed(Observation::Endpoints(key.namespace.to_string(), event));
+                self.planner
+                    .observed(Observation::Endpoints(key.namespace.to_string(), event).decode(&self.owner));
                 Some(Answer::Gone)
             }
         }
@@ -338,26 +339,27 @@ fn gone<K: DeserializeOwned>(key: &ServiceKey, name: &str, was: &Version) -> Opt
 async fn list<K>(
     api: Api<K>,
     mut page: ListParams,
-    planner: &mut Planner,
+    planner: &mut ImportPlanner,
+    owner: &ImportOwner,
     seen: impl Fn(Event<K>) -> Observation,
 ) -> Result<(), DryRunError>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {
     page = page.limit(PAGE);
-    planner.observed(seen(Event::Init));
+    planner.observed(seen(Event::Init).decode(owner));
     loop {
         let listed = api.list(&page).await;
         let listed = listed.map_err(|error| DryRunError::List(K::plural(&()).into_owned(), said(&error)))?;
         for object in listed.items {
-            planner.observed(seen(Event::InitApply(object)));
+            planner.observed(seen(Event::InitApply(object)).decode(owner));
         }
         match listed.metadata.continue_.filter(|token| !token.is_empty()) {
             Some(token) => page = page.continue_token(&token),
             None => break,
         }
     }
-    planner.observed(seen(Event::InitDone));
+    planner.observed(seen(Event::InitDone).decode(owner));
     Ok(())
 }
 

@@ -6,34 +6,10 @@ use std::time::Duration;
 
 use prometheus::{Histogram, IntGauge, Registry};
 use tokio::sync::watch;
-use zoobridge_core::import::{CaveatKind, ProblemKind, Reason};
+use zoobridge_core::import::{ImportStatus, Obstacle};
 use zoobridge_io::metrics::{CounterBy, GaugeBy, Label, gauge, histogram, register};
 
 use super::write::Answer;
-
-/// What the importer is doing.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ImportStatus {
-    /// Whether this process leads.
-    pub leading: bool,
-    /// Whether the registries and the cluster have been read completely.
-    pub known: bool,
-    /// Whether ZooKeeper is unreachable, or the root of an import with endpoints is gone. Imported Services then stay as they are.
-    pub stale: bool,
-    /// The number of Services that instances are registered for.
-    pub services: usize,
-    /// The number of Services that the imports have created.
-    pub imported: usize,
-    /// The number of their endpoints.
-    pub endpoints: usize,
-    /// Services with at least one refusal.
-    pub refused: usize,
-    /// Znodes that are not a valid instance, or that the import does not admit.
-    pub refused_instances: usize,
-    /// Services that must be planned or written.
-    pub pending: usize,
-}
 
 /// Status and metrics of one ensemble's importer. They survive its restarts. Cheap to clone; all clones share their
 /// values.
@@ -51,17 +27,6 @@ pub struct ImportInstruments {
     pub(super) resets: Arc<AtomicU64>,
     /// See [`Past::newest_ms`](super::watch::Past::newest_ms).
     pub(super) newest_ms: Arc<AtomicI64>,
-}
-
-/// Why something that is registered is not in Kubernetes as it should be.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Obstacle {
-    /// The import refuses it.
-    Refusal(Reason),
-    /// It cannot be written.
-    WriteFailure(ProblemKind),
-    /// It may differ from what its users expect.
-    Caveat(CaveatKind),
 }
 
 /// The kinds of objects that imports write.
@@ -85,31 +50,6 @@ impl Label for Written {
             Written::EndpointSlice => "EndpointSlice",
             Written::Endpoints => "Endpoints",
             Written::Deleted => "deleted",
-        }
-    }
-}
-
-impl Label for Obstacle {
-    const NAME: &'static str = Reason::NAME;
-    const ALL: &'static [Self] = &{
-        let mut all = [Obstacle::WriteFailure(ProblemKind::Rejected); Reason::ALL.len() + 5];
-        all[1] = Obstacle::WriteFailure(ProblemKind::Reverted);
-        all[2] = Obstacle::Caveat(CaveatKind::RuleNotEvaluated);
-        all[3] = Obstacle::Caveat(CaveatKind::InstancesDiffer);
-        all[4] = Obstacle::Caveat(CaveatKind::HeadlessDiffers);
-        let mut index = 0;
-        while index < Reason::ALL.len() {
-            all[index + 5] = Obstacle::Refusal(Reason::ALL[index]);
-            index += 1;
-        }
-        all
-    };
-
-    fn value(self) -> &'static str {
-        match self {
-            Obstacle::Refusal(reason) => reason.name(),
-            Obstacle::WriteFailure(kind) => kind.name(),
-            Obstacle::Caveat(kind) => kind.name(),
         }
     }
 }

@@ -16,21 +16,17 @@
 
 #[cfg(test)]
 mod accidents_test;
-mod cluster;
 mod controller;
 mod dry_run;
-mod guard;
 mod history;
 mod imported;
 mod metrics;
 mod objects;
-mod planner;
+mod observe;
 #[cfg(test)]
 mod planner_test;
-mod queue;
 mod read;
 mod read_rules;
-mod refusals;
 mod report;
 mod resolver;
 mod watch;
@@ -39,5 +35,6 @@ mod write;
 pub use controller::{ImportError, Importer, Importing, holding_by};
 pub use dry_run::{DryRunError, ImportDryRun, ImportWrite, PlannedImport};
 pub use imported::{Imported, ImportedError};
-pub use metrics::{ImportInstruments, ImportStatus};
+pub use metrics::ImportInstruments;
 pub use objects::ImportOwner;
+pub use zoobridge_core::import::ImportStatus;

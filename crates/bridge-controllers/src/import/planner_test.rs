@@ -19,16 +19,14 @@ use tower::ServiceExt;
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
 use zoobridge_core::format::Overrides;
-use zoobridge_core::import::{Change, Directory, Finding, Import, Leaf, WriteError};
+use zoobridge_core::import::{
+    Change, Directory, Finding, Import, ImportPlanner, Leaf, RegistryEvent, WriteError,
+};
 use zoobridge_core::model::{ServiceKey, ZnodePath};
-use zoobridge_io::metrics::GaugeBy;
 
-use super::cluster::Observation;
 use super::objects::ImportOwner;
-use super::planner::Planner;
-use super::watch::RegistryEvent;
+use super::observe::Observation;
 use super::write::{Answer, execute};
-use crate::report::ReportMetrics;
 
 /// Instances of this session came from Kubernetes.
 const OURS: SessionId = SessionId(7);
@@ -105,7 +103,7 @@ struct World {
     client: Client,
     owner: ImportOwner,
     imports: Vec<Import>,
-    planner: Planner,
+    planner: ImportPlanner,
     now: Duration,
     registered: Vec<Registered>,
     /// What the watch has reported.
@@ -144,12 +142,7 @@ impl World {
         let mut world = World {
             runtime: Rc::new(runtime),
             client,
-            planner: Planner::new(
-                owner.clone(),
-                imports.clone(),
-                ReportMetrics::default(),
-                GaugeBy::new("zoobridge_refused_imports"),
-            ),
+            planner: ImportPlanner::new(imports.clone(), Arc::default()),
             now: Duration::ZERO,
             registered: none(),
             notified: none(),
@@ -167,14 +160,9 @@ impl World {
 
     /// A new process, which leads at once.
     fn restart(&mut self) {
-        self.planner = Planner::new(
-            self.owner.clone(),
-            self.imports.clone(),
-            ReportMetrics::default(),
-            GaugeBy::new("zoobridge_refused_imports"),
-        );
+        self.planner = ImportPlanner::new(self.imports.clone(), Arc::default());
         // A hold would outlast the test.
-        self.planner.guarding.hold_for = Duration::ZERO;
+        self.planner.set_hold_for(Duration::ZERO);
         self.now = Duration::ZERO;
         self.seen = Default::default();
         self.planner.lead(Box::new(|_, session| session == OURS));
@@ -246,18 +234,20 @@ impl World {
             items.iter().map(|item| (named(item), serde_json::to_value(item).unwrap())).collect();
         let before = std::mem::replace(&mut self.seen[kind], now.clone());
         if is_list {
-            self.planner.observed(observation(Event::Init));
-            items.into_iter().for_each(|item| self.planner.observed(observation(Event::InitApply(item))));
-            return self.planner.observed(observation(Event::InitDone));
+            self.planner.observed(observation(Event::Init).decode(&self.owner));
+            items.into_iter().for_each(|item| {
+                self.planner.observed(observation(Event::InitApply(item)).decode(&self.owner))
+            });
+            return self.planner.observed(observation(Event::InitDone).decode(&self.owner));
         }
         for (name, item) in &before {
             if now.get(name).is_none_or(|now| now["metadata"]["uid"] != item["metadata"]["uid"]) {
                 let gone = serde_json::from_value(item.clone()).unwrap();
-                self.planner.observed(observation(Event::Delete(gone)));
+                self.planner.observed(observation(Event::Delete(gone)).decode(&self.owner));
             }
         }
         for item in items.into_iter().filter(|item| before.get(&named(item)) != now.get(&named(item))) {
-            self.planner.observed(observation(Event::Apply(item)));
+            self.planner.observed(observation(Event::Apply(item)).decode(&self.owner));
         }
     }
 
@@ -274,7 +264,7 @@ impl World {
 
     fn write(&mut self, fault: Fault) -> bool {
         self.planner.at(self.now);
-        let Some((key, changes)) = self.planner.next() else { return false };
+        let Some((key, changes)) = self.planner.next_write() else { return false };
         let (mut answers, mut failed) = (Vec::new(), None);
         for change in &changes {
             match fault {
@@ -296,6 +286,7 @@ impl World {
                 break;
             }
         }
+        let answers = answers.into_iter().map(|answer| answer.decode(&self.owner)).collect();
         self.planner.written(key, answers, failed);
         true
     }

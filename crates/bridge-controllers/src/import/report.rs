@@ -3,17 +3,15 @@
 use std::time::Duration;
 
 use zoobridge_core::guard::{ActiveHold, Hold, HoldKind, ms_after, time_until};
-use zoobridge_core::import::{HoldCause, ImportHold, ProblemKind, ServiceThere};
-use zoobridge_core::model::{ServiceKey, ZnodePath};
-use zoobridge_core::problem::{ObjectReference, Problem, named, reference};
+use zoobridge_core::import::{HoldCause, ImportHold, ImportPlanner, ServiceThere, service_reference};
+use zoobridge_core::model::ServiceKey;
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
-use super::planner::Planner;
 use crate::report::{Holds, Problems};
 
 /// Passes the holds of the previous leader to the planner of a new leader.
-pub(super) fn inherit(planner: &mut Planner, holds: &Holds) {
+pub(super) fn inherit(planner: &mut ImportPlanner, holds: &Holds) {
     for ActiveHold { hold, is_confirmed, .. } in holds.active() {
         let expires_ms = hold.expires_ms.filter(|_| !is_confirmed);
         planner.inherit(hold.subject, time_until(now_ms(), expires_ms.unwrap_or(0)));
@@ -22,7 +20,7 @@ pub(super) fn inherit(planner: &mut Planner, holds: &Holds) {
 
 /// Reports everything that has changed since the last call. `now` is the planner's time.
 pub(super) fn report(
-    planner: &mut Planner,
+    planner: &mut ImportPlanner,
     pool: &Pool,
     holds: &Holds,
     problems: &mut Problems<ServiceKey>,
@@ -60,37 +58,6 @@ pub(super) fn report(
             expires_ms: Some(ms_after(now_ms(), until.saturating_sub(now))),
         };
         let service = planner.state(&example).service.filter(|it| !matches!(it, ServiceThere::Foreign(_)));
-        holds.set(&hold, [about(&example, service.as_ref())]);
+        holds.set(&hold, [service_reference(&example, service.as_ref())]);
     }
-}
-
-/// A warning about a Service, and about the instance or the directory that is refused.
-pub(super) fn warning(
-    key: &ServiceKey,
-    there: Option<&ServiceThere>,
-    znode: Option<&ZnodePath>,
-    reason: &'static str,
-    message: String,
-) -> Problem {
-    // The cause of a rejected write may be the namespace, which then rejects the Event too.
-    let namespace = (reason == ProblemKind::Rejected.name()).then(|| ObjectReference {
-        api_version: Some("v1".to_owned()),
-        ..named("Namespace", &key.namespace)
-    });
-    Problem {
-        subject: about(key, there),
-        related: znode.map(|path| named("Znode", path)).or(namespace),
-        reason,
-        message,
-    }
-}
-
-/// A reference to a Service, which need not exist.
-fn about(key: &ServiceKey, there: Option<&ServiceThere>) -> ObjectReference {
-    let version = match there {
-        Some(ServiceThere::Foreign(version)) => version,
-        Some(ServiceThere::Ours(service) | ServiceThere::Elsewhere(service)) => &service.version,
-        None => return ObjectReference { uid: None, resource_version: None, ..reference(key, "", "") },
-    };
-    reference(key, &version.uid, &version.resource_version)
 }

@@ -8,49 +8,13 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use zk_wire::ids::Zxid;
-use zoobridge_core::import::{DubboRules, Finding, Import};
+use zoobridge_core::import::{Backup, DubboRules, Finding, Import, RegistryEvent};
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::Ensemble;
 use zoobridge_io::zookeeper::watcher::{TreeEvent, TreeWatch, TreeWatcher, WatchError, WatchOptions};
 
-use super::controller::Importing;
 use super::read::{Reading, read_all, read_some};
 use super::read_rules::{concerns_rules, read_rules, rule_roots};
-
-/// What the watcher reports. An import is identified by its position.
-#[derive(Debug)]
-pub(super) enum RegistryEvent {
-    /// The result of a read. After a watch event it has the time of that event, relative to the controller's start.
-    Found(usize, Finding, Option<Duration>),
-    /// The result of an audit, with the paths of watch events that had arrived by then and were not handled yet.
-    Audited(usize, Finding, Arc<BTreeSet<String>>),
-    /// The rules of Dubbo. They are reported before the instances that they apply to.
-    Rules(Arc<DubboRules>),
-    /// The revisions of Dubbo 3 instances that were just reported.
-    Revisions(Vec<(ZnodePath, String)>),
-    /// All registries have been read, and what was found has been reported.
-    Complete,
-    /// The root of this import is missing or unreadable, or the ensemble has reverted to an older zxid. Instances that
-    /// the next complete read lacks may only be missing until their providers have registered again.
-    Lost(usize, Backup),
-    /// The connection was lost. The last results stay valid, but changes are not reported for now.
-    Disconnected,
-}
-
-/// The instances of a registry that are older than its loss of data.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Backup {
-    /// The transaction that created the last of them.
-    pub(super) last: Zxid,
-    /// Otherwise this process had not read the registry before, and some of them may be newer.
-    pub(super) is_certain: bool,
-}
-
-impl Backup {
-    /// Nothing was restored.
-    pub(super) const NONE: Backup = Backup { last: Zxid::ZERO, is_certain: true };
-}
 
 /// What this process knew before the watcher started.
 pub(super) struct Past {
@@ -64,7 +28,8 @@ pub(super) struct Past {
 /// Reads and watches the registries until the receiver is dropped.
 pub(super) async fn watch_registries(
     ensemble: Ensemble,
-    Importing { imports, audit, .. }: Importing,
+    imports: Vec<Import>,
+    audit: Duration,
     mut past: Past,
     started: Instant,
     sender: mpsc::Sender<RegistryEvent>,

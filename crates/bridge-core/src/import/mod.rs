@@ -1,4 +1,5 @@
-//! Plans the desired state in Kubernetes, and the changes that reach it. Pure functions over values.
+//! Plans the desired state in Kubernetes, and the changes that reach it. `planner.rs` has the state, and decides
+//! which Service is next; `service.rs` plans one Service.
 //!
 //! ```text
 //!   znodes ──read, admit──▶ Registry ──sources──▶ claims by Service name ─┐
@@ -9,10 +10,12 @@ mod backoff;
 mod caveat;
 mod change;
 mod claims;
+mod cluster;
 mod config;
 mod departures;
 mod dubbo_rules;
 mod election;
+mod event;
 mod guard;
 mod holder;
 mod keys;
@@ -23,7 +26,9 @@ mod naming;
 mod pace;
 mod pack;
 mod place;
+mod planner;
 mod ports;
+mod problem;
 mod reason;
 mod registry;
 mod resolved;
@@ -33,21 +38,27 @@ mod service;
 mod shape;
 mod slices;
 mod state;
+mod status;
 mod takeover;
 #[cfg(test)]
 mod tests;
 
 pub use backoff::{Admitted, Backoff, ProblemKind, WriteError, WriteFailure};
 pub use caveat::{Caveat, CaveatKind};
+pub use cluster::{Cluster, endpoints_namespaces};
 pub use departures::{Departures, have_most_hosts_vanished};
 pub use dubbo_rules::{DUBBO_MAPPING, DUBBO_RULES, DubboRules};
+pub use event::{Backup, CachedService, ClusterEvent, ObjectEvent, RegistryEvent, WatchedObject};
 pub use guard::{Guard, HoldCause, ImportHold, Protection};
 pub use loss::{Endpoint, Endpoints, Evidence, Kept, Loss, written};
+pub use planner::ImportPlanner;
+pub use problem::service_reference;
 pub use resolved::Lookup;
 pub use restore::{has_registered_since, revived};
 pub use room::Room;
 pub use service::plan_keeping;
 pub use shape::{APP_PROTOCOL, HEADLESS, app_protocol, headless_caveat};
+pub use status::{ImportStatus, Obstacle};
 pub use takeover::IMPORT_ANNOTATION;
 
 pub use change::{Change, ServiceWanted, SliceWanted};

@@ -1,43 +1,40 @@
-//! Decides what the importer writes, and when. It has no client, task or clock: `controller.rs` is the shell around it.
+//! Decides what the importer writes, and when. `import/controller.rs` in `bridge-controllers` does the I/O.
+
+mod guard;
+mod queue;
+mod refusals;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use zk_wire::ids::SessionId;
-use zoobridge_core::guard::DEFAULT_HOLD;
-use zoobridge_core::import::{
-    Admitted, Backoff, Caveat, Change, Claims, Denied, Finding, Import, Kept, Lookup, Plan, PlanContext,
-    Reason, Refused, Registry, Room, ServiceThere, Source, State, WriteError, WriteFailure, headless_caveat,
-    plan_keeping,
-};
-use zoobridge_core::model::{HostName, ServiceKey, ZnodePath};
-use zoobridge_core::problem::Problem;
-use zoobridge_io::metrics::GaugeBy;
 
-use super::cluster::{Cluster, Observation};
-use super::guard::Guarding;
-use super::metrics::{ImportStatus, Obstacle};
-use super::objects::ImportOwner;
-use super::queue::ImportQueue;
-use super::refusals::Refusals;
-use super::report::warning;
-use super::watch::RegistryEvent;
-use super::write::Answer;
-use crate::report::{Direction, ReportMetrics};
+use self::guard::Guarding;
+use self::queue::ImportQueue;
+use self::refusals::Refusals;
+use super::problem::{LOG_TARGET, warning};
+use super::{
+    Admitted, Backoff, Caveat, Change, Claims, Cluster, ClusterEvent, Denied, Finding, Import, ImportStatus,
+    Kept, Lookup, Obstacle, Plan, PlanContext, Reason, Refused, Registry, RegistryEvent, Room, ServiceThere,
+    Source, State, WriteError, WriteFailure, headless_caveat, plan_keeping,
+};
+use crate::guard::DEFAULT_HOLD;
+use crate::model::{HostName, ServiceKey, ZnodePath};
+use crate::problem::Problem;
 
 /// Whether a leaf came from Kubernetes, by its path and its session.
-pub(super) type IsOurs = Box<dyn Fn(&ZnodePath, SessionId) -> bool + Send + Sync>;
+type IsOurs = Box<dyn Fn(&ZnodePath, SessionId) -> bool + Send + Sync>;
 
 /// The whole state of an importer.
-pub(super) struct Planner {
-    metrics: ReportMetrics,
+pub struct ImportPlanner {
     /// The time since the importer started.
-    pub(super) now: Duration,
+    now: Duration,
     /// `None` until this process leads.
     is_ours: Option<IsOurs>,
-    pub(super) registries: Vec<Registry>,
-    pub(super) claims: Claims,
-    pub(super) cluster: Cluster,
+    registries: Vec<Registry>,
+    claims: Claims,
+    cluster: Cluster,
     queue: ImportQueue,
     backoff: Backoff,
     /// Services with a change that waits for its backoff.
@@ -58,22 +55,16 @@ pub(super) struct Planner {
     resolved: BTreeSet<(usize, ZnodePath)>,
     /// Whether a Service has been deleted, whose virtual address may be that of a refused instance.
     has_freed_address: bool,
-    pub(super) guarding: Guarding,
+    guarding: Guarding,
 }
 
-impl Planner {
-    /// A planner that has read nothing yet. `refused` counts the refusals.
-    pub(super) fn new(
-        owner: ImportOwner,
-        imports: Vec<Import>,
-        metrics: ReportMetrics,
-        refused: GaugeBy<Obstacle>,
-    ) -> Self {
-        Planner {
-            metrics,
+impl ImportPlanner {
+    /// A planner that has read nothing yet. `elsewhere` has the imports of other ensembles, and whether they have `join` set.
+    pub fn new(imports: Vec<Import>, elsewhere: Arc<BTreeMap<String, bool>>) -> Self {
+        ImportPlanner {
             now: Duration::ZERO,
             is_ours: None,
-            cluster: Cluster::new(owner, &imports),
+            cluster: Cluster::new(elsewhere, &imports),
             queue: ImportQueue::new(&imports),
             guarding: Guarding::new(imports.iter().map(|import| import.name.clone()), DEFAULT_HOLD),
             registries: imports.into_iter().map(Registry::new).collect(),
@@ -84,7 +75,7 @@ impl Planner {
             write_times: BTreeMap::new(),
             room: Room::default(),
             creating: BTreeMap::new(),
-            refusals: Refusals::new(refused),
+            refusals: Refusals::new(),
             refused_pods: BTreeMap::new(),
             is_stale: false,
             has_new_names: false,
@@ -94,40 +85,41 @@ impl Planner {
     }
 
     /// Sets the time. Services whose deadline has passed are planned again.
-    pub(super) fn at(&mut self, now: Duration) {
+    pub fn at(&mut self, now: Duration) {
         self.now = now;
         let due = self.queue.at(now);
         self.push_all(due);
     }
 
     /// When the time must be set again.
-    pub(super) fn deadline(&self) -> Option<Duration> {
+    pub fn deadline(&self) -> Option<Duration> {
         self.queue.deadline().into_iter().chain(self.guarding.deadline(self.now)).min()
     }
 
     /// Whether the responses to writes suggest that the cluster cache is stale. Reading resets the flag.
-    pub(super) fn wants_to_list(&mut self) -> bool {
+    pub fn wants_to_list(&mut self) -> bool {
         self.backoff.take_cache_suspicion()
     }
 
     /// Whether a list of the cluster is in progress.
-    pub(super) fn is_listing(&self) -> bool {
+    pub fn is_listing(&self) -> bool {
         self.cluster.is_listing()
     }
 
     /// Blocks writes until the cluster has been relisted.
-    pub(super) fn await_lists(&mut self) {
+    pub fn await_lists(&mut self) {
         self.cluster.invalidate();
     }
 
     /// This process leads from now on. Everything is planned again.
-    pub(super) fn lead(&mut self, is_ours: IsOurs) {
+    pub fn lead(&mut self, is_ours: IsOurs) {
         self.is_ours = Some(is_ours);
         self.plan_everything();
     }
 
-    /// Processes a report of the watcher.
-    pub(super) fn handle(&mut self, event: RegistryEvent) {
+    /// Processes a report of the watcher. Returns the number of changes that only an audit has found.
+    pub fn handle(&mut self, event: RegistryEvent) -> usize {
+        let mut missed = 0;
         match event {
             RegistryEvent::Disconnected => self.is_stale = true,
             RegistryEvent::Complete => self.is_stale = false,
@@ -148,12 +140,13 @@ impl Planner {
                             .next()
                             .is_some_and(|path| path.starts_with(&below));
                     if was_known && !was_notified {
-                        self.metrics.audit_found(Direction::Reverse);
-                        tracing::warn!(import, %directory, "the audit found a change that no watch had reported");
+                        missed += 1;
+                        tracing::warn!(target: LOG_TARGET, import, %directory, "the audit found a change that no watch had reported");
                     }
                 }
             }
         }
+        missed
     }
 
     /// Changes each registry, and plans the Services of the directories that `update` returns.
@@ -170,7 +163,7 @@ impl Planner {
     }
 
     /// How a Service may differ from what its users expect.
-    pub(super) fn caveats(&self, key: &ServiceKey, service: Option<&ServiceThere>) -> Vec<Caveat> {
+    pub fn caveats(&self, key: &ServiceKey, service: Option<&ServiceThere>) -> Vec<Caveat> {
         let Some(is_ours) = &self.is_ours else { return Vec::new() };
         let there = match service {
             Some(ServiceThere::Foreign(_)) => return Vec::new(),
@@ -190,7 +183,7 @@ impl Planner {
     }
 
     /// Processes the result of a DNS lookup.
-    pub(super) fn looked_up(&mut self, name: &HostName, lookup: &Lookup) {
+    pub fn looked_up(&mut self, name: &HostName, lookup: &Lookup) {
         for index in 0..self.registries.len() {
             let changed = self.registries[index].looked_up(name, lookup);
             self.resolved.extend(changed.into_iter().map(|directory| (index, directory)));
@@ -198,15 +191,15 @@ impl Planner {
     }
 
     /// The hosts to look up, if they have changed since the last call.
-    pub(super) fn wanted_names(&mut self) -> Option<BTreeSet<HostName>> {
+    pub fn wanted_names(&mut self) -> Option<BTreeSet<HostName>> {
         let has_changed = std::mem::take(&mut self.has_new_names);
         has_changed.then(|| self.registries.iter_mut().flat_map(Registry::wanted_names).collect())
     }
 
     /// Processes an observation of the cluster.
-    pub(super) fn observed(&mut self, observation: Observation) {
+    pub fn observed(&mut self, event: ClusterEvent) {
         let was_synced = self.cluster.is_synced();
-        let changed = self.cluster.observe(observation);
+        let changed = self.cluster.observe(event);
         self.changed(changed);
         if !was_synced && self.cluster.is_synced() {
             self.plan_everything();
@@ -216,9 +209,9 @@ impl Planner {
         }
     }
 
-    /// The next Service to write, with its changes. They must be applied in order, and then [`Planner::written`] must
+    /// The next Service to write, with its changes. They must be applied in order, and then [`ImportPlanner::written`] must
     /// be called.
-    pub(super) fn next(&mut self) -> Option<(ServiceKey, Vec<Change>)> {
+    pub fn next_write(&mut self) -> Option<(ServiceKey, Vec<Change>)> {
         if self.is_ours.is_none() || !self.cluster.is_synced() {
             return None;
         }
@@ -233,7 +226,7 @@ impl Planner {
             let event_time = self.event_times.remove(&key);
             if !changes.is_empty() {
                 self.queue.start(&key, self.import_of(&key), changes.len());
-                tracing::debug!(service = %key, changes = changes.len(), "writing");
+                tracing::debug!(target: LOG_TARGET, service = %key, changes = changes.len(), "writing");
                 self.write_times.extend(event_time.map(|time| (key.clone(), time)));
                 return Some((key, changes));
             }
@@ -241,17 +234,18 @@ impl Planner {
     }
 
     /// Processes the responses to the changes of a Service, and the error of the next change. If the change from an
-    /// event is now visible to pods, returns when that event arrived.
-    pub(super) fn written(
+    /// event is now visible to pods, returns when that event arrived. The response to a deletion is `None`.
+    pub fn written(
         &mut self,
         key: ServiceKey,
-        written: Vec<Answer>,
+        written: Vec<Option<ClusterEvent>>,
         error: Option<WriteError>,
     ) -> Option<Duration> {
         self.queue.finish(&key);
         let mut event_time = self.write_times.remove(&key);
         // The endpoints of a new Service are written after it.
-        let is_whole = error.is_none() && written.iter().any(|answer| !matches!(answer, Answer::Service(_)));
+        let is_whole =
+            error.is_none() && written.iter().any(|answer| !matches!(answer, Some(ClusterEvent::Service(_))));
         if let Some(time) = event_time.take_if(|_| !is_whole) {
             self.event_times.insert(key.clone(), time);
         }
@@ -259,7 +253,7 @@ impl Planner {
             self.room.changed();
         }
         let failures = self.backoff.answered(&key, written.len(), error.as_ref(), self.now);
-        for written in written {
+        for written in written.into_iter().flatten() {
             let changed = self.cluster.answered(written);
             self.changed(changed);
         }
@@ -271,51 +265,64 @@ impl Planner {
             None => {}
             // A conflict means that our watch lags slightly. Only repeated conflicts are worth a warning.
             Some(error @ WriteError::Conflict(_)) if failures < 3 => {
-                tracing::debug!(service = %key, "replanning: {error}");
+                tracing::debug!(target: LOG_TARGET, service = %key, "replanning: {error}");
             }
-            Some(error) => tracing::warn!(service = %key, failures, "cannot write, retrying: {error}"),
+            Some(error) => {
+                tracing::warn!(target: LOG_TARGET, service = %key, failures, "cannot write, retrying: {error}")
+            }
         }
         event_time
     }
 
     /// For a dry run, in which no time passes: nothing is held, and refusals are not logged.
-    pub(super) fn use_for_dry_run(&mut self) {
+    pub fn use_for_dry_run(&mut self) {
         self.guarding.hold_for = Duration::ZERO;
         self.refusals.is_quiet = true;
     }
 
-    pub(super) fn registries(&self) -> &[Registry] {
+    /// Sets `deletionGuard.holdFor`.
+    pub fn set_hold_for(&mut self, hold_for: Duration) {
+        self.guarding.hold_for = hold_for;
+    }
+
+    /// What is known of the cluster.
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// What is known of the registry of each import.
+    pub fn registries(&self) -> &[Registry] {
         &self.registries
     }
 
     /// All Services that something is registered for, or that we have created.
-    pub(super) fn keys(&self) -> BTreeSet<ServiceKey> {
+    pub fn keys(&self) -> BTreeSet<ServiceKey> {
         self.cluster.ours().into_iter().chain(self.claims.wanted().cloned()).collect()
     }
 
     /// The import and the registered service with the first claim on a Service of this name.
-    pub(super) fn claimed(&self, key: &ServiceKey) -> Option<(String, Source)> {
+    pub fn claimed(&self, key: &ServiceKey) -> Option<(String, Source)> {
         let (claim, _) = self.claims.first(key)?;
         Some((self.registries[claim.import].import().name.clone(), claim.source.clone()))
     }
 
     /// The refusals in the last plan of a Service.
-    pub(super) fn refused(&self, key: &ServiceKey) -> BTreeSet<Refused> {
+    pub fn refused(&self, key: &ServiceKey) -> BTreeSet<Refused> {
         self.refusals.of_plan(key)
     }
 
     /// The objects under a Service's name, as far as they are known.
-    pub(super) fn state(&self, key: &ServiceKey) -> State {
+    pub fn state(&self, key: &ServiceKey) -> State {
         self.cluster.state(key)
     }
 
     /// The number of Services that are being written.
-    pub(super) fn in_flight(&self) -> usize {
+    pub fn in_flight(&self) -> usize {
         self.queue.in_flight()
     }
 
     /// The Services whose warnings may have changed since the last call, each with its new ones and all current ones.
-    pub(super) fn warnings(&mut self) -> Vec<(ServiceKey, Vec<Problem>, Vec<Problem>)> {
+    pub fn warnings(&mut self) -> Vec<(ServiceKey, Vec<Problem>, Vec<Problem>)> {
         let changed = self.refusals.take_warnings().into_iter().map(|(key, new)| {
             let all = self.refusals.current(&key, self.cluster.state(&key).service.as_ref());
             (key, new, all)
@@ -324,11 +331,17 @@ impl Planner {
     }
 
     /// The Services whose writes have started or stopped failing since the last call.
-    pub(super) fn problems(&mut self) -> BTreeMap<ServiceKey, Option<WriteFailure>> {
+    pub fn problems(&mut self) -> BTreeMap<ServiceKey, Option<WriteFailure>> {
         self.refusals.take_problems()
     }
 
-    pub(super) fn status(&self) -> ImportStatus {
+    /// The numbers of refusals, failing writes and caveats that may have changed since the last call.
+    pub fn take_counts(&mut self) -> Vec<(Obstacle, usize)> {
+        self.refusals.take_counts()
+    }
+
+    /// What the importer is doing.
+    pub fn status(&self) -> ImportStatus {
         ImportStatus {
             leading: self.is_ours.is_some(),
             known: self.cluster.is_synced() && self.registries.iter().all(Registry::is_known),
@@ -342,12 +355,12 @@ impl Planner {
         }
     }
 
-    pub(super) fn push_all(&mut self, keys: impl IntoIterator<Item = ServiceKey>) {
+    fn push_all(&mut self, keys: impl IntoIterator<Item = ServiceKey>) {
         keys.into_iter().for_each(|key| self.push(key));
     }
 
     /// Plans a Service again. Those that have instances and no endpoints come first.
-    pub(super) fn push(&mut self, key: ServiceKey) {
+    fn push(&mut self, key: ServiceKey) {
         let is_urgent = self.claims.first(&key).is_some() && !self.cluster.has_endpoints(&key);
         let import = self.import_of(&key);
         self.queue.push(key, import, is_urgent);
@@ -372,7 +385,7 @@ impl Planner {
         }
     }
 
-    pub(super) fn position(&self, import: &str) -> Option<usize> {
+    fn position(&self, import: &str) -> Option<usize> {
         self.registries.iter().position(|registry| registry.import().name == import)
     }
 
@@ -395,18 +408,13 @@ impl Planner {
         self.claim(index, &changed, event_time);
         if !was_known && self.registries[index].is_known() {
             let import = &self.registries[index].import().name;
-            tracing::info!(import, "read the whole registry");
+            tracing::info!(target: LOG_TARGET, import, "read the whole registry");
             self.plan_everything();
         }
         changed
     }
 
-    pub(super) fn claim(
-        &mut self,
-        index: usize,
-        directories: &BTreeSet<ZnodePath>,
-        event_time: Option<Duration>,
-    ) {
+    fn claim(&mut self, index: usize, directories: &BTreeSet<ZnodePath>, event_time: Option<Duration>) {
         let Some(is_ours) = &self.is_ours else { return };
         let is_ignored = |path: &ZnodePath, session| {
             is_ours(path, session) || self.guarding.revived.get(path) == Some(&session)
@@ -463,7 +471,7 @@ impl Planner {
     }
 
     /// The instances that are not imported, each with the position of its import.
-    pub(super) fn refused_instances(&self) -> impl Iterator<Item = (usize, &ZnodePath, &Denied)> {
+    pub fn refused_instances(&self) -> impl Iterator<Item = (usize, &ZnodePath, &Denied)> {
         self.refusals.each_instance()
     }
 

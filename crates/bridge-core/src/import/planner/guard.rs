@@ -5,14 +5,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use zk_wire::ids::{SessionId, Zxid};
-use zoobridge_core::import::{
-    Departures, Endpoints, Evidence, Guard, HoldCause, ImportHold, Kept, Loss, Protection, Registry, State,
-    has_registered_since, have_most_hosts_vanished, revived, written,
-};
-use zoobridge_core::model::{ServiceKey, ZnodePath};
 
-use super::planner::Planner;
-use super::watch::Backup;
+use super::ImportPlanner;
+use crate::import::{
+    Backup, Departures, Endpoints, Evidence, Guard, HoldCause, ImportHold, Kept, Loss, Protection, Registry,
+    State, has_registered_since, have_most_hosts_vanished, revived, written,
+};
+use crate::model::{ServiceKey, ZnodePath};
 
 /// The removal of an import with up to this many endpoints is not held.
 const SMALL_IMPORT: usize = 50;
@@ -71,7 +70,7 @@ impl Guarding {
         self.lost.entry(index).and_modify(|loss| loss.is_read = true);
     }
 
-    /// When [`Planner::guard`] has work to do without any event.
+    /// When [`ImportPlanner::guard`] has work to do without any event.
     pub(super) fn deadline(&self, now: Duration) -> Option<Duration> {
         let count = (!self.emptied.is_empty()).then_some(self.next_count);
         let expiry = (!self.revived.is_empty()).then_some(self.revived_until);
@@ -79,15 +78,15 @@ impl Guarding {
     }
 }
 
-impl Planner {
+impl ImportPlanner {
     /// Continues a hold of the previous leader. Call it before the registries are read.
-    pub(super) fn inherit(&mut self, import: String, remaining: Duration) {
+    pub fn inherit(&mut self, import: String, remaining: Duration) {
         let until = self.now + remaining.min(self.hold_for(&import));
         self.guarding.reviews.insert(import, Some(until));
     }
 
     /// An operator has confirmed the deletions that an import holds.
-    pub(super) fn confirm(&mut self, import: &str) {
+    pub fn confirm(&mut self, import: &str) {
         if let Some(Some(until)) = self.guarding.reviews.get_mut(import) {
             *until = Duration::ZERO;
         }
@@ -98,7 +97,7 @@ impl Planner {
     }
 
     /// The imports whose hold has begun, changed or ended since the last call.
-    pub(super) fn holds(&mut self) -> Vec<(String, Option<ImportHold>)> {
+    pub fn holds(&mut self) -> Vec<(String, Option<ImportHold>)> {
         self.guarding.guard.take_changes()
     }
 

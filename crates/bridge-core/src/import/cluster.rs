@@ -1,38 +1,18 @@
 //! A cache of the cluster's state: all Services, and the EndpointSlices and `Endpoints` that we have written.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::fmt::Debug;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use futures::stream::BoxStream;
-use futures::{Stream, StreamExt};
-use k8s_openapi::api::core::v1::{Endpoints, Service};
-use k8s_openapi::api::discovery::v1::EndpointSlice;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::runtime::watcher;
-use kube::{Api, Client, ResourceExt};
-use zoobridge_core::import::{
-    EndpointsThere, IMPORT_ANNOTATION, Import, OurService, Ports, ServiceThere, SliceThere, State, Version,
-};
-use zoobridge_core::model::{ServiceKey, ZnodePath};
-use zoobridge_io::kubernetes::decode::{MANAGED_BY, OUR_SLICES};
-use zoobridge_io::kubernetes::watch::watch;
-
-use super::objects::{ImportOwner, has_selector, ports, version};
-use super::write::Answer;
-
-/// An event of a watch. Those of `Endpoints` name the watched namespace.
-#[allow(clippy::large_enum_variant)] // As in kube's own events, which are moved and not stored.
-pub(super) enum Observation {
-    Service(watcher::Event<Service>),
-    Slice(watcher::Event<EndpointSlice>),
-    Endpoints(String, watcher::Event<Endpoints>),
-}
+use super::config::Import;
+use super::event::{CachedService, ClusterEvent, ObjectEvent, WatchedObject};
+use super::state::{EndpointsThere, OurService, ServiceThere, SliceThere, State, Version};
+use crate::model::{ServiceKey, ZnodePath};
 
 /// The state of the cluster, as far as the watches have reported it.
-pub(super) struct Cluster {
-    owner: ImportOwner,
+pub struct Cluster {
+    /// The imports of other ensembles, and whether they have `join` set.
+    elsewhere: Arc<BTreeMap<String, bool>>,
     services: Cache<CachedService>,
     imported: ImportedIndex,
     virtual_ips: VirtualIps,
@@ -41,17 +21,6 @@ pub(super) struct Cluster {
     /// The number of endpoints in our slices.
     members: usize,
     endpoints: BTreeMap<String, Cache<EndpointsThere>>,
-}
-
-/// A Service, and what is needed to add endpoints to it if it is not ours.
-#[derive(Clone, PartialEq)]
-struct CachedService {
-    there: ServiceThere,
-    ports: Ports,
-    /// The import that its annotation names.
-    asks_for: Option<String>,
-    has_selector: bool,
-    is_terminating: bool,
 }
 
 /// The Services that we have written.
@@ -89,39 +58,27 @@ impl<T> Default for Cache<T> {
     }
 }
 
-/// Starts the watches, which never end. `Endpoints` are watched only in namespaces whose imports write them.
-pub(super) fn observations(
-    client: &Client,
-    imports: &[Import],
-) -> impl Stream<Item = Observation> + Send + use<> {
-    let config = watcher::Config::default();
-    let services = watch(Api::<Service>::all(client.clone()), config.clone(), None).map(Observation::Service);
-    let ours = config.clone().labels(&format!("{MANAGED_BY}={OUR_SLICES}"));
-    let slices = watch(Api::<EndpointSlice>::all(client.clone()), ours, None).map(Observation::Slice);
-    let mut streams: Vec<BoxStream<'static, Observation>> = vec![services.boxed(), slices.boxed()];
-    for namespace in namespaces(imports) {
-        let watched = watch(Api::<Endpoints>::namespaced(client.clone(), &namespace), config.clone(), None);
-        streams.push(watched.map(move |event| Observation::Endpoints(namespace.clone(), event)).boxed());
-    }
-    futures::stream::select_all(streams)
-}
-
-fn namespaces(imports: &[Import]) -> BTreeSet<String> {
+/// The namespaces in which imports write `Endpoints`.
+pub fn endpoints_namespaces(imports: &[Import]) -> BTreeSet<String> {
     let imports = imports.iter().filter(|import| import.endpoints);
     imports.filter_map(|import| import.namespace.fixed()).map(str::to_owned).collect()
 }
 
 impl Cluster {
-    pub(super) fn new(owner: ImportOwner, imports: &[Import]) -> Self {
+    /// An empty cache. `elsewhere` has the imports of other ensembles, and whether they have `join` set.
+    pub fn new(elsewhere: Arc<BTreeMap<String, bool>>, imports: &[Import]) -> Self {
         Cluster {
-            owner,
+            elsewhere,
             services: Cache::default(),
             imported: ImportedIndex::default(),
             virtual_ips: VirtualIps::default(),
             slices: Cache::default(),
             by_service: BTreeMap::new(),
             members: 0,
-            endpoints: namespaces(imports).into_iter().map(|name| (name, Cache::default())).collect(),
+            endpoints: endpoints_namespaces(imports)
+                .into_iter()
+                .map(|name| (name, Cache::default()))
+                .collect(),
         }
     }
 
@@ -146,38 +103,29 @@ impl Cluster {
     }
 
     /// Processes an observation. Returns the Services that may have changed.
-    pub(super) fn observe(&mut self, observation: Observation) -> BTreeSet<ServiceKey> {
-        self.update(observation, false)
+    pub fn observe(&mut self, event: ClusterEvent) -> BTreeSet<ServiceKey> {
+        self.update(event, false)
     }
 
-    fn update(&mut self, observation: Observation, is_answer: bool) -> BTreeSet<ServiceKey> {
-        let owner = self.owner.clone();
-        match observation {
-            Observation::Service(event) => {
+    fn update(&mut self, event: ClusterEvent, is_answer: bool) -> BTreeSet<ServiceKey> {
+        match event {
+            ClusterEvent::Service(event) => {
                 if !is_answer {
                     self.virtual_ips.observe(&event);
                 }
-                let changed = self.services.observe(event, is_answer, |object| {
-                    Some(CachedService {
-                        there: owner.service(object),
-                        ports: ports(object),
-                        asks_for: object.annotations().get(IMPORT_ANNOTATION).cloned(),
-                        has_selector: has_selector(object),
-                        is_terminating: object.metadata.deletion_timestamp.is_some(),
-                    })
-                });
+                let changed = self.services.observe(event, is_answer);
                 for (name, before) in &changed {
                     let now = self.services.get(name).map(|now| &now.there);
                     self.imported.change(name, before.as_ref().map(|before| &before.there), now);
                 }
                 names(changed)
             }
-            Observation::Slice(event) => {
-                let changed = self.slices.observe(event, is_answer, |object| owner.slice(object));
+            ClusterEvent::Slice(event) => {
+                let changed = self.slices.observe(event, is_answer);
                 self.index(changed)
             }
-            Observation::Endpoints(namespace, event) => match self.endpoints.get_mut(&namespace) {
-                Some(cache) => names(cache.observe(event, is_answer, |object| Some(owner.endpoints(object)))),
+            ClusterEvent::Endpoints(namespace, event) => match self.endpoints.get_mut(&namespace) {
+                Some(cache) => names(cache.observe(event, is_answer)),
                 None => BTreeSet::new(),
             },
         }
@@ -203,20 +151,12 @@ impl Cluster {
     }
 
     /// Processes the response to one of our own writes. The watch reports the same later.
-    pub(super) fn answered(&mut self, answer: Answer) -> BTreeSet<ServiceKey> {
-        let observation = match answer {
-            Answer::Service(object) => Observation::Service(watcher::Event::Apply(*object)),
-            Answer::Slice(object) => Observation::Slice(watcher::Event::Apply(*object)),
-            Answer::Endpoints(object) => {
-                Observation::Endpoints(object.namespace().unwrap_or_default(), watcher::Event::Apply(*object))
-            }
-            Answer::Gone => return BTreeSet::new(),
-        };
-        self.update(observation, true)
+    pub fn answered(&mut self, event: ClusterEvent) -> BTreeSet<ServiceKey> {
+        self.update(event, true)
     }
 
     /// All objects under a Service's name.
-    pub(super) fn state(&self, key: &ServiceKey) -> State {
+    pub fn state(&self, key: &ServiceKey) -> State {
         let names = self.by_service.get(key).into_iter().flatten();
         let slices = names.filter_map(|name| {
             let (_, slice) = self.slices.get(name)?;
@@ -231,24 +171,26 @@ impl Cluster {
     }
 
     /// A foreign Service counts as released if it owns one of our slices, or asks for an import.
-    pub(super) fn service(&self, key: &ServiceKey) -> Option<ServiceThere> {
-        let CachedService { there, ports, asks_for, has_selector, is_terminating } =
+    pub fn service(&self, key: &ServiceKey) -> Option<ServiceThere> {
+        let CachedService { there, ports, requested_import, has_selector, is_terminating, .. } =
             self.services.get(key)?;
         let ServiceThere::Foreign(version) = there else { return Some(there.clone()) };
         let mut slices =
             self.by_service.get(key).into_iter().flatten().filter_map(|name| self.slices.get(name));
-        if asks_for.is_none() && !slices.any(|(_, slice)| slice.service_uid.as_ref() == Some(&version.uid)) {
+        if requested_import.is_none()
+            && !slices.any(|(_, slice)| slice.service_uid.as_ref() == Some(&version.uid))
+        {
             return Some(there.clone());
         }
         Some(ServiceThere::Elsewhere(OurService {
             has_selector: *has_selector,
             is_terminating: *is_terminating,
-            ..OurService::released(version.clone(), ports.clone(), asks_for.clone())
+            ..OurService::released(version.clone(), ports.clone(), requested_import.clone())
         }))
     }
 
     /// Whether a Service of this name has a selector.
-    pub(super) fn has_selector(&self, key: &ServiceKey) -> bool {
+    pub fn has_selector(&self, key: &ServiceKey) -> bool {
         self.services.get(key).is_some_and(|service| service.has_selector)
     }
 
@@ -285,7 +227,7 @@ impl Cluster {
 
     /// Whether an import of another ensemble has `join` set; `None` if no other ensemble has such an import.
     pub(super) fn joins_elsewhere(&self, import: &str) -> Option<bool> {
-        self.owner.elsewhere.get(import).copied()
+        self.elsewhere.get(import).copied()
     }
 
     /// The Services that we import from this directory.
@@ -299,7 +241,7 @@ impl Cluster {
     }
 
     /// Whether this is the virtual address of any Service.
-    pub(super) fn is_virtual(&self, ip: IpAddr) -> bool {
+    pub fn is_virtual(&self, ip: IpAddr) -> bool {
         self.virtual_ips.addresses.contains(&ip)
     }
 
@@ -370,28 +312,24 @@ fn names<T>(changed: Changed<T>) -> BTreeSet<ServiceKey> {
 impl VirtualIps {
     /// Keeps the addresses up to date. Services that were deleted during a gap of the watch are removed at the
     /// end of the next list.
-    fn observe(&mut self, event: &watcher::Event<Service>) {
+    fn observe(&mut self, event: &ObjectEvent<CachedService>) {
         match event {
-            watcher::Event::Init => self.by_service.clear(),
-            watcher::Event::InitApply(service) | watcher::Event::Apply(service) => {
-                let spec = service.spec.as_ref();
-                let ips = spec.and_then(|spec| spec.cluster_ips.as_ref()).into_iter().flatten();
-                // Headless Services have `None` here, which is not an address.
-                let ips: Vec<_> = ips.filter_map(|ip| ip.parse().ok()).collect();
+            ObjectEvent::Init => self.by_service.clear(),
+            ObjectEvent::InitApply(service) | ObjectEvent::Apply(service) => {
+                let ips =
+                    service.content.as_ref().map(|content| content.cluster_ips.clone()).unwrap_or_default();
                 self.addresses.extend(&ips);
-                let (name, _) = named(&service.metadata);
-                let before = self.by_service.insert(name, ips.clone()).unwrap_or_default();
+                let before = self.by_service.insert(service.name.clone(), ips.clone()).unwrap_or_default();
                 for ip in before.iter().filter(|ip| !ips.contains(ip)) {
                     self.addresses.remove(ip);
                 }
             }
-            watcher::Event::Delete(service) => {
-                let (name, _) = named(&service.metadata);
-                for ip in self.by_service.remove(&name).unwrap_or_default() {
+            ObjectEvent::Delete(service) => {
+                for ip in self.by_service.remove(&service.name).unwrap_or_default() {
                     self.addresses.remove(&ip);
                 }
             }
-            watcher::Event::InitDone => {
+            ObjectEvent::InitDone => {
                 self.addresses = self.by_service.values().flatten().copied().collect();
             }
         }
@@ -403,42 +341,32 @@ impl<T: PartialEq + Clone> Cache<T> {
         self.objects.get(name).map(|(_, object)| object)
     }
 
-    /// Processes an event and returns the changed objects. Objects for which `read` returns `None` are ignored.
+    /// Processes an event and returns the changed objects. Objects without content are ignored.
     ///
     /// A list replaces everything that was known before it began, even newer versions: a restore of etcd rolls objects
     /// back.
-    fn observe<K>(
-        &mut self,
-        event: watcher::Event<K>,
-        is_answer: bool,
-        read: impl Fn(&K) -> Option<T>,
-    ) -> Changed<T>
-    where
-        K: kube::Resource<DynamicType = ()> + Debug,
-    {
+    fn observe(&mut self, event: ObjectEvent<T>, is_answer: bool) -> Changed<T> {
         match event {
-            watcher::Event::Init => {
+            ObjectEvent::Init => {
                 self.staged = Some(HashMap::new());
                 Vec::new()
             }
-            watcher::Event::InitApply(object) => {
-                let (name, version) = named(object.meta());
+            ObjectEvent::InitApply(WatchedObject { name, version, content }) => {
                 self.deleted.remove(&version.uid);
                 let staged = self.staged.get_or_insert_default();
                 if staged.get(&name).is_none_or(|(written, _)| !is_older(&version, written)) {
-                    match read(&object) {
+                    match content {
                         Some(object) => staged.insert(name, (version, object)),
                         None => staged.remove(&name),
                     };
                 }
                 Vec::new()
             }
-            watcher::Event::Apply(object) => {
-                let (name, version) = named(object.meta());
+            ObjectEvent::Apply(WatchedObject { name, version, content }) => {
                 if is_answer && self.deleted.contains(&version.uid) {
                     return Vec::new();
                 }
-                let now = read(&object).map(|object| (version.clone(), object));
+                let now = content.map(|object| (version.clone(), object));
                 if let Some((staged, now)) = self.staged.as_mut().zip(now.as_ref())
                     && staged.get(&name).is_none_or(|(listed, _)| !is_older(&version, listed))
                 {
@@ -459,16 +387,16 @@ impl<T: PartialEq + Clone> Cache<T> {
                 };
                 vec![(name, before.map(|(_, object)| object))]
             }
-            watcher::Event::Delete(object) => {
-                let (name, version) = named(object.meta());
+            ObjectEvent::Delete(WatchedObject { name, version, .. }) => {
                 self.deleted.insert(version.uid.clone());
                 if let Some(staged) = &mut self.staged {
                     staged.remove(&name);
                     return Vec::new();
                 }
                 // A new object may have the same name already.
-                let is_it = self.objects.get(&name).is_some_and(|(known, _)| known.uid == version.uid);
-                let before = match is_it {
+                let is_same_object =
+                    self.objects.get(&name).is_some_and(|(known, _)| known.uid == version.uid);
+                let before = match is_same_object {
                     true => self.objects.remove(&name),
                     false => self.objects.get(&name).cloned(),
                 };
@@ -476,7 +404,7 @@ impl<T: PartialEq + Clone> Cache<T> {
                 // flight.
                 vec![(name, before.map(|(_, object)| object))]
             }
-            watcher::Event::InitDone => {
+            ObjectEvent::InitDone => {
                 let now = self.staged.take().unwrap_or_default();
                 let live_uids: HashSet<_> = now.values().map(|(version, _)| &version.uid).collect();
                 let uids = self.objects.values().map(|(version, _)| version.uid.clone());
@@ -497,121 +425,8 @@ impl<T: PartialEq + Clone> Cache<T> {
     }
 }
 
-fn named(metadata: &ObjectMeta) -> (ServiceKey, Version) {
-    let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    (ServiceKey::new(&text(&metadata.namespace), &text(&metadata.name)), version(metadata))
-}
-
 /// Compares two versions of the same object. Resource versions are increasing numbers.
 fn is_older(version: &Version, than: &Version) -> bool {
     let number = |version: &Version| version.resource_version.parse::<u64>().ok();
     version.uid == than.uid && number(version) < number(than)
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-
-    use super::*;
-
-    fn cluster() -> Cluster {
-        let owner = ImportOwner {
-            cluster: "c".to_owned(),
-            lease: "n/zoobridge".to_owned(),
-            elsewhere: Arc::default(),
-        };
-        let mut cluster = Cluster::new(owner, &[]);
-        for event in [watcher::Event::Init, watcher::Event::InitDone] {
-            cluster.observe(Observation::Service(event));
-        }
-        for event in [watcher::Event::Init, watcher::Event::InitDone] {
-            cluster.observe(Observation::Slice(event));
-        }
-        cluster
-    }
-
-    fn slice(version: u32, ip: &str) -> EndpointSlice {
-        let metadata = json!({
-            "name": "orders-0", "namespace": "n", "uid": "u", "resourceVersion": version.to_string(),
-            "labels": {"kubernetes.io/service-name": "orders", MANAGED_BY: OUR_SLICES, "zoobridge.io/cluster": "c"},
-            "annotations": {"zoobridge.io/lease": "n/zoobridge"},
-        });
-        let endpoints = json!([{"addresses": [ip], "conditions": {"ready": true}}]);
-        read(
-            json!({"metadata": metadata, "addressType": "IPv4", "ports": [{"port": 80}], "endpoints": endpoints}),
-        )
-    }
-
-    fn read<T: serde::de::DeserializeOwned>(object: Value) -> T {
-        serde_json::from_value(object).unwrap()
-    }
-
-    fn ips(cluster: &Cluster) -> Vec<String> {
-        let slices = cluster.state(&ServiceKey::new("n", "orders")).slices;
-        let members = slices.values().flat_map(|slice| slice.members.iter().flatten());
-        members.map(|(ip, _)| ip.to_string()).collect()
-    }
-
-    /// Invariant (EndpointSlices): A stale watch event does not hide the bridge's own write.
-    #[test]
-    fn p24_a_stale_watch_event_does_not_hide_our_write() {
-        let mut cluster = cluster();
-        let apply = |slice| Observation::Slice(watcher::Event::Apply(slice));
-        cluster.observe(apply(slice(1, "10.0.0.1")));
-        // The response to our write arrives first, and then the watch reports an earlier state.
-        cluster.answered(Answer::Slice(slice(3, "10.0.0.3").into()));
-        assert!(cluster.observe(apply(slice(2, "10.0.0.2"))).is_empty());
-        assert_eq!(ips(&cluster), ["10.0.0.3"]);
-        // A list that began before the response must not hide it either.
-        cluster.observe(Observation::Slice(watcher::Event::Init));
-        cluster.answered(Answer::Slice(slice(3, "10.0.0.3").into()));
-        cluster.observe(Observation::Slice(watcher::Event::InitApply(slice(2, "10.0.0.2"))));
-        assert_eq!(ips(&cluster), ["10.0.0.3"]);
-        assert!(cluster.observe(Observation::Slice(watcher::Event::InitDone)).is_empty());
-        assert_eq!(ips(&cluster), ["10.0.0.3"]);
-        assert!(cluster.observe(apply(slice(3, "10.0.0.3"))).is_empty(), "our own write is not a change");
-        // A response must not bring back a deleted object.
-        cluster.observe(Observation::Slice(watcher::Event::Delete(slice(4, "10.0.0.3"))));
-        cluster.answered(Answer::Slice(slice(3, "10.0.0.3").into()));
-        assert_eq!(ips(&cluster), [""; 0]);
-    }
-
-    #[test]
-    fn a_list_replaces_newer_versions_and_brings_back_deleted_objects() {
-        let mut cluster = cluster();
-        let restore = |cluster: &mut Cluster| {
-            cluster.observe(Observation::Slice(watcher::Event::Init));
-            cluster.observe(Observation::Slice(watcher::Event::InitApply(slice(2, "10.0.0.2"))));
-            assert_eq!(cluster.observe(Observation::Slice(watcher::Event::InitDone)).len(), 1);
-            assert_eq!(ips(cluster), ["10.0.0.2"]);
-        };
-        cluster.answered(Answer::Slice(slice(3, "10.0.0.3").into()));
-        restore(&mut cluster);
-        cluster.observe(Observation::Slice(watcher::Event::Delete(slice(4, "10.0.0.2"))));
-        restore(&mut cluster);
-        // A slice leaves the watch when it loses its label, and returns with the same uid.
-        cluster.observe(Observation::Slice(watcher::Event::Delete(slice(5, "10.0.0.2"))));
-        cluster.observe(Observation::Slice(watcher::Event::Apply(slice(6, "10.0.0.6"))));
-        assert_eq!(ips(&cluster), ["10.0.0.6"]);
-    }
-
-    #[test]
-    fn the_addresses_of_all_services_are_known() {
-        let mut cluster = cluster();
-        let service = |name: &str, ips: Value| -> Service {
-            read(json!({"metadata": {"name": name, "namespace": "n"}, "spec": {"clusterIPs": ips}}))
-        };
-        let mut observe = |event| {
-            cluster.observe(Observation::Service(event));
-            ["10.96.0.1", "10.96.0.2", "fd00::1"].map(|ip| cluster.is_virtual(ip.parse().unwrap()))
-        };
-        let (a, b) = (service("a", json!(["10.96.0.1", "fd00::1"])), service("b", json!(["10.96.0.2"])));
-        assert_eq!(observe(watcher::Event::Apply(a.clone())), [true, false, true]);
-        assert_eq!(observe(watcher::Event::Apply(service("headless", json!(["None"])))), [true, false, true]);
-        assert_eq!(observe(watcher::Event::Apply(b.clone())), [true, true, true]);
-        assert_eq!(observe(watcher::Event::Apply(service("a", json!(["10.96.0.1"])))), [true, true, false]);
-        assert_eq!(observe(watcher::Event::Delete(b)), [true, false, false]);
-        assert_eq!(observe(watcher::Event::Init), [true, false, false]);
-        assert_eq!(observe(watcher::Event::InitDone), [false, false, false]);
-    }
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use zoobridge_core::import::{Import, Pace};
-use zoobridge_core::model::ServiceKey;
-use zoobridge_core::queue::{Deadlines, WorkQueue};
+use crate::import::{Import, Pace};
+use crate::model::ServiceKey;
+use crate::queue::{Deadlines, WorkQueue};
 
 /// The Services that are to be planned, now or later.
 pub(super) struct ImportQueue {

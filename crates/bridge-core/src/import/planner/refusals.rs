@@ -1,18 +1,18 @@
-//! Reports refusals in the log, in the metrics, and as warnings for Events.
+//! Logs and counts refusals, and converts them into problems.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zoobridge_core::format::{shortened, without_query};
-use zoobridge_core::import::{Caveat, Denied, Import, Reason, Refused, ServiceThere, WriteFailure};
-use zoobridge_core::model::{ServiceKey, ZnodePath};
-use zoobridge_core::problem::{Problem, group_by_reason};
-use zoobridge_io::metrics::{GaugeBy, Label};
+use crate::format::{shortened, without_query};
+use crate::import::problem::{LOG_TARGET, warning};
+use crate::import::{Caveat, Denied, Import, Obstacle, Reason, Refused, ServiceThere, WriteFailure};
+use crate::metric_label::Label;
+use crate::model::{ServiceKey, ZnodePath};
+use crate::problem::{Problem, group_by_reason};
 
-use super::metrics::Obstacle;
-use super::report::warning;
-
+#[derive(Default)]
 pub(super) struct Refusals {
-    gauge: GaugeBy<Obstacle>,
+    /// The kinds whose count may have changed since it was last taken.
+    recounted: BTreeSet<Obstacle>,
     /// The new warnings of each Service whose warnings may have changed.
     warnings: BTreeMap<ServiceKey, Vec<Problem>>,
     /// The refusals in the plan of each Service, and why its writes fail.
@@ -69,23 +69,14 @@ impl Group {
 const NAMED: usize = 10;
 
 impl Refusals {
-    /// Starts without refusals. From now on this is the only user of `gauge`.
-    pub(super) fn new(gauge: GaugeBy<Obstacle>) -> Self {
-        Obstacle::ALL.iter().for_each(|&reason| gauge.set(reason, 0));
-        Refusals {
-            gauge,
-            warnings: BTreeMap::new(),
-            denied: BTreeMap::new(),
-            planned: BTreeMap::new(),
-            caveats: BTreeMap::new(),
-            problems: BTreeMap::new(),
-            instances: BTreeMap::new(),
-            unlogged: Vec::new(),
-            unreported: BTreeMap::new(),
-            counts: BTreeMap::new(),
-            size: 0,
-            is_quiet: false,
-        }
+    /// Starts without refusals. The first counts have all kinds, to replace those of an earlier planner.
+    pub(super) fn new() -> Self {
+        Refusals { recounted: Obstacle::ALL.iter().copied().collect(), ..Refusals::default() }
+    }
+
+    pub(super) fn take_counts(&mut self) -> Vec<(Obstacle, usize)> {
+        let recounted = std::mem::take(&mut self.recounted).into_iter();
+        recounted.map(|obstacle| (obstacle, self.counts.get(&obstacle).copied().unwrap_or(0))).collect()
     }
 
     /// The Services whose warnings may have changed since the last call, each with its new ones.
@@ -193,7 +184,7 @@ impl Refusals {
             *self.counts.entry(Obstacle::Refusal(*reason)).or_default() += names.len();
             self.size += names.len();
         }
-        before.keys().chain(now.keys()).for_each(|(_, reason)| self.show(Obstacle::Refusal(*reason)));
+        self.recounted.extend(before.keys().chain(now.keys()).map(|(_, reason)| Obstacle::Refusal(*reason)));
         if !now.is_empty() {
             self.instances.insert(place, now);
         }
@@ -209,6 +200,7 @@ impl Refusals {
         }
         for (path, why) in unlogged.iter().take(NAMED) {
             tracing::warn!(
+                target: LOG_TARGET,
                 import,
                 path = shortened(without_query(path.as_str())),
                 "an instance is not imported: {why}"
@@ -216,7 +208,7 @@ impl Refusals {
         }
         let more = unlogged.len().saturating_sub(NAMED);
         if more > 0 {
-            tracing::warn!(import, more, "further instances are not imported");
+            tracing::warn!(target: LOG_TARGET, import, more, "further instances are not imported");
         }
     }
 
@@ -254,11 +246,11 @@ impl Refusals {
         };
         let (old, new) = (obstacles(&before, &former_problem), obstacles(&now, &problem));
         if new.is_empty() && !old.is_empty() {
-            tracing::info!(service = %key, "nothing is refused any more");
+            tracing::info!(target: LOG_TARGET, service = %key, "nothing is refused any more");
         }
         old.iter().for_each(|obstacle| *self.counts.entry(*obstacle).or_default() -= 1);
         new.iter().for_each(|obstacle| *self.counts.entry(*obstacle).or_default() += 1);
-        old.iter().chain(&new).collect::<BTreeSet<_>>().into_iter().for_each(|obstacle| self.show(*obstacle));
+        self.recounted.extend(old.iter().chain(&new));
         if !new.is_empty() {
             self.planned.insert(key.clone(), (now, problem));
         }
@@ -282,7 +274,7 @@ impl Refusals {
         }
         before.iter().for_each(|caveat| *self.counts.entry(Obstacle::Caveat(caveat.kind)).or_default() -= 1);
         now.iter().for_each(|caveat| *self.counts.entry(Obstacle::Caveat(caveat.kind)).or_default() += 1);
-        before.iter().chain(&now).for_each(|caveat| self.show(Obstacle::Caveat(caveat.kind)));
+        self.recounted.extend(before.iter().chain(&now).map(|caveat| Obstacle::Caveat(caveat.kind)));
         if !now.is_empty() {
             self.caveats.insert(key.clone(), now);
         }
@@ -294,10 +286,6 @@ impl Refusals {
             warning.log();
         }
         self.warnings.entry(key.clone()).or_default().push(warning);
-    }
-
-    fn show(&self, obstacle: Obstacle) {
-        self.gauge.set(obstacle, self.counts.get(&obstacle).copied().unwrap_or(0));
     }
 }
 

@@ -1,0 +1,40 @@
+//! Builds the problems of imported Services.
+
+use super::backoff::ProblemKind;
+use super::state::ServiceThere;
+use crate::model::{ServiceKey, ZnodePath};
+use crate::problem::{ObjectReference, Problem, named, reference};
+
+/// Users' log filters select all of importing by this target.
+pub(super) const LOG_TARGET: &str = "zoobridge_controllers::import";
+
+/// A warning about a Service, and about the instance or the directory that is refused.
+pub(super) fn warning(
+    key: &ServiceKey,
+    there: Option<&ServiceThere>,
+    znode: Option<&ZnodePath>,
+    reason: &'static str,
+    message: String,
+) -> Problem {
+    // The cause of a rejected write may be the namespace, which then rejects the Event too.
+    let namespace = (reason == ProblemKind::Rejected.name()).then(|| ObjectReference {
+        api_version: Some("v1".to_owned()),
+        ..named("Namespace", &key.namespace)
+    });
+    Problem {
+        subject: service_reference(key, there),
+        related: znode.map(|path| named("Znode", path)).or(namespace),
+        reason,
+        message,
+    }
+}
+
+/// A reference to a Service, which need not exist.
+pub fn service_reference(key: &ServiceKey, there: Option<&ServiceThere>) -> ObjectReference {
+    let version = match there {
+        Some(ServiceThere::Foreign(version)) => version,
+        Some(ServiceThere::Ours(service) | ServiceThere::Elsewhere(service)) => &service.version,
+        None => return ObjectReference { uid: None, resource_version: None, ..reference(key, "", "") },
+    };
+    reference(key, &version.uid, &version.resource_version)
+}
