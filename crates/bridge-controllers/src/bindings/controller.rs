@@ -1,56 +1,32 @@
 //! The reconciler of all bindings of an ensemble. It decides which bindings run, and gives them their watches.
 
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
-use kube::Client;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use zk_client::RequestError;
-use zoobridge_core::bindings::{Binding, Claims, Placement, Resolution, Resolver, Spec};
+use zoobridge_core::bindings::{Binding, Claims, Placement, Resolver, Spec};
 use zoobridge_core::guard::HoldKind;
 use zoobridge_core::model::{EnsembleName, ZnodePath};
 use zoobridge_core::queue::Deadlines;
-use zoobridge_core::rules::{Policy, Rules};
+use zoobridge_core::rules::Rules;
 use zoobridge_io::clock::now_ms;
-use zoobridge_io::zookeeper::{Ensemble, Pool, WrittenTree};
+use zoobridge_io::zookeeper::{Pool, WrittenTree};
 
 use super::blocking::blocking;
 use super::candidates::CandidateReporter;
+use super::event::{Event, Resolving};
 use super::recorded::add_candidates;
 use super::requests::{self, Observation, Requests};
+use super::shared::{Binder, Shared};
 use super::slots::Slots;
 use super::sweep::sweep;
 use super::watch::{watch_objects, watch_znodes};
-use super::write::{BindingState, Next, RoundError, Shared};
 use super::{writers, znodes};
 use crate::driver::{Driver, Ended, Reconciler, changes, leading, received};
-use crate::report::{Events, Holds, ReportMetrics};
-
-/// The bindings of one ensemble.
-pub struct Binder {
-    /// The bindings of the configuration file.
-    pub bindings: Vec<Binding>,
-    /// The ensemble.
-    pub ensemble: Ensemble,
-    /// The Kubernetes API.
-    pub client: Client,
-    /// What bindings may do.
-    pub rules: watch::Receiver<Rules>,
-    /// The policy for writes to znodes.
-    pub policy: Policy,
-    /// The audit interval: both sides are read this often even without a watch event.
-    pub audit: Duration,
-    /// The name of this replica, for the history.
-    pub by: String,
-    /// Writes Events.
-    pub events: Events,
-    /// The metrics of the bindings.
-    pub metrics: ReportMetrics,
-}
+use crate::report::Holds;
 
 /// A binding panicked: a bug.
 #[derive(Debug, thiserror::Error)]
@@ -128,36 +104,6 @@ enum Chore {
     RotateAcls,
     Announce,
     Sweep,
-}
-
-/// An event of the controller. A binding is identified by its name.
-pub(super) enum Event {
-    /// An attempt to rotate the ACLs has ended, with whether it succeeded.
-    Rotated(bool),
-    /// The session that reads is attached and has its watches.
-    Connected,
-    /// These znodes may have changed; `None` if any may have.
-    Znodes(Option<BTreeSet<String>>),
-    /// The object of a binding in the file may have changed.
-    Object(String),
-    Request(Box<Observation>),
-    Resolved(Box<Resolving>),
-    RulesChanged,
-    HoldsChanged,
-    Attempted(String, Box<BindingState>, Result<Next, RoundError>),
-    ChoreDone,
-    WatchEnded,
-}
-
-/// What the task that resolves returns.
-pub(super) struct Resolving {
-    resolver: Box<Resolver>,
-    resolution: Resolution,
-    claims: Claims,
-    /// Whether the resolver now has the claims and all requests.
-    is_complete: bool,
-    /// The bindings whose candidates the resolver did not get, and why.
-    unread: Option<(Vec<String>, RequestError)>,
 }
 
 /// The delay before a failed chore is retried, and how long the first ACL update waits for the labelled ConfigMaps.

@@ -11,13 +11,13 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Map, Value, json};
-use zoobridge_core::bindings::{Binding, CONFIRM, Digest, MARK, Metadata, Object, ObjectWrite, Request};
-use zoobridge_core::model::ANNOTATION_PREFIX;
+use zoobridge_core::bindings::{Binding, CONFIRM, Digest, Metadata, Object, ObjectWrite, Request};
 use zoobridge_io::kubernetes::api_error::said;
 
-use super::ownership::Ownership;
+use super::ownership::{FIELD_MANAGER, Ownership, mark_annotation};
 
-pub(super) const FIELD_MANAGER: &str = "zoobridge";
+/// How often the watch of an object restarts with a relist.
+pub(super) const RELIST: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum length of our own marks. A revision stores the mark, so a longer one is replaced by its hash.
 const MAX_MARK: usize = 128;
@@ -59,8 +59,12 @@ pub(super) fn secrets(client: &Client, binding: &Binding) -> Api<Secret> {
     Api::namespaced(client.clone(), &binding.namespace)
 }
 
-pub(super) fn annotation() -> String {
-    format!("{ANNOTATION_PREFIX}{MARK}")
+/// What this ConfigMap asks for, if anything.
+pub(super) fn request(metadata: &ObjectMeta) -> Option<Request> {
+    let ObjectMeta { namespace, name, uid, creation_timestamp, labels, annotations, .. } = metadata;
+    let identity = [namespace, name, uid].map(|text| text.clone().unwrap_or_default());
+    let created = creation_timestamp.as_ref().map_or(0, |time| time.0.as_second());
+    Request::new(identity, created, labels.as_ref()?, annotations.as_ref().unwrap_or(&BTreeMap::new()))
 }
 
 /// An object as it was read.
@@ -93,10 +97,10 @@ fn object(
     text: Option<BTreeMap<String, String>>,
     binary: Option<BTreeMap<String, ByteString>>,
 ) -> Found {
-    let request = super::requests::request(&metadata);
+    let request = request(&metadata);
     let ownership = Ownership::of(&metadata);
     let mut annotations = metadata.annotations.unwrap_or_default();
-    let mark = annotations.remove(&annotation());
+    let mark = annotations.remove(&mark_annotation());
     let is_plain = |mark: &str| mark.len() <= MAX_MARK && mark.bytes().all(|byte| byte.is_ascii_graphic());
     let binary = binary.unwrap_or_default();
     let binary_keys = binary.keys().cloned().collect();
@@ -236,7 +240,7 @@ pub(super) fn body(
     }
     let mut metadata = json!({"name": binding.object_name()});
     if let Some(mark) = mark {
-        metadata["annotations"] = BTreeMap::from([(annotation(), mark)]).into_iter().collect();
+        metadata["annotations"] = BTreeMap::from([(mark_annotation(), mark)]).into_iter().collect();
     }
     if let Some(there) = there {
         metadata["resourceVersion"] = there.resource_version.as_str().into();

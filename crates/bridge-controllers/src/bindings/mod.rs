@@ -12,11 +12,12 @@
 //!   binding's history keeps its value, unless it belongs to a Secret.
 //! - The agreed state is in ZooKeeper, protected by the fence, so the next leader continues from it.
 
+mod attempt;
 mod blocking;
 mod candidates;
 mod controller;
+mod event;
 mod failures;
-mod history;
 mod kubernetes;
 mod ownership;
 mod prune;
@@ -24,18 +25,20 @@ mod read;
 mod recorded;
 mod report;
 mod requests;
+mod revisions;
+mod shared;
 mod sides;
 mod slots;
 mod sweep;
 mod watch;
-mod write;
 mod writers;
 mod znodes;
 
-pub use controller::{Binder, BindingPanicked, Place};
+pub use controller::{BindingPanicked, Place};
 pub use failures::stored_refusals;
-pub use history::{History, HistoryError, Recorded};
 pub use kubernetes::PatchRefused;
 pub use recorded::{add_candidates, inherit};
 pub use requests::{Candidates, Requests};
+pub use revisions::{History, HistoryError, Recorded};
+pub use shared::Binder;
 pub use sides::{Sides, Unreadable};

@@ -3,9 +3,8 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{FieldsV1, ManagedFieldsEntry};
 use kube::api::ObjectMeta;
 use serde_json::json;
-use zoobridge_core::bindings::Metadata;
-
-use super::kubernetes::{FIELD_MANAGER, annotation};
+use zoobridge_core::bindings::{MARK, Metadata};
+use zoobridge_core::model::ANNOTATION_PREFIX;
 
 /// Who manages an object.
 #[derive(Debug, Default)]
@@ -19,6 +18,7 @@ pub(super) struct Ownership {
     pub(super) released: Option<Vec<ManagedFieldsEntry>>,
 }
 
+pub(super) const FIELD_MANAGER: &str = "zoobridge";
 /// The maximum size of the labels and annotations that each revision stores.
 const MAX_BYTES: usize = 4_096;
 /// With these annotations, kubectl and Argo CD would prune a re-created object again and again.
@@ -31,8 +31,9 @@ impl Ownership {
         let is_ours = |entry: &ManagedFieldsEntry| entry.manager.as_deref() == Some(FIELD_MANAGER);
         let last = entries.iter().filter(|entry| !is_ours(entry)).max_by_key(|entry| &entry.time);
         // The entry must stay: an object without any gets an owner of all its fields at the next apply.
-        let mark =
-            Some(FieldsV1(json!({"f:metadata": {"f:annotations": {format!("f:{}", annotation()): {}}}})));
+        let mark = Some(FieldsV1(
+            json!({"f:metadata": {"f:annotations": {format!("f:{}", mark_annotation()): {}}}}),
+        ));
         let owns_more = |entry: &ManagedFieldsEntry| is_ours(entry) && entry.fields_v1 != mark;
         let release = |entry: &ManagedFieldsEntry| match is_ours(entry) {
             true => ManagedFieldsEntry { fields_v1: mark.clone(), ..entry.clone() },
@@ -46,9 +47,14 @@ impl Ownership {
     }
 }
 
+/// The annotation that names the last revision which the bridge has written to an object.
+pub(super) fn mark_annotation() -> String {
+    format!("{ANNOTATION_PREFIX}{MARK}")
+}
+
 /// The shortest labels and annotations that fit into [`MAX_BYTES`]. Helm's come first.
 fn metadata(object: &ObjectMeta) -> Metadata {
-    let (mut kept, mark) = (Metadata::default(), annotation());
+    let (mut kept, mark) = (Metadata::default(), mark_annotation());
     let labels = object.labels.iter().flatten().map(|entry| (true, entry));
     let annotations = object.annotations.iter().flatten();
     let annotations = annotations.filter(|(name, _)| **name != mark && !PRUNED.contains(&name.as_str()));

@@ -1,4 +1,4 @@
-//! Deletes the revisions that `plan/retention.rs` does not keep, and the texts that only they reference.
+//! Deletes the revisions that [`retention`] does not keep, and the texts that only they reference.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,14 +9,7 @@ use zk_wire::request::DeleteRequest;
 use zoobridge_core::bindings::{Change, Digest, KEPT, KEPT_BYTES, Retention, Revision, retention};
 use zoobridge_io::zookeeper::{Pool, WriteError};
 
-use super::history::{History, HistoryError};
-
-/// The growth of a history since it was last pruned. Pruning reads the whole history, so it is done rarely.
-#[derive(Debug, Default)]
-pub(super) struct Growth {
-    pub(super) revisions: usize,
-    pub(super) bytes: usize,
-}
+use super::revisions::{Growth, History, HistoryError};
 
 /// Why old revisions were not deleted. A later round retries.
 #[derive(Debug, thiserror::Error)]

@@ -6,8 +6,8 @@ use zk_wire::codes::ErrorCode;
 use zoobridge_core::bindings::{Agreed, Observed, Resolver, Succession, Written};
 use zoobridge_io::zookeeper::Own;
 
-use super::history::{History, HistoryError, last_checkpoint};
 use super::requests::Candidates;
+use super::revisions::{History, HistoryError, last_checkpoint};
 use super::sides::Sides;
 use super::writers::read_claims;
 

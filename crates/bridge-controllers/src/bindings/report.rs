@@ -8,7 +8,6 @@ use zoobridge_core::rules::Direction;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
 use super::failures;
-use super::write::RoundError;
 use crate::report::{BindingMetrics, Events, Problems};
 
 /// Reports on one binding. However many keys are concerned, there is one Event for each reason.
@@ -96,7 +95,7 @@ impl Reporter {
     }
 
     /// Adds an error that keeps recurring to the current problems.
-    pub(super) fn failing(&mut self, error: &RoundError) {
+    pub(super) fn failing(&mut self, error: &dyn std::error::Error) {
         let mut problems = self.reported.clone();
         let text = format!(
             "{error}; both sides are left unchanged, and the bridge retries; if this lasts, tell an administrator"

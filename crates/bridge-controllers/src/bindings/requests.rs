@@ -11,8 +11,7 @@ use kube::{Api, Client};
 use zoobridge_core::bindings::{LABEL, Request};
 use zoobridge_io::kubernetes::watch::watch_with_relists;
 
-use super::kubernetes::in_time;
-use super::watch::RELIST;
+use super::kubernetes::{RELIST, in_time, request};
 
 /// An event of the watch.
 pub(super) type Observation = watcher::Event<PartialObjectMeta<ConfigMap>>;
@@ -47,14 +46,6 @@ pub(super) async fn is_alone(client: &Client, candidate: &Request) -> bool {
     };
     let requests = listed.iter().filter_map(|object| request(&object.metadata));
     requests.filter(|other| other.binding_name() == candidate.binding_name()).eq([candidate.clone()])
-}
-
-/// What this ConfigMap asks for, if anything.
-pub(super) fn request(metadata: &ObjectMeta) -> Option<Request> {
-    let ObjectMeta { namespace, name, uid, creation_timestamp, labels, annotations, .. } = metadata;
-    let identity = [namespace, name, uid].map(|text| text.clone().unwrap_or_default());
-    let created = creation_timestamp.as_ref().map_or(0, |time| time.0.as_second());
-    Request::new(identity, created, labels.as_ref()?, annotations.as_ref().unwrap_or(&BTreeMap::new()))
 }
 
 fn key(metadata: &ObjectMeta) -> (String, String) {

@@ -17,10 +17,10 @@ use zoobridge_io::clock::now_ms;
 use zoobridge_io::zookeeper::Ensemble;
 
 use super::blocking::blocking;
-use super::history::{History, Recorded};
 use super::kubernetes::{self, KubernetesError, PatchRefused};
 use super::ownership::Ownership;
 use super::read::{self, ReadError, Tree};
+use super::revisions::{History, Recorded};
 use super::znodes;
 
 /// The state of both sides. A side that does not exist is `None`.

@@ -15,9 +15,10 @@ use zoobridge_core::queue::{Backoff, WorkQueue};
 use zoobridge_io::zookeeper::WriteError;
 use zoobridge_io::zookeeper::watcher::with_jitter;
 
-use super::controller::Event;
+use super::attempt::{BindingState, Next, RoundError};
+use super::event::Event;
+use super::shared::Shared;
 use super::sides::Unreadable;
-use super::write::{BindingState, Next, RoundError, Shared};
 use crate::driver::Driver;
 
 /// The bindings by their names.

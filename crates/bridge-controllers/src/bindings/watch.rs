@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::stream::{BoxStream, poll_fn, select_all};
 use futures::{Stream, StreamExt};
@@ -20,15 +19,9 @@ use zoobridge_io::kubernetes::watch::watch_with_relists;
 use zoobridge_io::zookeeper::Ensemble;
 use zoobridge_io::zookeeper::watcher::{TreeEvent, TreeWatcher, WatchError, WatchOptions};
 
-use super::controller::Event;
-use super::kubernetes::{config_maps, secrets};
+use super::event::Event;
+use super::kubernetes::{RELIST, config_maps, secrets};
 use super::znodes::is_refusal;
-
-/// The session that reads, while it is attached.
-pub(super) type Attached = watch::Receiver<Option<Arc<Session>>>;
-
-/// How often the watch of an object restarts with a relist.
-pub(super) const RELIST: Duration = Duration::from_secs(60);
 
 /// Keeps a session attached that watches these paths, from the first one or `at_once`, until the receiver is dropped. Each connection
 /// has a new session, which has seen no zxid, so a restored ensemble accepts it.

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::guard::Removal;
-use super::inheritance::Target;
 use super::revision::{Revision, Written};
+use super::spec::Spec;
 use super::undo::Edit;
+use crate::guard::fingerprint;
+use crate::rules::Direction;
 
 /// The state that the next leader needs in addition to the agreed values. Release 0.2 stores none, and ignores it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,4 +66,23 @@ pub struct Last<'a> {
     pub czxid: i64,
     /// The state that is stored beside it.
     pub checkpoint: &'a Checkpoint,
+}
+
+/// Where a binding with the direction `to-zookeeper` writes. The scope of a revision is only a hash.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target {
+    pub(super) namespace: String,
+    pub(super) path: String,
+    /// A hash of the patterns that it asks for.
+    keys: String,
+}
+
+impl Target {
+    pub(super) fn of(spec: &Spec) -> Option<Target> {
+        (spec.binding.direction == Direction::ToZookeeper).then(|| Target {
+            namespace: spec.binding.namespace.clone(),
+            path: spec.binding.path.to_string(),
+            keys: fingerprint(spec.keys.asked.iter().flatten().map(|pattern| pattern.text())),
+        })
+    }
 }

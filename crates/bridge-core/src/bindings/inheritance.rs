@@ -1,34 +1,10 @@
 //! The keys that a binding takes over from an ended one, so that a key that a release removes also goes if the
 //! ConfigMap is renamed, or returns to an earlier name or path.
 
-use serde::{Deserialize, Serialize};
-
-use super::checkpoint::{Checkpoint, Last};
+use super::checkpoint::{Checkpoint, Last, Target};
 use super::reconcile::Observed;
 use super::revision::{Agreed, Revision};
-use super::spec::Spec;
 use super::terms::scope;
-use crate::guard::fingerprint;
-use crate::rules::Direction;
-
-/// Where a binding with the direction `to-zookeeper` writes. The scope of a revision is only a hash.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Target {
-    namespace: String,
-    path: String,
-    /// A hash of the patterns that it asks for.
-    keys: String,
-}
-
-impl Target {
-    pub(super) fn of(spec: &Spec) -> Option<Target> {
-        (spec.binding.direction == Direction::ToZookeeper).then(|| Target {
-            namespace: spec.binding.namespace.clone(),
-            path: spec.binding.path.to_string(),
-            keys: fingerprint(spec.keys.asked.iter().flatten().map(|pattern| pattern.text())),
-        })
-    }
-}
 
 impl Observed<'_> {
     /// The zxid after which revisions may have keys to inherit; `None` if there is no reason to look for any.

@@ -12,6 +12,7 @@
 mod accident;
 #[cfg(test)]
 mod accident_test;
+mod annotations;
 mod binding;
 mod budget;
 mod checkpoint;
@@ -61,10 +62,9 @@ pub use state::{Object, Refusals, Znode, Znodes};
 pub use terms::Terms;
 
 pub use budget::{Admission, Size, Usage};
-pub use checkpoint::{Checkpoint, Last, Metadata};
+pub use checkpoint::{Checkpoint, Last, Metadata, Target};
 pub use claim::{Claim, Claims};
 pub use guard::{Held, Verdict};
-pub use inheritance::Target;
 pub use key_index::KeyIndex;
 pub use key_set::KeySet;
 pub use problem::Cause;

@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::accident::{self, Accident};
 use super::budget::Size;
-use super::checkpoint::{Checkpoint, Last};
+use super::checkpoint::{Checkpoint, Last, Target};
 use super::contention::Contention;
 use super::digest::Digest;
 use super::guard::{Debounce, Pending, Removal, Verdict};
-use super::inheritance::Target;
 use super::planner::{Limits, has_too_many_keys, plan_within};
 use super::problem::{Cause, Reason, Subject};
 use super::revision::{Agreed, Change, Revision};

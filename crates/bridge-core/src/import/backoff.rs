@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use super::change::{Change, SliceWanted};
-use super::registry::{Backend, Backends};
+use super::instance::{Backend, Backends};
 use super::state::{EndpointsThere, State, Version};
 use crate::model::ServiceKey;
 use crate::queue;

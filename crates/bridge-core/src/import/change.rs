@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::instance::{Backends, Source};
 use super::pack::Members;
 use super::ports::Ports;
-use super::registry::{Backends, Source};
 use super::state::Version;
 use crate::model::Family;
 

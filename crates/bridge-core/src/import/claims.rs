@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Import;
-use super::registry::{Backends, Registry, Source};
+use super::instance::{Backends, Source};
+use super::registry::Registry;
 use super::resolved::Unresolved;
 use super::state::OurService;
 use crate::model::{ServiceKey, ZnodePath};

@@ -1,5 +1,7 @@
 //! The configuration of an import: which part of a registry becomes Services, and where.
 
+mod keys;
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
@@ -8,13 +10,13 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+use self::keys::ImportKeys;
 use super::Reason;
-use super::keys::ImportKeys;
+use super::annotations::{APP_PROTOCOL, HEADLESS, app_protocols};
+use super::instance::Instance;
 use super::names;
 use super::naming::NameTemplate;
 use super::ports::{ServicePorts, port_name};
-use super::registry::Instance;
-use super::shape::{APP_PROTOCOL, HEADLESS, app_protocols};
 use crate::format::{Format, Registered};
 use crate::model::managed::{MANAGER, SERVICE_NAME};
 use crate::model::{
@@ -24,7 +26,8 @@ use crate::model::{
 use crate::rules::{Pattern, matches};
 
 /// Imports services from one root of a registry. Each field is the key of that name in the configuration reference.
-// `keys.rs` documents them. This type is a stable API and cannot get further fields; `shape.rs` has the later keys.
+// `config/keys.rs` documents them. This type is a stable API and cannot get further fields, so later keys are stored as
+// annotations; see `annotations.rs`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(from = "ImportKeys")]
 #[allow(missing_docs)]

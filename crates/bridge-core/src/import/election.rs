@@ -23,9 +23,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::change::{Change, SliceWanted};
+use super::instance::{Backends, Leaf};
 use super::pack::Members;
 use super::ports::Layout;
-use super::registry::{Backends, Leaf};
 use super::slices::deleted;
 use super::state::{EndpointsThere, SliceThere, State};
 use crate::model::{Family, ServiceKey};

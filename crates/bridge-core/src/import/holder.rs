@@ -8,8 +8,9 @@
 use std::time::Duration;
 
 use super::claims::{Claim, Claims};
+use super::instance::Backends;
 use super::names;
-use super::registry::{Backends, Registry};
+use super::registry::Registry;
 use super::state::OurService;
 use crate::model::{Known, ServiceKey};
 

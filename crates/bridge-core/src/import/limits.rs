@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use super::Refused;
-use super::registry::{Backend, Backends, Source};
+use super::instance::{Backend, Backends, Source};
 use super::state::State;
 
 /// The maximum number of ports of one Service. Each port takes its own slice, and every node of the cluster reads each

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use super::claims::Claims;
+use super::instance::{Backend, Source};
 use super::place::Znode;
-use super::registry::{Backend, Registry, Source};
+use super::registry::Registry;
 use super::state::{ServiceThere, SliceThere, State};
 use crate::model::{Known, ServiceKey};
 

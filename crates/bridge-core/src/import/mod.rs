@@ -6,6 +6,7 @@
 //!   what is there under that name ────────────────────────────────────────┴─plan─▶ changes
 //! ```
 
+mod annotations;
 mod backoff;
 mod caveat;
 mod change;
@@ -18,7 +19,7 @@ mod election;
 mod event;
 mod guard;
 mod holder;
-mod keys;
+mod instance;
 mod limits;
 mod loss;
 mod names;
@@ -43,6 +44,7 @@ mod takeover;
 #[cfg(test)]
 mod tests;
 
+pub use annotations::{APP_PROTOCOL, HEADLESS, app_protocol};
 pub use backoff::{Admitted, Backoff, ProblemKind, WriteError, WriteFailure};
 pub use caveat::{Caveat, CaveatKind};
 pub use cluster::{Cluster, endpoints_namespaces};
@@ -57,13 +59,14 @@ pub use resolved::Lookup;
 pub use restore::{has_registered_since, revived};
 pub use room::Room;
 pub use service::plan_keeping;
-pub use shape::{APP_PROTOCOL, HEADLESS, app_protocol, headless_caveat};
+pub use shape::headless_caveat;
 pub use status::{ImportStatus, Obstacle};
 pub use takeover::IMPORT_ANNOTATION;
 
 pub use change::{Change, ServiceWanted, SliceWanted};
 pub use claims::{Claim, Claims};
 pub use config::{Import, Inadmissible, PortError, PortRange};
+pub use instance::{Backend, Backends, Denied, Instance, Leaf, Source};
 pub use names::{service_name, slice_name};
 pub use naming::{NameTemplate, NameTemplateError};
 pub use pace::Pace;
@@ -71,7 +74,7 @@ pub use pack::{Members, SLICE_ENDPOINTS, pack};
 pub use place::{Place, Znode};
 pub use ports::{Ports, ServicePorts};
 pub use reason::Reason;
-pub use registry::{Backend, Backends, Denied, Directory, Finding, Instance, Leaf, Registry, Source};
+pub use registry::{Directory, Finding, Registry};
 pub use resolved::Resolved;
 pub use service::{Plan, PlanContext, plan};
 pub use state::{EndpointsThere, OurService, ServiceThere, SliceThere, State, Version};

@@ -3,7 +3,6 @@
 mod routing;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -14,62 +13,11 @@ use super::Reason;
 use super::config::Import;
 use super::dubbo_rules::DubboRules;
 use super::election::{is_participant, leader};
+use super::instance::{Backend, Backends, Denied, Instance, Leaf, Source};
 use super::resolved::{Lookup, Resolved, Unresolved};
 use crate::format::dubbo_routing::is_set_aside;
 use crate::format::{Format, MAX_RECORD_BYTES, Overrides, Registered, Unreadable, former_dubbo_service};
 use crate::model::{Host, HostName, Known, ZnodePath};
-
-/// The registered service that an imported Service represents.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Source {
-    /// The directory of its instances.
-    pub directory: ZnodePath,
-    /// The service within that directory: the Curator name, or the Dubbo interface with version and group.
-    pub service: String,
-}
-
-/// The addresses of instances.
-pub type Backends = BTreeMap<SocketAddr, Backend>;
-
-/// The readiness and protocol of an endpoint.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Backend {
-    /// Whether it is ready for traffic.
-    pub ready: bool,
-    /// Its protocol, in the form of a port's name; empty if the format has no protocols.
-    pub protocol: String,
-}
-
-/// An instance that the import admits.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Instance {
-    /// What is registered.
-    pub registered: Registered,
-    /// Its ports, each with its protocol; see [`Backend::protocol`].
-    pub ports: BTreeMap<u16, String>,
-}
-
-/// A znode that may be an instance.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Leaf {
-    /// The session that holds it; zero if it is not ephemeral.
-    pub owner: SessionId,
-    /// The transaction that created it.
-    pub czxid: Zxid,
-    /// The instance, or the reason why it is not imported. `None` for a directory.
-    pub instance: Option<Result<Instance, Denied>>,
-}
-
-/// Why an instance is not imported.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Denied {
-    /// The service that it would belong to.
-    pub service: String,
-    /// The kind of refusal.
-    pub reason: Reason,
-    /// The full message.
-    pub why: String,
-}
 
 /// The result of reading the registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -123,12 +71,6 @@ pub struct Registry {
     rules: Arc<DubboRules>,
     /// The revisions of Dubbo 3 instances, by directory and name.
     revisions: BTreeMap<ZnodePath, BTreeMap<String, String>>,
-}
-
-impl fmt::Display for Source {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.directory, crate::format::shortened(&self.service))
-    }
 }
 
 impl Leaf {

@@ -7,7 +7,8 @@ use std::net::SocketAddr;
 
 use zk_wire::ids::{SessionId, Zxid};
 
-use super::registry::{Instance, Registry, Source};
+use super::instance::{Instance, Source};
+use super::registry::Registry;
 use crate::model::ZnodePath;
 
 /// The ephemerals, with their sessions, that were created up to the transaction `backup` and had left before the

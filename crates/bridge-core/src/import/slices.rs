@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::change::{Change, SliceWanted};
+use super::instance::Backends;
 use super::names;
 use super::pack::{Members, pack};
 use super::ports::Layout;
-use super::registry::Backends;
 use super::state::{SliceThere, State};
 use crate::model::{Family, ServiceKey};
 

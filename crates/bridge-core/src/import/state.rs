@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::instance::{Backends, Source};
 use super::pack::Members;
 use super::ports::Ports;
-use super::registry::{Backends, Source};
 use crate::model::Family;
 
 /// One version of an object. Each write of the object uses it as a precondition.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::change::ServiceWanted;
+use super::instance::Source;
 use super::ports::Ports;
-use super::registry::Source;
 use super::state::{OurService, Version};
 use crate::model::ZnodePath;
 use crate::model::managed::{MANAGER, OURSELVES};

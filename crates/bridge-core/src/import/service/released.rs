@@ -9,8 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Planning, add, spoken};
 use crate::import::change::{Change, ServiceWanted, SliceWanted};
+use crate::import::instance::Backends;
 use crate::import::ports::Layout;
-use crate::import::registry::{Backends, Registry};
+use crate::import::registry::Registry;
 use crate::import::slices::{By, deleted, slices};
 use crate::import::state::{EndpointsThere, OurService, ServiceThere, SliceThere};
 use crate::import::takeover::IMPORT_ANNOTATION;

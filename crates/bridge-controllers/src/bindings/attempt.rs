@@ -1,7 +1,7 @@
 //! One attempt of a binding. Each of its rounds reads both sides and the history, and applies the plan.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -9,44 +9,22 @@ use tracing::Span;
 use zk_client::Session;
 use zoobridge_core::bindings::{
     Admission, Cause, Checkpoint, Decision, Digest, Fate, Memory, Object, Observed, Plan, Reason, Revision,
-    Side, Spec, Subject, Usage, Verdict, Wins, Written, reconcile,
+    Side, Spec, Subject, Verdict, Wins, Written, reconcile,
 };
 use zoobridge_core::rules;
 use zoobridge_io::clock::now_ms;
-use zoobridge_io::zookeeper::{Pool, WriteError};
+use zoobridge_io::zookeeper::WriteError;
 
 use super::blocking::blocking;
-use super::controller::Binder;
-use super::history::{History, HistoryError};
 use super::kubernetes::{self, KubernetesError};
-use super::prune::{Growth, prune};
+use super::prune::prune;
 use super::recorded::inherit;
 use super::report::Reporter;
+use super::revisions::{Growth, History, HistoryError};
+use super::shared::{Binder, Shared};
 use super::sides::{Sides, Unread, Unreadable};
-use super::watch::Attached;
 use super::{writers, znodes};
-use crate::report::{Direction, Holds, Written as Wrote};
-
-/// What all bindings of a leader use.
-pub(super) struct Shared {
-    pub(super) binder: Binder,
-    pub(super) pool: Pool,
-    pub(super) holds: Holds,
-    pub(super) attached: Attached,
-    /// The names of the current bindings, including the refused ones.
-    pub(super) names: Mutex<BTreeSet<String>>,
-    pub(super) usage: Mutex<Usage>,
-}
-
-impl Shared {
-    pub(super) fn names(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.names.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn usage(&self) -> MutexGuard<'_, Usage> {
-        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+use crate::report::{Direction, Written as Wrote};
 
 /// The state of one binding. It caches neither side, nor the history.
 pub(super) struct BindingState {

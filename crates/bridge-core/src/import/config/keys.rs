@@ -8,11 +8,11 @@ use std::time::Duration;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 
-use super::config::{Import, PortRange, PortText};
-use super::naming::NameTemplate;
-use super::ports::ServicePorts;
-use super::shape::{APP_PROTOCOL, AppProtocols, HEADLESS};
+use super::{Import, PortRange, PortText};
 use crate::format::Format;
+use crate::import::annotations::{APP_PROTOCOL, AppProtocols, HEADLESS};
+use crate::import::naming::NameTemplate;
+use crate::import::ports::ServicePorts;
 use crate::model::{Cidr, EnsembleName, ZnodePath};
 use crate::rules::{Pattern, anything};
 

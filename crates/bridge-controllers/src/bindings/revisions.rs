@@ -19,8 +19,6 @@ use zoobridge_core::bindings::{Agreed, Checkpoint, Digest, Revision, Written};
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::{Own, Pool, WriteError, create, only_the_bridge};
 
-use super::prune::Growth;
-
 /// The last agreed states of one binding.
 #[derive(Debug)]
 pub struct History {
@@ -74,6 +72,13 @@ struct Entry {
 /// The size of a transaction that creates texts, and the overhead of each text in addition to its path and data.
 const BATCH_BYTES: usize = 500_000;
 const OPERATION: usize = 100;
+
+/// The growth of a history since it was last pruned. Pruning reads the whole history, so it is done rarely.
+#[derive(Debug, Default)]
+pub(super) struct Growth {
+    pub(super) revisions: usize,
+    pub(super) bytes: usize,
+}
 
 impl History {
     /// Reads the stored history. Call it after a `sync`.

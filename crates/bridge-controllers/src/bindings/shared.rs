@@ -1,0 +1,60 @@
+//! The configuration and the state that all bindings of an ensemble share.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kube::Client;
+use tokio::sync::watch;
+use zk_client::Session;
+use zoobridge_core::bindings::{Binding, Usage};
+use zoobridge_core::rules::{Policy, Rules};
+use zoobridge_io::zookeeper::{Ensemble, Pool};
+
+use crate::report::{Events, Holds, ReportMetrics};
+
+/// The bindings of one ensemble.
+pub struct Binder {
+    /// The bindings of the configuration file.
+    pub bindings: Vec<Binding>,
+    /// The ensemble.
+    pub ensemble: Ensemble,
+    /// The Kubernetes API.
+    pub client: Client,
+    /// What bindings may do.
+    pub rules: watch::Receiver<Rules>,
+    /// The policy for writes to znodes.
+    pub policy: Policy,
+    /// The audit interval: both sides are read this often even without a watch event.
+    pub audit: Duration,
+    /// The name of this replica, for the history.
+    pub by: String,
+    /// Writes Events.
+    pub events: Events,
+    /// The metrics of the bindings.
+    pub metrics: ReportMetrics,
+}
+
+/// What all bindings of a leader use.
+pub(super) struct Shared {
+    pub(super) binder: Binder,
+    pub(super) pool: Pool,
+    pub(super) holds: Holds,
+    pub(super) attached: Attached,
+    /// The names of the current bindings, including the refused ones.
+    pub(super) names: Mutex<BTreeSet<String>>,
+    pub(super) usage: Mutex<Usage>,
+}
+
+/// The session that reads, while it is attached.
+pub(super) type Attached = watch::Receiver<Option<Arc<Session>>>;
+
+impl Shared {
+    pub(super) fn names(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.names.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn usage(&self) -> MutexGuard<'_, Usage> {
+        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
