@@ -19,9 +19,9 @@ use super::blocking::blocking;
 use super::kubernetes::{self, KubernetesError};
 use super::prune::prune;
 use super::recorded::inherit;
-use super::report::Reporter;
+use super::report::BindingReporter;
 use super::revisions::{Growth, History, HistoryError};
-use super::shared::{Binder, Shared};
+use super::shared::{Binder, SharedState};
 use super::sides::{Sides, Unread, Unreadable};
 use super::{writers, znodes};
 use crate::report::{Direction, Written as Wrote};
@@ -31,8 +31,8 @@ pub(super) struct BindingState {
     spec: Arc<Spec>,
     /// Its current definition; `None` if it has ended.
     current: watch::Receiver<Option<Arc<Spec>>>,
-    shared: Arc<Shared>,
-    pub(super) reporter: Reporter,
+    shared: Arc<SharedState>,
+    pub(super) reporter: BindingReporter,
     pub(super) span: Span,
     memory: Memory,
     /// The text of the last revision that this process has recorded, and whether it was written into the object.
@@ -41,9 +41,10 @@ pub(super) struct BindingState {
     /// Whether the write of the object is skipped in this attempt because it has timed out.
     is_timed_out: bool,
     suspended: Option<Progress>,
-    /// Whether it has started or was refused, and has not yet found that there is nothing to inherit.
+    /// Whether another binding may have written at its path meanwhile. Set at the start and by a refusal, cleared when no
+    /// keys are left to inherit.
     has_resumed: bool,
-    /// Whether its attempts may read more than [`SMALL`]. Only a few such attempts run at a time.
+    /// Whether its attempts may read more than [`MAX_ORDINARY_BYTES`]. Only a few such attempts run at a time.
     pub(super) is_large: bool,
 }
 
@@ -60,9 +61,9 @@ struct Progress {
 }
 
 /// How a round ended.
-pub(super) enum Next {
+pub(super) enum RoundOutcome {
     /// Nothing more can be written. These problems remain.
-    Rest(BTreeMap<Subject, String>),
+    Settled(BTreeMap<Subject, String>),
     /// Something was written or refused, so there may be more to do.
     Again,
     /// Something has changed between the read and the write.
@@ -96,23 +97,23 @@ pub(super) enum RoundError {
 const MAX_ROUNDS: usize = 50;
 const MAX_CONFLICTS: usize = 10;
 /// The delay before a binding is attempted again whose ConfigMap now asks for something else.
-const OUTDATED: Duration = Duration::from_secs(5);
+const OUTDATED_RETRY: Duration = Duration::from_secs(5);
 /// The maximum size of a side in an ordinary attempt. A round needs about twenty times the memory.
-const SMALL: usize = 256 << 10;
+const MAX_ORDINARY_BYTES: usize = 256 << 10;
 /// The delay before a binding asks again whether it fits into the budget of its namespace.
-const UNMEASURED: Duration = Duration::from_secs(1);
+const BUDGET_RETRY: Duration = Duration::from_secs(1);
 /// How long a round waits for the session that reads.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl BindingState {
     pub(super) fn new(
         spec: Arc<Spec>,
-        shared: &Arc<Shared>,
+        shared: &Arc<SharedState>,
         current: watch::Receiver<Option<Arc<Spec>>>,
     ) -> Self {
-        let (Shared { binder, pool, .. }, binding) = (&**shared, &spec.binding);
+        let (SharedState { binder, pool, .. }, binding) = (&**shared, &spec.binding);
         let (events, metrics) = (binder.events.clone(), binder.metrics.bindings.clone());
-        let mut reporter = Reporter::new(binding.clone(), pool.clone(), events, metrics);
+        let mut reporter = BindingReporter::new(binding.clone(), pool.clone(), events, metrics);
         // `kubectl describe` finds Events by the uid, and a refused binding never reads its object.
         if let Some(request) = &spec.request {
             reporter.observed(Some(&Object { uid: request.uid.clone(), ..Object::default() }));
@@ -161,15 +162,15 @@ impl BindingState {
     }
 
     /// Runs rounds until there is nothing more to write, or its definition has changed.
-    pub(super) async fn attempt(&mut self, is_audit: bool) -> Result<Next, RoundError> {
+    pub(super) async fn attempt(&mut self, is_audit: bool) -> Result<RoundOutcome, RoundError> {
         let current = self.current.borrow().clone().filter(|spec| self.is_for(spec));
-        let Some(spec) = current else { return Ok(Next::Again) };
+        let Some(spec) = current else { return Ok(RoundOutcome::Again) };
         self.spec = spec;
         if let Some(refusal) = self.spec.refusal.clone() {
             self.release_hold();
             self.suspended = None;
             self.has_resumed = true;
-            return Ok(Next::Rest([refusal].into()));
+            return Ok(RoundOutcome::Settled([refusal].into()));
         }
         if !self.is_suspended() {
             self.memory.retry();
@@ -178,22 +179,22 @@ impl BindingState {
         let mut progress = self.suspended.take().unwrap_or(Progress { is_audit, ..Progress::default() });
         loop {
             let conflicts = match self.round(progress).await? {
-                Next::Conflict(why) if progress.conflicts + 1 == MAX_CONFLICTS => {
+                RoundOutcome::Conflict(why) if progress.conflicts + 1 == MAX_CONFLICTS => {
                     return Err(RoundError::Conflicts(why));
                 }
-                Next::Conflict(_) => progress.conflicts + 1,
-                Next::Again => 0,
+                RoundOutcome::Conflict(_) => progress.conflicts + 1,
+                RoundOutcome::Again => 0,
                 next => return Ok(next),
             };
             progress = Progress { rounds: progress.rounds + 1, conflicts, ..Progress::default() };
             if progress.rounds == MAX_ROUNDS || !self.is_current() {
-                return Ok(Next::Again);
+                return Ok(RoundOutcome::Again);
             }
         }
     }
 
     /// Reads both sides, and applies the plan: one ZooKeeper transaction, and a write to the object.
-    async fn round(&mut self, progress: Progress) -> Result<Next, RoundError> {
+    async fn round(&mut self, progress: Progress) -> Result<RoundOutcome, RoundError> {
         let attached = async { self.shared.attached.clone().wait_for(Option::is_some).await.ok()?.clone() };
         let session = tokio::time::timeout(ATTACH_TIMEOUT, attached)
             .await
@@ -201,26 +202,26 @@ impl BindingState {
             .flatten()
             .ok_or(RoundError::Detached)?;
         let Binder { ensemble, client, policy, .. } = &Arc::clone(&self.shared).binder;
-        let max_bytes = if self.is_large { usize::MAX } else { SMALL };
+        let max_bytes = if self.is_large { usize::MAX } else { MAX_ORDINARY_BYTES };
         let sides = match Sides::read_within(Some(ensemble), client, &session, &self.spec, *policy, max_bytes)
             .await
         {
             Ok(sides) => sides,
             Err(Unread::Large) => {
                 self.is_large = true;
-                return Ok(Next::Large);
+                return Ok(RoundOutcome::Large);
             }
-            Err(Unread::Changed(why)) => return Ok(Next::Conflict(why.to_string())),
+            Err(Unread::Changed(why)) => return Ok(RoundOutcome::Conflict(why.to_string())),
             Err(Unread::Unreadable(why)) => return Err(why.into()),
         };
         // The data that was read may be meant for another path. The watch will report the new request.
         if sides.is_outdated || !self.is_current() {
-            return Ok(Next::Wait(OUTDATED));
+            return Ok(RoundOutcome::Wait(OUTDATED_RETRY));
         }
         let mut history = History::read(&session, self.shared.pool.own(), &self.spec.binding.name).await?;
         if sides.object.is_none() && history.last.is_some() && !progress.has_waited {
             self.suspended = Some(Progress { has_waited: true, ..progress });
-            return Ok(Next::Suspended);
+            return Ok(RoundOutcome::Suspended);
         }
         self.reporter.observed(sides.object.as_ref());
         let written = history.last.as_ref().map_or(Written::Yes, |last| {
@@ -257,8 +258,10 @@ impl BindingState {
             kubernetes::release(client, &self.spec.binding, object, &sides.ownership).await;
         }
         match verdict {
-            Verdict::Wait(milliseconds) => return Ok(Next::Wait(Duration::from_millis(milliseconds))),
-            // Its Event is that of a problem, since the team needs its own remedy.
+            Verdict::Wait(milliseconds) => {
+                return Ok(RoundOutcome::Wait(Duration::from_millis(milliseconds)));
+            }
+            // The hold has no Event of its own: the plan's problems include one with a remedy that the team can follow.
             Verdict::Hold(held) => self.shared.holds.set(&held.hold(&self.spec.binding), []),
             Verdict::Pass | Verdict::Confirmed => self.shared.holds.release(&self.spec.binding.name),
         }
@@ -271,18 +274,18 @@ impl BindingState {
         }
         let foreign = fates.into_iter().filter(|(_, fate)| *fate == Fate::Foreign).map(|(key, _)| key);
         self.reporter.foreign(foreign.collect(), &sides.restricted, &self.spec);
-        self.is_large &= sides.bytes() > SMALL;
-        Ok(Next::Rest(problems))
+        self.is_large &= sides.bytes() > MAX_ORDINARY_BYTES;
+        Ok(RoundOutcome::Settled(problems))
     }
 
     /// Ends the round if the binding would grow beyond the budget of its namespace.
-    fn check_budget(&self, observed: &Observed<'_>) -> Option<Next> {
+    fn check_budget(&self, observed: &Observed<'_>) -> Option<RoundOutcome> {
         let budget = self.shared.binder.rules.borrow().budgets().bindings;
         match self.shared.usage().admit(&self.spec.binding, observed.size()?, budget) {
             Admission::Granted => None,
-            Admission::Unknown => Some(Next::Wait(UNMEASURED)),
+            Admission::Unknown => Some(RoundOutcome::Wait(BUDGET_RETRY)),
             Admission::Refused(why) => {
-                Some(Next::Rest([(Subject::caused(Cause::OverBudget, None), why)].into()))
+                Some(RoundOutcome::Settled([(Subject::caused(Cause::OverBudget, None), why)].into()))
             }
         }
     }
@@ -319,14 +322,18 @@ impl BindingState {
         sides: &Sides,
         history: &mut History,
         session: &Session,
-    ) -> Result<Next, RoundError> {
+    ) -> Result<RoundOutcome, RoundError> {
         let (there, metadata) = (sides.object.as_ref(), checkpoint.metadata.clone());
         let Plan { znodes: writes, object, revision: Some(revision), texts, .. } = plan else {
-            return Ok(Next::Again);
+            return Ok(RoundOutcome::Again);
         };
         let only_removes = object.as_ref().is_some_and(|write| write.set.is_empty());
-        let changed =
-            || Next::Conflict(format!("the {} has changed since it was read", sides.terms.binding.kind()));
+        let changed = || {
+            RoundOutcome::Conflict(format!(
+                "the {} has changed since it was read",
+                sides.terms.binding.kind()
+            ))
+        };
         if let Some(write) = &object {
             // The fence does not protect Kubernetes, so first make sure that we lead.
             self.shared.pool.leads().await;
@@ -379,12 +386,11 @@ impl BindingState {
                 self.prune_if_due(history, session).await;
                 if znodes::is_conflict(code) {
                     let path = znodes::absolute(&self.spec.binding, writes[index].path());
-                    return Ok(Next::Conflict(format!("ZooKeeper returned {code} for {path}")));
+                    return Ok(RoundOutcome::Conflict(format!("ZooKeeper returned {code} for {path}")));
                 }
-                let refused =
-                    znodes::refused(session, &self.spec.binding, &writes, &acl, (index, code)).await;
+                let refused = znodes::refused(session, &self.spec.binding, &writes, &acl, index, code).await;
                 self.memory.refusals.znodes.extend(refused);
-                return Ok(Next::Again);
+                return Ok(RoundOutcome::Again);
             }
             committed => committed?,
         }
@@ -396,7 +402,7 @@ impl BindingState {
             self.reporter.accident(accident.reason(), number, &accident.describe(&sides.terms));
         }
         self.reporter.undone(number, &undoing, sides.ownership.manager.as_deref());
-        let mut next = Next::Again;
+        let mut next = RoundOutcome::Again;
         let mut written = Written::Yes;
         if let Some(write) = &object {
             self.shared.pool.leads().await;
@@ -442,10 +448,10 @@ impl BindingState {
     }
 
     /// Leaves values out of the next write of the object, and removals too if they were refused alone.
-    fn object_refused(&mut self, answer: String, only_removes: bool) -> Next {
+    fn object_refused(&mut self, answer: String, only_removes: bool) -> RoundOutcome {
         self.memory.refusals.object = Some(answer);
         self.memory.are_removals_refused |= only_removes;
-        Next::Again
+        RoundOutcome::Again
     }
 
     async fn prune_if_due(&mut self, history: &History, session: &Session) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::{FutureExt, StreamExt};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use zoobridge_core::bindings::{Binding, Claims, Placement, Resolver, Spec};
+use zoobridge_core::bindings::{Binding, PathClaims, Placement, Resolver, Spec};
 use zoobridge_core::guard::HoldKind;
 use zoobridge_core::model::{EnsembleName, ZnodePath};
 use zoobridge_core::queue::Deadlines;
@@ -19,8 +19,8 @@ use super::blocking::blocking;
 use super::candidates::CandidateReporter;
 use super::event::{Event, Resolving};
 use super::recorded::add_candidates;
-use super::requests::{self, Observation, Requests};
-use super::shared::{Binder, Shared};
+use super::requests::{self, RequestEvent, Requests};
+use super::shared::{Binder, SharedState};
 use super::slots::Slots;
 use super::sweep::sweep;
 use super::watch::{watch_objects, watch_znodes};
@@ -74,7 +74,7 @@ impl Binder {
 pub type Place = Box<dyn Fn(&Binding) -> Placement + Send + Sync>;
 
 struct Controller {
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     ensemble: EnsembleName,
     place: Option<Arc<Place>>,
     requests: Requests,
@@ -84,12 +84,12 @@ struct Controller {
     are_rules_new: bool,
     /// Whether a resolution became due while another one was running.
     is_resolution_due: bool,
-    claims: Claims,
+    claims: PathClaims,
     candidates: CandidateReporter,
     /// The bindings of the file, whose objects are watched one by one.
     configured: Vec<Binding>,
     slots: Slots,
-    chores: Deadlines<Chore>,
+    tasks: Deadlines<Task>,
     /// Bindings wait for the first attempt to rotate the ACLs, since a retired identity would count as a reader of a
     /// Secret.
     is_started: bool,
@@ -97,16 +97,16 @@ struct Controller {
     is_resolved: bool,
 }
 
-/// Work for all bindings. Chores that are due together run in this order.
+/// Work for all bindings. Tasks that are due together run in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Chore {
+enum Task {
     Resolve,
     RotateAcls,
     Announce,
     Sweep,
 }
 
-/// The delay before a failed chore is retried, and how long the first ACL update waits for the labelled ConfigMaps.
+/// The delay before a failed task is retried, and how long the first ACL update waits for the labelled ConfigMaps.
 const RETRY: Duration = Duration::from_secs(10);
 /// Changes of requests within this long are resolved together, and changes of bindings are announced together.
 const RESOLVE_DELAY: Duration = Duration::from_millis(100);
@@ -127,13 +127,13 @@ impl Reconciler<'_> for Controller {
             Event::Rotated(is_rotated) => {
                 self.is_started = true;
                 if !is_rotated {
-                    self.chores.no_later_than(Chore::RotateAcls, now + RETRY);
+                    self.tasks.no_later_than(Task::RotateAcls, now + RETRY);
                 }
             }
             Event::Connected => {
                 self.slots.all_changed(now);
-                self.chores.no_later_than(Chore::Resolve, now);
-                self.chores.no_later_than(Chore::Announce, now);
+                self.tasks.no_later_than(Task::Resolve, now);
+                self.tasks.no_later_than(Task::Announce, now);
             }
             Event::Znodes(None) => self.slots.all_changed(now),
             Event::Znodes(Some(paths)) => {
@@ -145,7 +145,7 @@ impl Reconciler<'_> for Controller {
             Event::Resolved(resolving) => self.resolved(*resolving, now),
             Event::RulesChanged => {
                 self.are_rules_new = true;
-                self.chores.no_later_than(Chore::Resolve, now);
+                self.tasks.no_later_than(Task::Resolve, now);
             }
             Event::HoldsChanged => {
                 self.shared
@@ -156,19 +156,19 @@ impl Reconciler<'_> for Controller {
             Event::Attempted(name, state, outcome) => {
                 self.slots.attempted(name, state, outcome, &self.shared, now);
             }
-            Event::ChoreDone => {}
+            Event::TaskDone => {}
             Event::WatchEnded => return ControlFlow::Break(()),
         }
         ControlFlow::Continue(())
     }
 
     fn reconcile(&mut self, driver: &mut Driver<'_, Event>) {
-        while let Some(chore) = self.chores.pop_due(driver.now()) {
-            match chore {
-                Chore::Resolve => self.resolve(driver),
-                Chore::RotateAcls => driver.spawn(self.rotate_acls().map(Event::Rotated)),
-                Chore::Announce => self.announce(driver),
-                Chore::Sweep => self.sweep(driver),
+        while let Some(task) = self.tasks.pop_due(driver.now()) {
+            match task {
+                Task::Resolve => self.resolve(driver),
+                Task::RotateAcls => driver.spawn(self.rotate_acls().map(Event::Rotated)),
+                Task::Announce => self.announce(driver),
+                Task::Sweep => self.sweep(driver),
             }
         }
         if self.is_started {
@@ -177,7 +177,7 @@ impl Reconciler<'_> for Controller {
     }
 
     fn deadline(&self) -> Option<Duration> {
-        self.slots.deadline().filter(|_| self.is_started).into_iter().chain(self.chores.next()).min()
+        self.slots.deadline().filter(|_| self.is_started).into_iter().chain(self.tasks.next()).min()
     }
 }
 
@@ -201,12 +201,12 @@ impl Controller {
         if place.is_some() {
             driver.watch("requests", requests::watch(&binder.client).map(|it| Event::Request(Box::new(it))));
         }
-        let mut chores = Deadlines::default();
-        chores.set(Chore::Resolve, Some(Duration::ZERO));
-        chores.set(Chore::RotateAcls, Some(RETRY));
+        let mut tasks = Deadlines::default();
+        tasks.set(Task::Resolve, Some(Duration::ZERO));
+        tasks.set(Task::RotateAcls, Some(RETRY));
         Controller {
             candidates: CandidateReporter::new(&binder.events),
-            shared: Arc::new(Shared {
+            shared: Arc::new(SharedState {
                 binder,
                 pool,
                 holds,
@@ -218,26 +218,26 @@ impl Controller {
             resolver: Some(Box::default()),
             are_rules_new: true,
             is_resolution_due: false,
-            claims: Claims::default(),
+            claims: PathClaims::default(),
             place: place.map(Arc::new),
             requests: Requests::default(),
             configured: Vec::new(),
             slots,
-            chores,
+            tasks,
             is_started: false,
             is_resolved: false,
         }
     }
 
-    fn observe(&mut self, observation: Observation, now: Duration) {
+    fn observe(&mut self, observation: RequestEvent, now: Duration) {
         let was_listed = self.requests.is_listed;
         for name in self.requests.observe(observation) {
             self.slots.changed(&name, true, now);
         }
         if self.requests.is_listed && !was_listed {
-            self.chores.no_later_than(Chore::Resolve, now);
+            self.tasks.no_later_than(Task::Resolve, now);
         } else if !self.requests.changed.is_empty() {
-            self.chores.no_later_than(Chore::Resolve, now + RESOLVE_DELAY);
+            self.tasks.no_later_than(Task::Resolve, now + RESOLVE_DELAY);
         }
     }
 
@@ -306,13 +306,13 @@ impl Controller {
         if let Some((names, error)) = unread {
             tracing::warn!("cannot read what is recorded about labelled ConfigMaps; retrying: {error}");
             self.requests.changed.extend(names);
-            self.chores.no_later_than(Chore::Resolve, now + RETRY);
+            self.tasks.no_later_than(Task::Resolve, now + RETRY);
         }
         if let Some(next) = std::mem::take(&mut self.is_resolution_due).then_some(now).or(resolution.next) {
-            self.chores.no_later_than(Chore::Resolve, next);
+            self.tasks.no_later_than(Task::Resolve, next);
         }
         if !resolution.bindings.is_empty() || !self.is_resolved {
-            self.chores.no_later_than(Chore::Announce, now + ANNOUNCE_DELAY);
+            self.tasks.no_later_than(Task::Announce, now + ANNOUNCE_DELAY);
         }
         for (name, resolved) in &resolution.bindings {
             self.candidates.report(name, self.slots.spec(name).as_deref(), resolved);
@@ -320,15 +320,15 @@ impl Controller {
         let specs = resolution.bindings.into_iter().map(|(name, resolved)| (name, resolved.spec));
         self.slots.update(specs.collect(), !self.is_resolved, &self.shared);
         if is_complete && !std::mem::replace(&mut self.is_resolved, true) {
-            self.chores.no_later_than(Chore::RotateAcls, now);
-            self.chores.no_later_than(Chore::Sweep, now + SWEEP_DELAY);
+            self.tasks.no_later_than(Task::RotateAcls, now);
+            self.tasks.no_later_than(Task::Sweep, now + SWEEP_DELAY);
         }
         if self.is_resolved {
             self.shared.holds.retain(|name| self.slots.spec(name).is_some());
         }
     }
 
-    /// Stores the claims. Without a session, the next one causes this.
+    /// Stores which binding writes which path. Does nothing without a session; `Event::Connected` schedules it again.
     fn announce(&self, driver: &mut Driver<'_, Event>) {
         let Some(session) = self.shared.attached.borrow().clone().filter(|_| self.is_resolved) else {
             return;
@@ -339,11 +339,11 @@ impl Controller {
         };
         let public = self.claims.values().filter(|claim| is_public(&claim.name)).cloned().collect();
         let all = self.place.is_some().then(|| self.claims.values().cloned().collect());
-        driver.spawn(writers::announce(pool, session, public, all).map(|()| Event::ChoreDone));
+        driver.spawn(writers::announce(pool, session, public, all).map(|()| Event::TaskDone));
     }
 
     fn sweep(&mut self, driver: &mut Driver<'_, Event>) {
-        self.chores.no_later_than(Chore::Sweep, driver.now() + SWEEP_INTERVAL);
+        self.tasks.no_later_than(Task::Sweep, driver.now() + SWEEP_INTERVAL);
         let Some(session) = self.shared.attached.borrow().clone() else { return };
         let shared = Arc::clone(&self.shared);
         driver.spawn(async move {
@@ -352,7 +352,7 @@ impl Controller {
             {
                 tracing::warn!("cannot prune the histories of ended bindings: {error}");
             }
-            Event::ChoreDone
+            Event::TaskDone
         });
     }
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use zk_client::RequestError;
-use zoobridge_core::bindings::{Claims, Resolution, Resolver};
+use zoobridge_core::bindings::{PathClaims, Resolution, Resolver};
 
-use super::attempt::{BindingState, Next, RoundError};
-use super::requests::Observation;
+use super::attempt::{BindingState, RoundError, RoundOutcome};
+use super::requests::RequestEvent;
 
 /// An event of the controller. A binding is identified by its name.
 pub(super) enum Event {
@@ -18,12 +18,12 @@ pub(super) enum Event {
     Znodes(Option<BTreeSet<String>>),
     /// The object of a binding in the file may have changed.
     Object(String),
-    Request(Box<Observation>),
+    Request(Box<RequestEvent>),
     Resolved(Box<Resolving>),
     RulesChanged,
     HoldsChanged,
-    Attempted(String, Box<BindingState>, Result<Next, RoundError>),
-    ChoreDone,
+    Attempted(String, Box<BindingState>, Result<RoundOutcome, RoundError>),
+    TaskDone,
     WatchEnded,
 }
 
@@ -31,7 +31,7 @@ pub(super) enum Event {
 pub(super) struct Resolving {
     pub(super) resolver: Box<Resolver>,
     pub(super) resolution: Resolution,
-    pub(super) claims: Claims,
+    pub(super) claims: PathClaims,
     /// Whether the resolver now has the claims and all requests.
     pub(super) is_complete: bool,
     /// The bindings whose candidates the resolver did not get, and why.

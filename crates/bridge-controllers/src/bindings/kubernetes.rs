@@ -17,7 +17,7 @@ use zoobridge_io::kubernetes::api_error::said;
 use super::ownership::{FIELD_MANAGER, Ownership, mark_annotation};
 
 /// How often the watch of an object restarts with a relist.
-pub(super) const RELIST: Duration = Duration::from_secs(60);
+pub(super) const RELIST_INTERVAL: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum length of our own marks. A revision stores the mark, so a longer one is replaced by its hash.
 const MAX_MARK: usize = 128;
@@ -62,13 +62,20 @@ pub(super) fn secrets(client: &Client, binding: &Binding) -> Api<Secret> {
 /// What this ConfigMap asks for, if anything.
 pub(super) fn request(metadata: &ObjectMeta) -> Option<Request> {
     let ObjectMeta { namespace, name, uid, creation_timestamp, labels, annotations, .. } = metadata;
-    let identity = [namespace, name, uid].map(|text| text.clone().unwrap_or_default());
+    let text = |field: &Option<String>| field.clone().unwrap_or_default();
     let created = creation_timestamp.as_ref().map_or(0, |time| time.0.as_second());
-    Request::new(identity, created, labels.as_ref()?, annotations.as_ref().unwrap_or(&BTreeMap::new()))
+    Request::new(
+        text(namespace),
+        text(name),
+        text(uid),
+        created,
+        labels.as_ref()?,
+        annotations.as_ref().unwrap_or(&BTreeMap::new()),
+    )
 }
 
 /// An object as it was read.
-pub(super) struct Found {
+pub(super) struct ReadObject {
     pub(super) object: Object,
     pub(super) ownership: Ownership,
     /// What it asks for, if it has the label.
@@ -78,7 +85,7 @@ pub(super) struct Found {
 }
 
 /// Reads the object as it is now; `None` if it does not exist.
-pub(super) async fn read(client: &Client, binding: &Binding) -> Result<Option<Found>, KubernetesError> {
+pub(super) async fn read(client: &Client, binding: &Binding) -> Result<Option<ReadObject>, KubernetesError> {
     let name = binding.object_name();
     let reading = async {
         Ok(if binding.is_secret() {
@@ -96,7 +103,7 @@ fn object(
     metadata: ObjectMeta,
     text: Option<BTreeMap<String, String>>,
     binary: Option<BTreeMap<String, ByteString>>,
-) -> Found {
+) -> ReadObject {
     let request = request(&metadata);
     let ownership = Ownership::of(&metadata);
     let mut annotations = metadata.annotations.unwrap_or_default();
@@ -113,7 +120,7 @@ fn object(
         binary: binary_keys,
         mark: mark.map(|mark| if is_plain(&mark) { mark } else { Digest::of(mark.as_bytes()).to_string() }),
     };
-    Found { object, ownership, request, confirmation: annotations.remove(CONFIRM) }
+    ReadObject { object, ownership, request, confirmation: annotations.remove(CONFIRM) }
 }
 
 /// Writes some keys of an object, if it still has the version that was read; `there` is `None` if there was none, and

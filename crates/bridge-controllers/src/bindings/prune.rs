@@ -21,7 +21,7 @@ pub(super) enum PruneError {
 }
 
 /// How many revisions are added between two prunings.
-const SLACK: usize = 20;
+const PRUNE_EVERY: usize = 20;
 const READS: usize = 32;
 /// The deletions of one transaction.
 const BATCH: usize = 500;
@@ -36,7 +36,7 @@ impl Growth {
     /// Whether to prune now.
     pub(super) fn is_due(&self, history: &History) -> bool {
         // The number is stored, so this also holds if leaders change often.
-        let is_round = (history.next() - 1).is_multiple_of(SLACK as u64);
+        let is_round = (history.next() - 1).is_multiple_of(PRUNE_EVERY as u64);
         self.bytes > KEPT_BYTES || (self.revisions > 0 && is_round && history.numbers().count() > KEPT)
     }
 }

@@ -11,7 +11,7 @@ use super::failures;
 use crate::report::{BindingMetrics, Events, Problems};
 
 /// Reports on one binding. However many keys are concerned, there is one Event for each reason.
-pub(super) struct Reporter {
+pub(super) struct BindingReporter {
     binding: Binding,
     pool: Pool,
     events: Events,
@@ -29,9 +29,9 @@ pub(super) struct Reporter {
     foreign: String,
 }
 
-impl Reporter {
+impl BindingReporter {
     pub(super) fn new(binding: Binding, pool: Pool, events: Events, metrics: BindingMetrics) -> Self {
-        Reporter {
+        BindingReporter {
             binding,
             pool,
             problems: Problems::new(&events),
@@ -267,7 +267,7 @@ fn more(keys: usize, place: &str) -> String {
 }
 
 /// A binding that has ended, or whose replica no longer leads, has no problems.
-impl Drop for Reporter {
+impl Drop for BindingReporter {
     fn drop(&mut self) {
         if !self.reported.is_empty() {
             self.metrics.unequal(-1);

@@ -11,10 +11,10 @@ use kube::{Api, Client};
 use zoobridge_core::bindings::{LABEL, Request};
 use zoobridge_io::kubernetes::watch::watch_with_relists;
 
-use super::kubernetes::{RELIST, in_time, request};
+use super::kubernetes::{RELIST_INTERVAL, in_time, request};
 
 /// An event of the watch.
-pub(super) type Observation = watcher::Event<PartialObjectMeta<ConfigMap>>;
+pub(super) type RequestEvent = watcher::Event<PartialObjectMeta<ConfigMap>>;
 
 /// Requests with the resourceVersions of their ConfigMaps, by namespace and name.
 type ByObject = BTreeMap<(String, String), (Arc<Request>, u64)>;
@@ -34,8 +34,8 @@ pub struct Requests {
     pub(super) changed: BTreeSet<String>,
 }
 
-pub(super) fn watch(client: &Client) -> impl Stream<Item = Observation> + use<> {
-    watch_with_relists(Api::all(client.clone()), watcher::Config::default().labels(LABEL), RELIST)
+pub(super) fn watch(client: &Client) -> impl Stream<Item = RequestEvent> + use<> {
+    watch_with_relists(Api::all(client.clone()), watcher::Config::default().labels(LABEL), RELIST_INTERVAL)
 }
 
 /// Whether the API server confirms that no other ConfigMap has the binding name of this one.
@@ -83,14 +83,14 @@ impl Requests {
     }
 
     /// Returns the bindings whose ConfigMaps were written.
-    pub(super) fn observe(&mut self, observation: Observation) -> Vec<String> {
+    pub(super) fn observe(&mut self, observation: RequestEvent) -> Vec<String> {
         let mut updates = Vec::new();
         match observation {
-            Observation::Init => self.staged.clear(),
-            Observation::InitApply(object) => {
+            RequestEvent::Init => self.staged.clear(),
+            RequestEvent::InitApply(object) => {
                 self.staged.extend(entry(&object.metadata).map(|new| (key(&object.metadata), new)));
             }
-            Observation::InitDone => {
+            RequestEvent::InitDone => {
                 let staged = std::mem::take(&mut self.staged);
                 updates.extend(
                     self.all.keys().filter(|key| !staged.contains_key(key)).map(|key| (key.clone(), None)),
@@ -98,8 +98,8 @@ impl Requests {
                 updates.extend(staged.into_iter().map(|(key, new)| (key, Some(new))));
                 self.is_listed = true;
             }
-            Observation::Apply(object) => updates.push((key(&object.metadata), entry(&object.metadata))),
-            Observation::Delete(object) => updates.push((key(&object.metadata), None)),
+            RequestEvent::Apply(object) => updates.push((key(&object.metadata), entry(&object.metadata))),
+            RequestEvent::Delete(object) => updates.push((key(&object.metadata), None)),
         }
         updates.into_iter().filter_map(|(key, new)| self.set(key, new)).collect()
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kube::Client;
 use tokio::sync::watch;
 use zk_client::Session;
-use zoobridge_core::bindings::{Binding, Usage};
+use zoobridge_core::bindings::{Binding, BindingUsage};
 use zoobridge_core::rules::{Policy, Rules};
 use zoobridge_io::zookeeper::{Ensemble, Pool};
 
@@ -36,25 +36,25 @@ pub struct Binder {
 }
 
 /// What all bindings of a leader use.
-pub(super) struct Shared {
+pub(super) struct SharedState {
     pub(super) binder: Binder,
     pub(super) pool: Pool,
     pub(super) holds: Holds,
     pub(super) attached: Attached,
     /// The names of the current bindings, including the refused ones.
     pub(super) names: Mutex<BTreeSet<String>>,
-    pub(super) usage: Mutex<Usage>,
+    pub(super) usage: Mutex<BindingUsage>,
 }
 
 /// The session that reads, while it is attached.
 pub(super) type Attached = watch::Receiver<Option<Arc<Session>>>;
 
-impl Shared {
+impl SharedState {
     pub(super) fn names(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn usage(&self) -> MutexGuard<'_, Usage> {
+    pub(super) fn usage(&self) -> MutexGuard<'_, BindingUsage> {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

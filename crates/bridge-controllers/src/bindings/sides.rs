@@ -315,7 +315,7 @@ impl Sides {
                 }
                 written => written?,
             }
-            if let Ok(Some(kubernetes::Found { object, ownership, .. })) =
+            if let Ok(Some(kubernetes::ReadObject { object, ownership, .. })) =
                 kubernetes::read(client, binding).await
             {
                 kubernetes::release(client, binding, &object, &ownership).await;

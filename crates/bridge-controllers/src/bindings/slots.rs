@@ -15,9 +15,9 @@ use zoobridge_core::queue::{Backoff, WorkQueue};
 use zoobridge_io::zookeeper::WriteError;
 use zoobridge_io::zookeeper::watcher::with_jitter;
 
-use super::attempt::{BindingState, Next, RoundError};
+use super::attempt::{BindingState, RoundError, RoundOutcome};
 use super::event::Event;
-use super::shared::Shared;
+use super::shared::SharedState;
 use super::sides::Unreadable;
 use crate::driver::Driver;
 
@@ -65,13 +65,13 @@ struct Slot {
 const MIN_BACKOFF: Duration = Duration::from_millis(200);
 const BACKOFF: Backoff = Backoff::new(MIN_BACKOFF, Duration::from_secs(60));
 /// After this many failed attempts in a row, the failure is reported.
-const FAILING: u32 = 4;
+const ERRORS_BEFORE_EVENT: u32 = 4;
 /// Changes within this long of the first one are batched with it.
 const BATCH_DELAY: Duration = Duration::from_millis(20);
 /// The same while the binding backs off: a change may be the remedy, but must not defeat the backoff.
 const MAX_BATCH_DELAY: Duration = Duration::from_secs(1);
 /// How long a ConfigMap is missing before it is re-created. `kubectl replace --force` deletes and creates it.
-const MISSING: Duration = Duration::from_secs(5);
+const RECREATE_DELAY: Duration = Duration::from_secs(5);
 /// The maximum number of attempts at a time, each of which may need a connection to the API server.
 const MAX_ATTEMPTS: usize = 32;
 /// First attempts, audits and retries start only below this number, so they leave room for changes.
@@ -102,7 +102,7 @@ impl Slots {
         &mut self,
         mut specs: Vec<(String, Option<Arc<Spec>>)>,
         initial: bool,
-        shared: &Shared,
+        shared: &SharedState,
     ) {
         specs.retain(|(name, spec)| self.spec(name) != *spec);
         let is_few = specs.len() <= MAX_BACKGROUND;
@@ -141,7 +141,7 @@ impl Slots {
         });
     }
 
-    fn end(&mut self, name: String, shared: &Shared) {
+    fn end(&mut self, name: String, shared: &SharedState) {
         shared.names().remove(&name);
         let Some(slot) = self.slots.get_mut(&name) else { return };
         if let Some(spec) = slot.spec.send_replace(None) {
@@ -260,7 +260,7 @@ impl Slots {
     }
 
     /// Starts the attempts that are due, and resumes suspended ones.
-    pub(super) fn attempt(&mut self, shared: &Arc<Shared>, driver: &mut Driver<'_, Event>) {
+    pub(super) fn attempt(&mut self, shared: &Arc<SharedState>, driver: &mut Driver<'_, Event>) {
         while let Some(name) = self.queue.deadlines().pop_due(driver.now()) {
             self.push(name);
         }
@@ -294,8 +294,8 @@ impl Slots {
         &mut self,
         name: String,
         mut state: Box<BindingState>,
-        outcome: Result<Next, RoundError>,
-        shared: &Shared,
+        outcome: Result<RoundOutcome, RoundError>,
+        shared: &SharedState,
         now: Duration,
     ) {
         self.queue.finish(&name);
@@ -305,7 +305,7 @@ impl Slots {
             state.ended();
             return self.remove(name);
         };
-        if !matches!(outcome, Ok(Next::Large)) {
+        if !matches!(outcome, Ok(RoundOutcome::Large)) {
             shared.usage().attempted(&spec.binding);
         }
         // No watch reports a corrected ACL, RBAC rule or quota, or room in the budget.
@@ -314,19 +314,19 @@ impl Slots {
                 || matches!(subject.cause, Some(Cause::OverBudget | Cause::Restricted))
         };
         let (wait, backs_off) = match &outcome {
-            Ok(Next::Suspended) => {
+            Ok(RoundOutcome::Suspended) => {
                 slot.state = Some(state);
-                return self.queue.deadlines().set(name, Some(now + MISSING));
+                return self.queue.deadlines().set(name, Some(now + RECREATE_DELAY));
             }
-            Ok(Next::Large) => {
+            Ok(RoundOutcome::Large) => {
                 slot.state = Some(state);
                 slot.is_idle = false;
                 slot.is_waiting = true;
                 return self.waiting_large.push_back(name);
             }
-            Ok(Next::Rest(problems)) => (None, problems.keys().any(needs_retry)),
-            Ok(Next::Wait(wait)) => (Some(*wait), false),
-            Ok(Next::Again | Next::Conflict(_)) => (Some(MIN_BACKOFF), false),
+            Ok(RoundOutcome::Settled(problems)) => (None, problems.keys().any(needs_retry)),
+            Ok(RoundOutcome::Wait(wait)) => (Some(*wait), false),
+            Ok(RoundOutcome::Again | RoundOutcome::Conflict(_)) => (Some(MIN_BACKOFF), false),
             Err(_) => (None, true),
         };
         if !backs_off {
@@ -356,16 +356,16 @@ impl Slot {
     }
 }
 
-fn report(state: &mut BindingState, outcome: Result<Next, RoundError>, pause: Duration, errors: u32) {
+fn report(state: &mut BindingState, outcome: Result<RoundOutcome, RoundError>, pause: Duration, errors: u32) {
     match outcome {
-        Ok(Next::Rest(problems)) => state.reporter.problems(problems, true),
+        Ok(RoundOutcome::Settled(problems)) => state.reporter.problems(problems, true),
         Ok(_) => {}
         Err(RoundError::Read(why @ Unreadable { reason: Some(reason), .. })) => {
             state.reporter.problems(BTreeMap::from([(Subject::all(reason), why.to_string())]), false);
         }
         Err(error) => {
             tracing::warn!(?pause, "reconcile failed, retrying: {error}");
-            if errors >= FAILING && !matches!(error, RoundError::Write(WriteError::Fenced)) {
+            if errors >= ERRORS_BEFORE_EVENT && !matches!(error, RoundError::Write(WriteError::Fenced)) {
                 state.reporter.failing(&error);
             }
         }

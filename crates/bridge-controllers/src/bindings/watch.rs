@@ -20,11 +20,13 @@ use zoobridge_io::zookeeper::Ensemble;
 use zoobridge_io::zookeeper::watcher::{TreeEvent, TreeWatcher, WatchError, WatchOptions};
 
 use super::event::Event;
-use super::kubernetes::{RELIST, config_maps, secrets};
+use super::kubernetes::{RELIST_INTERVAL, config_maps, secrets};
 use super::znodes::is_refusal;
 
-/// Keeps a session attached that watches these paths, from the first one or `at_once`, until the receiver is dropped. Each connection
-/// has a new session, which has seen no zxid, so a restored ensemble accepts it.
+/// Keeps a session attached that watches these paths, until the receiver is dropped. It connects when there is a path, or
+/// immediately with `at_once`.
+///
+/// Each connection has a new session, which has seen no zxid, so a restored ensemble accepts it.
 pub(super) async fn watch_znodes(
     ensemble: Ensemble,
     at_once: bool,
@@ -122,7 +124,7 @@ where
 {
     let (mut seen, mut listed) = (None, None);
     let version = |object: K| Some((object.meta().uid.clone(), object.meta().resource_version.clone()));
-    let changes = watch_with_relists(api, one, RELIST).filter_map(move |event| {
+    let changes = watch_with_relists(api, one, RELIST_INTERVAL).filter_map(move |event| {
         let now = match event {
             watcher::Event::Init => return std::future::ready(listed.take().and(None)),
             watcher::Event::InitApply(object) => {
@@ -164,7 +166,8 @@ mod tests {
         let yaml = "{name: orders, namespace: shop, configMap: orders, path: /config, direction: both}";
         let client = Client::new(tower::service_fn(answer), "default");
         let mut changes = changes(&client, &serde_saphyr::from_str(yaml).unwrap());
-        let mut has_changed = async || tokio::time::timeout(2 * RELIST, changes.next()).await.is_ok();
+        let mut has_changed =
+            async || tokio::time::timeout(2 * RELIST_INTERVAL, changes.next()).await.is_ok();
         assert_eq!([has_changed().await, has_changed().await], [true, false]);
         *version.lock().unwrap() = "100";
         assert!(has_changed().await);

@@ -14,7 +14,7 @@ use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
 use zk_wire::multi::WriteOp;
 use zk_wire::request::SetDataRequest;
-use zoobridge_core::bindings::{Claim, Claims, Readers};
+use zoobridge_core::bindings::{PathClaim, PathClaims, Readers};
 use zoobridge_core::format::printable;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::{Own, Pool, WriteError, create, only_the_bridge};
@@ -23,7 +23,7 @@ use super::blocking::blocking;
 
 #[derive(Default, Deserialize)]
 struct Writes {
-    bindings: Vec<Claim>,
+    bindings: Vec<PathClaim>,
 }
 
 /// The name of the private znode. No binding's name has an underscore.
@@ -35,7 +35,7 @@ const NAMED: usize = 3;
 const MAX_BYTES: usize = 900_000;
 
 /// Reads the claims that a leader has stored. If they are lost, the oldest of overlapping ConfigMaps is bound.
-pub(super) async fn read_claims(session: &Session, own: &Own) -> Result<Claims, RequestError> {
+pub(super) async fn read_claims(session: &Session, own: &Own) -> Result<PathClaims, RequestError> {
     let public = session.get(own.root.as_str()).await?;
     let private = match session.get(&format!("{}/{CLAIMS}", own.bindings)).await {
         Err(RequestError::Refused(ErrorCode::NoAuth)) => None,
@@ -52,8 +52,8 @@ pub(super) async fn read_claims(session: &Session, own: &Own) -> Result<Claims, 
 pub(super) async fn announce(
     pool: Pool,
     session: Arc<Session>,
-    mut public: Vec<Arc<Claim>>,
-    all: Option<Vec<Arc<Claim>>>,
+    mut public: Vec<Arc<PathClaim>>,
+    all: Option<Vec<Arc<PathClaim>>>,
 ) {
     public.retain(|_| Readers::default().may_read(pool.shared_acl()));
     let own = pool.own();
@@ -89,8 +89,8 @@ pub(super) async fn announce(
     }
 }
 
-fn encode(claims: &[Arc<Claim>]) -> Bytes {
-    let bindings: Vec<&Claim> = claims.iter().map(Arc::as_ref).collect();
+fn encode(claims: &[Arc<PathClaim>]) -> Bytes {
+    let bindings: Vec<&PathClaim> = claims.iter().map(Arc::as_ref).collect();
     let data = serde_json::to_vec(&BTreeMap::from([("bindings", bindings)]));
     data.ok().filter(|data| data.len() <= MAX_BYTES).unwrap_or_default().into()
 }
@@ -104,12 +104,13 @@ pub(super) async fn others(session: &Session, own: &Own, path: &ZnodePath) -> Op
         let Ok(Some((data, _))) = session.get(directory.child(cluster).ok()?.as_str()).await else {
             continue;
         };
-        let overlaps = |other: &Claim| {
+        let overlaps = |other: &PathClaim| {
             ZnodePath::new(&other.path).is_ok_and(|it| it == *path || it.is_below(path) || path.is_below(&it))
         };
         let Writes { bindings } = serde_json::from_slice(&data).unwrap_or_default();
-        let named =
-            |Claim { name, .. }| format!("binding {} of cluster {}", printable(&name), printable(cluster));
+        let named = |PathClaim { name, .. }| {
+            format!("binding {} of cluster {}", printable(&name), printable(cluster))
+        };
         found.extend(bindings.into_iter().find(overlaps).map(named));
     }
     found.sort();

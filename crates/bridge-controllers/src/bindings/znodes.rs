@@ -72,7 +72,8 @@ pub(super) async fn refused(
     binding: &Binding,
     writes: &[ZnodeWrite],
     acl: &[Acl],
-    (index, code): (usize, ErrorCode),
+    index: usize,
+    code: ErrorCode,
 ) -> BTreeMap<String, String> {
     let mut refused = BTreeMap::from([(writes[index].path().to_owned(), code.to_string())]);
     if writes[index].path() == ROOT {

@@ -110,9 +110,9 @@ impl World {
 
     fn fail_over(&mut self) {
         self.planner = planner(&self.imports);
-        self.planner.at(self.now);
+        self.planner.advance_to(self.now);
         for (import, hold) in &self.holds {
-            self.planner.inherit(import.clone(), hold.until.saturating_sub(self.now));
+            self.planner.inherit_hold(import.clone(), hold.until.saturating_sub(self.now));
         }
         self.planner.lead(Box::new(|_, _| false));
         self.list();
@@ -194,7 +194,7 @@ impl World {
     fn wait(&mut self, seconds: u64) {
         let end = self.now + Duration::from_secs(seconds);
         loop {
-            self.planner.at(self.now);
+            self.planner.advance_to(self.now);
             let before = self.requests;
             while let Some((key, changes)) = self.planner.next_write() {
                 let mut answers = Vec::new();
@@ -205,16 +205,16 @@ impl World {
                 self.planner.written(key, answers, done.err());
                 assert!(self.requests < before + 50_000, "it writes in a hot loop");
             }
-            self.warnings.extend(self.planner.warnings().into_iter().flat_map(|(_, new, _)| new));
-            for (key, problem) in self.planner.problems() {
+            self.warnings.extend(self.planner.take_problems().into_iter().flat_map(|(_, new, _)| new));
+            for (key, problem) in self.planner.take_failures() {
                 self.problems.remove(&key);
                 self.problems.extend(problem.map(|problem| (key, problem)));
             }
-            for (import, hold) in self.planner.holds() {
+            for (import, hold) in self.planner.take_holds() {
                 self.holds.remove(&import);
                 self.holds.extend(hold.map(|hold| (import, hold)));
             }
-            if self.planner.wants_to_list() {
+            if self.planner.take_relist_request() {
                 self.lists += 1;
                 self.list();
             } else if let Some(deadline) = self.planner.deadline().filter(|deadline| *deadline <= end) {
@@ -225,7 +225,7 @@ impl World {
             }
         }
         self.now = end;
-        self.planner.at(end);
+        self.planner.advance_to(end);
     }
 
     fn execute(&mut self, key: &ServiceKey, change: &Change) -> Result<Answer, WriteError> {
@@ -302,7 +302,7 @@ impl World {
 
     /// Confirms the hold, as an operator does.
     fn confirm(&mut self) {
-        self.planner.confirm("a");
+        self.planner.confirm_hold("a");
         self.wait(0);
     }
 }
@@ -363,7 +363,7 @@ fn a_throttled_write_is_no_rejection_and_services_do_not_retry_together() {
     world.status = Some(429);
     world.populate(50);
     let first_retry = world.planner.deadline().unwrap();
-    world.planner.at(first_retry);
+    world.planner.advance_to(first_retry);
     world.now = first_retry;
     world.wait(0);
     assert!((51..60).contains(&world.requests), "{} requests", world.requests);

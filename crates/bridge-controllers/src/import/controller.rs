@@ -24,8 +24,8 @@ use super::objects::ImportOwner;
 use super::observe::{Observation, observations};
 use super::report;
 use super::resolver::{Resolution, Resolver};
-use super::watch::{Past, watch_registries};
-use super::write::{Written, write};
+use super::watch::{EarlierReads, watch_registries};
+use super::write::{WriteOutcome, write};
 use crate::driver::{Driver, Ended, Reconciler, leading, received};
 use crate::report::{Direction, Events, Holds, Problems, ReportMetrics};
 
@@ -142,7 +142,7 @@ enum Event {
     Registry(RegistryEvent),
     Cluster(Box<Observation>),
     Resolved(Box<Resolution>),
-    Written(Written),
+    Written(WriteOutcome),
     HoldsChanged,
     WatchEnded,
 }
@@ -206,7 +206,7 @@ impl Reconciler<'_> for Controller {
                     self.planner.looked_up(&name, &lookup);
                 }
             }
-            Event::Written(Written { key, answers, error, at }) => {
+            Event::Written(WriteOutcome { key, answers, error, at }) => {
                 answers.iter().for_each(|answer| instruments.wrote(answer));
                 let answers = answers.into_iter().map(|answer| answer.decode(&importing.owner)).collect();
                 if let Some(event_time) = self.planner.written(key, answers, error) {
@@ -215,7 +215,7 @@ impl Reconciler<'_> for Controller {
             }
             Event::HoldsChanged => {
                 let confirmed = self.leader.iter().flat_map(|(_, holds)| holds.confirmed());
-                confirmed.for_each(|active| self.planner.confirm(&active.hold.subject));
+                confirmed.for_each(|active| self.planner.confirm_hold(&active.hold.subject));
             }
         }
         ControlFlow::Continue(())
@@ -223,10 +223,10 @@ impl Reconciler<'_> for Controller {
 
     fn reconcile(&mut self, driver: &mut Driver<'_, Event>) {
         let now = driver.now();
-        self.planner.at(now);
+        self.planner.advance_to(now);
         self.planner.set_hold_for(self.importer.hold_for());
         self.start_writes(driver);
-        if self.planner.wants_to_list() {
+        if self.planner.take_relist_request() {
             self.deadlines.no_later_than(Timer::Relist, self.relisted + RELIST_AFTER_CONFLICTS);
         }
         while let Some(timer) = self.deadlines.pop_due(now) {
@@ -281,7 +281,7 @@ impl Controller {
         let hold_for = self.importer.hold_for();
         let is_new = instruments.resets.swap(pool.resets(), Ordering::Relaxed) < pool.resets();
         let is_reset = is_new && pool.last_reset().is_some_and(|time| time.elapsed() < hold_for);
-        let past = Past { is_reset, newest_ms: Arc::clone(&instruments.newest_ms) };
+        let past = EarlierReads { is_reset, newest_ms: Arc::clone(&instruments.newest_ms) };
         let (sender, receiver) = mpsc::channel(FINDINGS);
         let watcher = watch_registries(
             ensemble.clone(),
@@ -299,7 +299,7 @@ impl Controller {
         self.list(driver);
         self.deadlines.set(Timer::Relist, Some(driver.now() + importing.audit.max(RELIST_AFTER_AUDIT)));
         // A standby has no deadline, so the planner's time may be old. Inherited holds count from it.
-        self.planner.at(driver.now());
+        self.planner.advance_to(driver.now());
         self.planner.set_hold_for(hold_for);
         report::inherit(&mut self.planner, &holds);
         self.planner.lead(Box::new(move |path, session| pool.has_published(path, session)));

@@ -190,7 +190,7 @@ impl ImportDryRun {
             .collect();
         loop {
             let before = self.writes;
-            self.planner.at(Duration::ZERO);
+            self.planner.advance_to(Duration::ZERO);
             while let Some((key, changes)) = self.planner.next_write() {
                 let answers: Vec<_> =
                     changes.iter().filter_map(|change| self.execute(&key, change)).collect();

@@ -16,7 +16,7 @@ use super::write::Answer;
 #[derive(Debug, Clone)]
 pub struct ImportInstruments {
     pub(super) refused: GaugeBy<Obstacle>,
-    writes: CounterBy<Written>,
+    writes: CounterBy<WriteKind>,
     seconds: Histogram,
     synced: IntGauge,
     services: IntGauge,
@@ -25,13 +25,13 @@ pub struct ImportInstruments {
     status: Arc<watch::Sender<ImportStatus>>,
     /// How many wipes and restores of ZooKeeper this process had noticed when its importer last became the leader.
     pub(super) resets: Arc<AtomicU64>,
-    /// See [`Past::newest_ms`](super::watch::Past::newest_ms).
+    /// See [`EarlierReads::newest_ms`](super::watch::Past::newest_ms).
     pub(super) newest_ms: Arc<AtomicI64>,
 }
 
 /// The kinds of objects that imports write.
 #[derive(Debug, Clone, Copy)]
-enum Written {
+enum WriteKind {
     Service,
     EndpointSlice,
     Endpoints,
@@ -39,17 +39,17 @@ enum Written {
     Deleted,
 }
 
-impl Label for Written {
+impl Label for WriteKind {
     const NAME: &'static str = "kind";
     const ALL: &'static [Self] =
-        &[Written::Service, Written::EndpointSlice, Written::Endpoints, Written::Deleted];
+        &[WriteKind::Service, WriteKind::EndpointSlice, WriteKind::Endpoints, WriteKind::Deleted];
 
     fn value(self) -> &'static str {
         match self {
-            Written::Service => "Service",
-            Written::EndpointSlice => "EndpointSlice",
-            Written::Endpoints => "Endpoints",
-            Written::Deleted => "deleted",
+            WriteKind::Service => "Service",
+            WriteKind::EndpointSlice => "EndpointSlice",
+            WriteKind::Endpoints => "Endpoints",
+            WriteKind::Deleted => "deleted",
         }
     }
 }
@@ -118,10 +118,10 @@ impl ImportInstruments {
     /// Counts a write to Kubernetes.
     pub(super) fn wrote(&self, answer: &Answer) {
         self.writes.inc(match answer {
-            Answer::Service(_) => Written::Service,
-            Answer::Slice(_) => Written::EndpointSlice,
-            Answer::Endpoints(_) => Written::Endpoints,
-            Answer::Gone => Written::Deleted,
+            Answer::Service(_) => WriteKind::Service,
+            Answer::Slice(_) => WriteKind::EndpointSlice,
+            Answer::Endpoints(_) => WriteKind::Endpoints,
+            Answer::Gone => WriteKind::Deleted,
         });
     }
 

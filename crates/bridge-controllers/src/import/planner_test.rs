@@ -263,7 +263,7 @@ impl World {
     }
 
     fn write(&mut self, fault: Fault) -> bool {
-        self.planner.at(self.now);
+        self.planner.advance_to(self.now);
         let Some((key, changes)) = self.planner.next_write() else { return false };
         let (mut answers, mut failed) = (Vec::new(), None);
         for change in &changes {
@@ -351,7 +351,7 @@ impl World {
             Step::Foreign { name, what } => self.foreign(NAMES[name], what),
             Step::Wait { seconds } => {
                 self.now += Duration::from_secs(seconds);
-                self.planner.at(self.now);
+                self.planner.advance_to(self.now);
             }
             Step::Restart => {
                 self.restart();

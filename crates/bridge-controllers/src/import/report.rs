@@ -14,7 +14,7 @@ use crate::report::{Holds, Problems};
 pub(super) fn inherit(planner: &mut ImportPlanner, holds: &Holds) {
     for ActiveHold { hold, is_confirmed, .. } in holds.active() {
         let expires_ms = hold.expires_ms.filter(|_| !is_confirmed);
-        planner.inherit(hold.subject, time_until(now_ms(), expires_ms.unwrap_or(0)));
+        planner.inherit_hold(hold.subject, time_until(now_ms(), expires_ms.unwrap_or(0)));
     }
 }
 
@@ -26,12 +26,12 @@ pub(super) fn report(
     problems: &mut Problems<ServiceKey>,
     now: Duration,
 ) {
-    planner.warnings().into_iter().for_each(|(key, new, all)| problems.set(key, new, all));
-    for (key, problem) in planner.problems() {
+    planner.take_problems().into_iter().for_each(|(key, new, all)| problems.set(key, new, all));
+    for (key, problem) in planner.take_failures() {
         let answer = problem.map(|problem| format!("{}: {}", problem.kind.name(), problem.message));
         pool.failures().set(FailedWrite::Import, &key.to_string(), answer);
     }
-    for (import, hold) in planner.holds() {
+    for (import, hold) in planner.take_holds() {
         let Some(ImportHold { example, cause, services, endpoints, until }) = hold else {
             holds.release(&import);
             continue;

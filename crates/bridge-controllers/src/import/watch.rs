@@ -17,7 +17,7 @@ use super::read::{Reading, read_all, read_some};
 use super::read_rules::{concerns_rules, read_rules, rule_roots};
 
 /// What this process knew before the watcher started.
-pub(super) struct Past {
+pub(super) struct EarlierReads {
     /// Whether the ensemble has just lost data.
     pub(super) is_reset: bool,
     /// When the newest instance that it has ever read was created, in milliseconds of ZooKeeper's clock, or zero. No
@@ -30,7 +30,7 @@ pub(super) async fn watch_registries(
     ensemble: Ensemble,
     imports: Vec<Import>,
     audit: Duration,
-    mut past: Past,
+    mut past: EarlierReads,
     started: Instant,
     sender: mpsc::Sender<RegistryEvent>,
 ) {
@@ -67,7 +67,7 @@ pub(super) async fn watch_registries(
 struct Reader<'w> {
     watch: TreeWatch<'w>,
     imports: &'w [Import],
-    past: &'w mut Past,
+    past: &'w mut EarlierReads,
     /// When the controller started.
     started: Instant,
     sender: &'w mpsc::Sender<RegistryEvent>,

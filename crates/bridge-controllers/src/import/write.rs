@@ -34,7 +34,7 @@ const NOTHING_THERE: &str = "1";
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of [`write`].
-pub(super) struct Written {
+pub(super) struct WriteOutcome {
     pub(super) key: ServiceKey,
     /// The object after each successful change.
     pub(super) answers: Vec<Answer>,
@@ -52,7 +52,7 @@ pub(super) async fn write(
     key: ServiceKey,
     changes: Vec<Change>,
     note: Option<Note>,
-) -> Written {
+) -> WriteOutcome {
     let (mut answers, mut failed) = (Vec::new(), None);
     for change in &changes {
         // The fence does not protect Kubernetes, so first make sure that we lead. Each write also names the
@@ -76,7 +76,7 @@ pub(super) async fn write(
     {
         tracing::warn!(service = %key, "cannot record a change in the history: {error}");
     }
-    Written { key, answers, error: failed, at }
+    WriteOutcome { key, answers, error: failed, at }
 }
 
 pub(super) async fn execute(

@@ -6,14 +6,14 @@ use super::binding::Binding;
 
 /// The size of a binding's keys and values.
 #[derive(Debug, Clone, Copy)]
-pub struct Size {
+pub struct BindingSize {
     /// In ZooKeeper.
     pub stored: usize,
     /// In the ConfigMap.
     pub wanted: usize,
 }
 
-/// The result of [`Usage::admit`].
+/// The result of [`BindingUsage::admit`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Admission {
     /// The binding may write.
@@ -26,7 +26,7 @@ pub enum Admission {
 
 /// What the bindings of each namespace use.
 #[derive(Debug, Default)]
-pub struct Usage(BTreeMap<String, Namespace>);
+pub struct BindingUsage(BTreeMap<String, Namespace>);
 
 #[derive(Debug, Default)]
 struct Namespace {
@@ -39,7 +39,7 @@ struct Namespace {
 /// An ordinary edit does not wait until a new leader has measured the whole namespace.
 const SMALL_GROWTH: usize = 64 << 10;
 
-impl Usage {
+impl BindingUsage {
     /// Notes a binding that may have written znodes under an earlier leader.
     pub fn expect(&mut self, binding: &Binding) {
         self.0.entry(binding.namespace.clone()).or_default().unmeasured.insert(binding.name.clone());
@@ -63,7 +63,12 @@ impl Usage {
     }
 
     /// Decides whether a binding may have the wanted size. Only growth is ever refused.
-    pub fn admit(&mut self, binding: &Binding, Size { stored, wanted }: Size, budget: u64) -> Admission {
+    pub fn admit(
+        &mut self,
+        binding: &Binding,
+        BindingSize { stored, wanted }: BindingSize,
+        budget: u64,
+    ) -> Admission {
         self.remove(binding);
         let namespace = self.0.entry(binding.namespace.clone()).or_default();
         let total = namespace.total + wanted;
@@ -92,14 +97,14 @@ mod tests {
 
     const MB: usize = 1_000_000;
 
-    fn admit(usage: &mut Usage, name: &str, stored: usize, wanted: usize) -> Admission {
-        let size = Size { stored: stored * MB, wanted: wanted * MB };
+    fn admit(usage: &mut BindingUsage, name: &str, stored: usize, wanted: usize) -> Admission {
+        let size = BindingSize { stored: stored * MB, wanted: wanted * MB };
         usage.admit(&Spec::labelled(name).unwrap().binding, size, 10 * MB as u64)
     }
 
     #[test]
     fn over_budget_only_growth_in_that_namespace_is_refused() {
-        let mut usage = Usage::default();
+        let mut usage = BindingUsage::default();
         for (name, stored, wanted, is_granted) in [
             ("shop.a", 0, 7, true),
             ("shop.b", 0, 7, false),
@@ -123,7 +128,7 @@ mod tests {
 
     #[test]
     fn a_failover_does_not_admit_what_was_refused() {
-        let mut usage = Usage::default();
+        let mut usage = BindingUsage::default();
         for name in ["shop.admitted", "shop.refused"] {
             usage.expect(&Spec::labelled(name).unwrap().binding);
         }

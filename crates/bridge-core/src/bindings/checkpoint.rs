@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::guard::Removal;
 use super::revision::{Revision, Written};
 use super::spec::Spec;
-use super::undo::Edit;
+use super::undo::RecentEdit;
 use crate::guard::fingerprint;
 use crate::rules::Direction;
 
@@ -40,7 +40,7 @@ pub struct Checkpoint {
     pub metadata: Option<Metadata>,
     /// With both directions: the last changes of the most recently changed keys.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub edits: Vec<Edit>,
+    pub edits: Vec<RecentEdit>,
 }
 
 /// The labels and annotations of a ConfigMap.

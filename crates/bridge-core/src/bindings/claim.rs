@@ -12,7 +12,7 @@ use crate::rules::{Direction, Pattern};
 
 /// The znodes that one binding writes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claim {
+pub struct PathClaim {
     /// The binding's name.
     pub name: String,
     /// Its path.
@@ -25,11 +25,11 @@ pub struct Claim {
     deep: bool,
 }
 
-impl Claim {
+impl PathClaim {
     /// `None` if the binding writes no znode.
-    pub(super) fn of(spec: &Spec) -> Option<Claim> {
+    pub(super) fn of(spec: &Spec) -> Option<PathClaim> {
         let texts = |patterns: &Vec<Pattern>| patterns.iter().map(|it| it.text().to_owned()).collect();
-        (spec.refusal.is_none() && spec.binding.direction != Direction::ToKubernetes).then(|| Claim {
+        (spec.refusal.is_none() && spec.binding.direction != Direction::ToKubernetes).then(|| PathClaim {
             name: spec.binding.name.clone(),
             path: spec.binding.path.to_string(),
             keys: spec.keys.asked.as_ref().map(texts),
@@ -49,4 +49,4 @@ impl Claim {
 }
 
 /// The claims of an ensemble, by the names of their bindings.
-pub type Claims = BTreeMap<String, Arc<Claim>>;
+pub type PathClaims = BTreeMap<String, Arc<PathClaim>>;

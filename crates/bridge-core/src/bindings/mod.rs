@@ -61,9 +61,9 @@ pub use revision::{Agreed, Change, Lost, Revision, Written};
 pub use state::{Object, Refusals, Znode, Znodes};
 pub use terms::Terms;
 
-pub use budget::{Admission, Size, Usage};
+pub use budget::{Admission, BindingSize, BindingUsage};
 pub use checkpoint::{Checkpoint, Last, Metadata, Target};
-pub use claim::{Claim, Claims};
+pub use claim::{PathClaim, PathClaims};
 pub use guard::{Held, Verdict};
 pub use key_index::KeyIndex;
 pub use key_set::KeySet;

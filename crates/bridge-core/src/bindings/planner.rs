@@ -160,7 +160,7 @@ impl Compared<'_> {
 }
 
 impl<'a> Planner<'a> {
-    fn problem(&mut self, reason: Reason, key: &str, why: String) {
+    fn report_key(&mut self, reason: Reason, key: &str, why: String) {
         self.refuse(Subject::key(reason, key), key, &why);
     }
 
@@ -191,7 +191,7 @@ impl<'a> Planner<'a> {
                 ));
             }
         }
-        unbindable.into_iter().for_each(|(key, why)| self.problem(Reason::KeyNotBound, &key, why));
+        unbindable.into_iter().for_each(|(key, why)| self.report_key(Reason::KeyNotBound, &key, why));
     }
 
     /// Merges a key; `None` if it cannot be bound.
@@ -205,7 +205,7 @@ impl<'a> Planner<'a> {
         let longest = [value, data].into_iter().flatten().map(Bytes::len).max().unwrap_or_default();
         if longest > MAX_VALUE && value != data {
             let why = format!("it has {longest} bytes; a binding allows at most {MAX_VALUE}, so shorten it");
-            self.problem(Reason::TooLong, key, why);
+            self.report_key(Reason::TooLong, key, why);
             return None;
         }
         let was = self.agreed.get(key).copied();
@@ -273,8 +273,8 @@ impl<'a> Planner<'a> {
                 self.plan.fates.insert(key.to_owned(), Fate::Foreign);
                 return;
             }
-            Merged::Undecided => return self.undecided(key, [kubernetes, zookeeper], znode),
-            Merged::Disputed => return self.disputed(compared),
+            Merged::Undecided => return self.report_undecided(compared),
+            Merged::Disputed => return self.report_disputed(compared),
             Merged::Same => (None, kubernetes, None),
             Merged::Take { from: Side::Kubernetes, loses } => {
                 (Some(Side::Kubernetes), kubernetes, loses.then_some(zookeeper))
@@ -350,12 +350,12 @@ impl<'a> Planner<'a> {
              ask an administrator to add the reader to acl, or to remove it from the znode's ACL",
             self.binding.path
         );
-        self.problem(Reason::Exposed, key, why);
+        self.report_key(Reason::Exposed, key, why);
         true
     }
 
     /// Reports a key that differs since an accident.
-    fn disputed(&mut self, &Compared { key, kubernetes, zookeeper, .. }: &Compared<'a>) {
+    fn report_disputed(&mut self, &Compared { key, kubernetes, zookeeper, .. }: &Compared<'a>) {
         let (Binding { name, path, .. }, kind) = (self.binding, self.binding.kind());
         if zookeeper.is_none() {
             let why = format!(
@@ -374,7 +374,7 @@ impl<'a> Planner<'a> {
         self.refuse(subject, key, &why);
     }
 
-    fn undecided(&mut self, key: &str, values: [Option<Digest>; 2], znode: Option<(&str, &Znode)>) {
+    fn report_undecided(&mut self, &Compared { key, kubernetes, zookeeper, znode, .. }: &Compared<'a>) {
         let Binding { name, path: root, .. } = self.binding;
         let there = match znode {
             Some((path, znode)) => format!("{root}/{path} (version {})", znode.version),
@@ -382,7 +382,8 @@ impl<'a> Planner<'a> {
         };
         let version = self.object.map_or("", |it| &it.resource_version);
         let kind = self.binding.kind();
-        let subject = Subject { values: Some(values), ..Subject::key(Reason::Undecided, key) };
+        let subject =
+            Subject { values: Some([kubernetes, zookeeper]), ..Subject::key(Reason::Undecided, key) };
         let wins = if self.binding.is_requested() { "the annotation zoobridge.io/wins" } else { "wins" };
         let text = format!(
             "key {key}: both the {kind} (resourceVersion {version}) and {there} have changed, and are not synced until \
@@ -399,14 +400,14 @@ impl<'a> Planner<'a> {
         else {
             let is_path = znode_of(key, true).is_some();
             let remedy = if is_path { "use the form tree" } else { "rename the key" };
-            self.problem(Reason::KeyNotBound, key, format!("it is not a valid znode name; {remedy}"));
+            self.report_key(Reason::KeyNotBound, key, format!("it is not a valid znode name; {remedy}"));
             return false;
         };
         let directories = self.missing_directories(&path);
         let written = directories.iter().map(String::as_str).chain([&*path, ROOT]);
         if let Some(answer) = { written }.find_map(|path| self.refusals.znodes.get(path)) {
             let why = format!("ZooKeeper refuses to write {}/{path}: {answer}", self.binding.path);
-            self.problem(Reason::Rejected, key, why);
+            self.report_key(Reason::Rejected, key, why);
             return false;
         }
         // A new key may be that of a directory.
@@ -421,7 +422,7 @@ impl<'a> Planner<'a> {
             (Some(value), Some((_, znode))) if value.is_empty() && znode.has_children => {
                 let why =
                     format!("{}/{path} has children, so it cannot have an empty value", self.binding.path);
-                self.problem(Reason::KeyNotBound, key, why);
+                self.report_key(Reason::KeyNotBound, key, why);
                 return false;
             }
             (Some(value), Some((_, znode))) => {
@@ -438,7 +439,7 @@ impl<'a> Planner<'a> {
                 "the policy does not allow the bridge to {verb} znodes; give the key the znode's value again, or ask an \
                  administrator to {verb} the znode or to set policy: sync"
             );
-            self.problem(Reason::Withheld, key, why);
+            self.report_key(Reason::Withheld, key, why);
             return false;
         }
         // A deletion may be followed by that of each directory above the znode.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::accident::{self, Accident};
-use super::budget::Size;
+use super::budget::BindingSize;
 use super::checkpoint::{Checkpoint, Last, Target};
 use super::contention::Contention;
 use super::digest::Digest;
@@ -138,7 +138,7 @@ impl Observed<'_> {
     }
 
     /// The size of both sides, unless the binding writes nothing or has no budget.
-    pub fn size(&self) -> Option<Size> {
+    pub fn size(&self) -> Option<BindingSize> {
         let binding = &self.terms.binding;
         if !binding.is_requested() || binding.direction == Direction::ToKubernetes {
             return None;
@@ -148,7 +148,7 @@ impl Observed<'_> {
         let object = self.object.filter(|_| self.invalid().is_none());
         let wanted =
             object.map(|object| object.values.iter().map(|(key, value)| key.len() + value.len()).sum());
-        Some(Size { stored, wanted: wanted.unwrap_or(stored) })
+        Some(BindingSize { stored, wanted: wanted.unwrap_or(stored) })
     }
 
     /// Why nothing may be written: a file is invalid.

@@ -35,7 +35,9 @@ pub struct Request {
 impl Request {
     /// `None` if the ConfigMap has no label, or the label is `false`.
     pub fn new(
-        [namespace, name, uid]: [String; 3],
+        namespace: String,
+        name: String,
+        uid: String,
         created: i64,
         labels: &BTreeMap<String, String>,
         annotations: &BTreeMap<String, String>,

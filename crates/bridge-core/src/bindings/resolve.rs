@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::binding::Binding;
-use super::claim::{Claim, Claims};
+use super::claim::{PathClaim, PathClaims};
 use super::key_index::KeyIndex;
 use super::problem::Cause;
 use super::request::Request;
@@ -41,7 +41,7 @@ pub struct Resolver {
     secrets: Vec<Arc<Spec>>,
     /// The labelled ConfigMaps, by their binding names.
     requested: BTreeMap<String, (Vec<Arc<Request>>, Succession)>,
-    claims: Claims,
+    claims: PathClaims,
     /// When the claims of labelled bindings that have ended expire.
     expiries: BTreeMap<String, Duration>,
     /// The bindings that write znodes, or keep a claim to them.
@@ -95,7 +95,7 @@ impl Resolver {
     }
 
     /// Adds the claims of the previous leader. Set all candidates before the next resolution.
-    pub fn inherit(&mut self, claims: Claims) {
+    pub fn inherit(&mut self, claims: PathClaims) {
         self.dirty.extend(claims.keys().cloned());
         self.claims.extend(claims);
     }
@@ -131,7 +131,7 @@ impl Resolver {
     }
 
     /// What each binding writes.
-    pub fn claims(&self) -> &Claims {
+    pub fn claims(&self) -> &PathClaims {
         &self.claims
     }
 
@@ -149,7 +149,7 @@ impl Resolver {
         }
         contenders.sort_by_cached_key(|spec| {
             let claim = self.claim_at_path(spec);
-            let is_changed = claim.is_some_and(|claim| Claim::of(spec).as_ref() != Some(claim));
+            let is_changed = claim.is_some_and(|claim| PathClaim::of(spec).as_ref() != Some(claim));
             (claim.is_none(), is_changed, spec.request.as_ref().map(|request| request.created))
         });
         self.admit(contenders, &mut resolution);
@@ -292,7 +292,7 @@ impl Resolver {
         if writes(spec) {
             self.writers.insert(Arc::clone(spec));
         }
-        match Claim::of(spec) {
+        match PathClaim::of(spec) {
             Some(claim) => self.claims.insert(name.clone(), Arc::new(claim)),
             None => self.claims.remove(name),
         };
@@ -314,7 +314,7 @@ impl Resolver {
         }
     }
 
-    fn claim_at_path(&self, spec: &Spec) -> Option<&Claim> {
+    fn claim_at_path(&self, spec: &Spec) -> Option<&PathClaim> {
         let claim = self.claims.get(&spec.binding.name)?;
         (claim.path == spec.binding.path.as_str()).then_some(claim)
     }

@@ -16,7 +16,15 @@ fn request(object: &str, created: i64, annotations: &str) -> Arc<Request> {
     let annotations = pairs.map(|(key, value)| (format!("zoobridge.io/{key}"), value.to_owned())).collect();
     let labels = [(LABEL.to_owned(), "true".to_owned())].into();
     Arc::new(
-        Request::new([namespace, name, object].map(str::to_owned), created, &labels, &annotations).unwrap(),
+        Request::new(
+            namespace.to_owned(),
+            name.to_owned(),
+            object.to_owned(),
+            created,
+            &labels,
+            &annotations,
+        )
+        .unwrap(),
     )
 }
 

@@ -9,7 +9,7 @@ use super::revision::{Change, Revision};
 
 /// The last change of a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Edit {
+pub struct RecentEdit {
     key: String,
     from: Side,
     /// The value before this change, and before all consecutive changes from this side.
@@ -20,7 +20,7 @@ pub struct Edit {
 const MAX_EDITS: usize = 64;
 
 /// Adds the changes of a revision to the edits, which are oldest first. Returns the changes that undo one.
-pub(super) fn record(edits: &mut Vec<Edit>, revision: &Revision) -> Vec<Change> {
+pub(super) fn record(edits: &mut Vec<RecentEdit>, revision: &Revision) -> Vec<Change> {
     let (mut undoing, mut new) = (Vec::new(), Vec::new());
     for change @ Change { key, from, was, now, lost, .. } in &revision.changes {
         let last = edits.iter().position(|edit| edit.key == *key).map(|at| edits.remove(at));
@@ -31,7 +31,7 @@ pub(super) fn record(edits: &mut Vec<Edit>, revision: &Revision) -> Vec<Change> 
             undoing.push(change.clone());
         }
         let first = last.filter(|last| last.from == from).map_or(*was, |last| last.before[1]);
-        new.push(Edit { key: key.clone(), from, before: [*was, first] });
+        new.push(RecentEdit { key: key.clone(), from, before: [*was, first] });
     }
     edits.extend(new);
     edits.drain(..edits.len().saturating_sub(MAX_EDITS));

@@ -49,8 +49,8 @@ pub enum ProblemKind {
 
 /// The recent writes of all Services.
 #[derive(Debug, Default)]
-pub struct Backoff {
-    services: BTreeMap<ServiceKey, History>,
+pub struct WriteBackoff {
+    services: BTreeMap<ServiceKey, RecentWrites>,
     /// When old records were last dropped.
     swept: Duration,
     is_cache_stale: bool,
@@ -66,15 +66,15 @@ pub struct Admitted {
 }
 
 #[derive(Debug, Default)]
-struct History {
-    failures: BTreeMap<(Object, Verb), Failure>,
-    written: BTreeMap<Object, Written>,
+struct RecentWrites {
+    failures: BTreeMap<(WriteTarget, Verb), Failure>,
+    written: BTreeMap<WriteTarget, LastWrite>,
     /// The changes that are in flight, in their order.
     sent: Vec<Write>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Object {
+enum WriteTarget {
     Service,
     Slice(String),
     Endpoints,
@@ -90,7 +90,7 @@ enum Verb {
 
 #[derive(Debug)]
 struct Write {
-    object: Object,
+    object: WriteTarget,
     verb: Verb,
     was: Option<Version>,
     /// A hash of what is written, without the precondition.
@@ -109,7 +109,7 @@ struct Failure {
 
 /// The last successful write of an object.
 #[derive(Debug)]
-struct Written {
+struct LastWrite {
     content: u64,
     is_deletion: bool,
     /// How many times in a row the same content was written.
@@ -140,8 +140,8 @@ impl ProblemKind {
     }
 }
 
-impl Backoff {
-    /// Selects the changes of a plan for `state` that may be written now. If there are any, call [`Backoff::answered`]
+impl WriteBackoff {
+    /// Selects the changes of a plan for `state` that may be written now. If there are any, call [`WriteBackoff::answered`]
     /// afterwards.
     pub fn admit(&mut self, key: &ServiceKey, plan: Vec<Change>, state: &State, now: Duration) -> Admitted {
         self.sweep(now);
@@ -174,7 +174,7 @@ impl Backoff {
             }
             // The watch has not reported the deletion.
             self.is_cache_stale |= is_deletion && count == REPEATS;
-            history.written.insert(object, Written { content, is_deletion, count, at: now });
+            history.written.insert(object, LastWrite { content, is_deletion, count, at: now });
         }
         let (Some(error), Some(Write { object, verb, was, .. })) = (error, sent.next()) else { return 0 };
         let id = (object, verb);
@@ -195,7 +195,7 @@ impl Backoff {
     }
 
     /// What keeps the objects of a Service different from its plan.
-    pub fn problem(&self, key: &ServiceKey) -> Option<WriteFailure> {
+    pub fn failure(&self, key: &ServiceKey) -> Option<WriteFailure> {
         let history = self.services.get(key)?;
         let mut failures = history.failures.iter().filter(|(_, failure)| failure.count >= FAILURES);
         let rejected = failures.find_map(|((object, verb), failure)| {
@@ -230,7 +230,7 @@ impl Backoff {
     }
 }
 
-impl History {
+impl RecentWrites {
     fn is_empty(&self) -> bool {
         self.failures.is_empty() && self.written.is_empty() && self.sent.is_empty()
     }
@@ -307,18 +307,18 @@ impl Admitted {
     }
 }
 
-impl Written {
+impl LastWrite {
     fn is_reverted(&self) -> bool {
         self.count >= REPEATS && !self.is_deletion
     }
 }
 
-impl Object {
+impl WriteTarget {
     fn describe(&self, key: &ServiceKey) -> String {
         match self {
-            Object::Service => format!("Service {key}"),
-            Object::Slice(name) => format!("EndpointSlice {}/{name}", key.namespace),
-            Object::Endpoints => format!("Endpoints {key}"),
+            WriteTarget::Service => format!("Service {key}"),
+            WriteTarget::Slice(name) => format!("EndpointSlice {}/{name}", key.namespace),
+            WriteTarget::Endpoints => format!("Endpoints {key}"),
         }
     }
 }
@@ -328,16 +328,16 @@ impl Write {
         let applied = |object, was: &Option<Version>, content| (object, Verb::Apply, was.clone(), content);
         let deleted = |object, was: &Version| (object, Verb::Delete, Some(was.clone()), was.uid.to_string());
         let (object, verb, was, content) = match change {
-            Change::Service { was, service } => applied(Object::Service, was, format!("{service:?}")),
+            Change::Service { was, service } => applied(WriteTarget::Service, was, format!("{service:?}")),
             Change::Slice { was, slice } => {
-                applied(Object::Slice(slice.name.clone()), was, format!("{slice:?}"))
+                applied(WriteTarget::Slice(slice.name.clone()), was, format!("{slice:?}"))
             }
             Change::Endpoints { was, backends, service_uid } => {
-                applied(Object::Endpoints, was, format!("{service_uid} {backends:?}"))
+                applied(WriteTarget::Endpoints, was, format!("{service_uid} {backends:?}"))
             }
-            Change::DeleteService { was } => deleted(Object::Service, was),
-            Change::DeleteSlice { was, name } => deleted(Object::Slice(name.clone()), was),
-            Change::DeleteEndpoints { was } => deleted(Object::Endpoints, was),
+            Change::DeleteService { was } => deleted(WriteTarget::Service, was),
+            Change::DeleteSlice { was, name } => deleted(WriteTarget::Slice(name.clone()), was),
+            Change::DeleteEndpoints { was } => deleted(WriteTarget::Endpoints, was),
         };
         let mut hasher = DefaultHasher::new();
         content.hash(&mut hasher);

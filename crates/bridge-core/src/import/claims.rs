@@ -31,7 +31,7 @@ pub struct Claims {
     /// Instances without known addresses, by the Service that they belong to.
     unresolved: BTreeMap<ServiceKey, BTreeMap<Claim, Unresolved>>,
     /// The special cases in each directory that has any.
-    remarks: BTreeMap<(usize, ZnodePath), Remarks>,
+    special_cases: BTreeMap<(usize, ZnodePath), SpecialCases>,
 }
 
 /// Endpoints by Service and source.
@@ -43,7 +43,7 @@ struct Table {
 
 /// The special cases in one directory, by the names of registered services.
 #[derive(Debug, Default)]
-struct Remarks {
+struct SpecialCases {
     unresolved: BTreeSet<String>,
     /// Services with an instance that the import refuses.
     refused: BTreeSet<String>,
@@ -114,8 +114,8 @@ impl Claims {
     }
 
     pub(super) fn has_refused(&self, import: usize, source: &Source) -> bool {
-        let remarks = self.remarks.get(&(import, source.directory.clone()));
-        remarks.is_some_and(|remarks| remarks.refused.contains(&source.service))
+        let special_cases = self.special_cases.get(&(import, source.directory.clone()));
+        special_cases.is_some_and(|special_cases| special_cases.refused.contains(&source.service))
     }
 
     /// The Service that the instances of `ours` claim now, and these instances. That is another Service if the names of the
@@ -132,9 +132,9 @@ impl Claims {
             return Some((key, backends));
         }
         // Services of later releases ask for all families. They never had providers of another version or group.
-        let remarks =
-            self.remarks.get(&(index, source.directory.clone())).filter(|_| !ours.has_all_families)?;
-        let (service, backends) = remarks.former.get(&source.service)?;
+        let special_cases =
+            self.special_cases.get(&(index, source.directory.clone())).filter(|_| !ours.has_all_families)?;
+        let (service, backends) = special_cases.former.get(&source.service)?;
         Some((import.service_of(service), backends))
     }
 
@@ -146,7 +146,7 @@ impl Claims {
         directory: &ZnodePath,
         ours: impl Fn(&ZnodePath, SessionId) -> bool,
     ) -> BTreeSet<ServiceKey> {
-        let mut changed = self.remark(import, registry, directory, &ours);
+        let mut changed = self.update_special_cases(import, registry, directory, &ours);
         changed.extend(self.foreign.replace(import, registry, directory, registry.sources(directory, &ours)));
         changed
     }
@@ -172,8 +172,8 @@ impl Claims {
         self.published.replace(import, registry, directory, now)
     }
 
-    /// Updates the remarks on a directory. Returns the Services that have or had unresolved instances there.
-    fn remark(
+    /// Updates the special cases of a directory. Returns the Services that have or had unresolved instances there.
+    fn update_special_cases(
         &mut self,
         import: usize,
         registry: &Registry,
@@ -183,7 +183,7 @@ impl Claims {
         let place = (import, directory.clone());
         let claim = |service| Claim { import, source: Source { directory: directory.clone(), service } };
         let mut changed = BTreeSet::new();
-        for service in self.remarks.remove(&place).unwrap_or_default().unresolved {
+        for service in self.special_cases.remove(&place).unwrap_or_default().unresolved {
             let key = registry.import().service_of(&service);
             if let Some(all) = self.unresolved.get_mut(&key) {
                 all.remove(&claim(service));
@@ -193,7 +193,7 @@ impl Claims {
             }
             changed.insert(key);
         }
-        let mut remarks = Remarks {
+        let mut special_cases = SpecialCases {
             unresolved: BTreeSet::new(),
             refused: registry.denied(directory, &ours).map(|(_, denied)| denied.service.clone()).collect(),
             former: registry.former_sources(directory, &ours),
@@ -201,11 +201,14 @@ impl Claims {
         for (service, unresolved) in registry.unresolved(directory) {
             let key = registry.import().service_of(service);
             self.unresolved.entry(key.clone()).or_default().insert(claim(service.to_owned()), unresolved);
-            remarks.unresolved.insert(service.to_owned());
+            special_cases.unresolved.insert(service.to_owned());
             changed.insert(key);
         }
-        if !(remarks.unresolved.is_empty() && remarks.refused.is_empty() && remarks.former.is_empty()) {
-            self.remarks.insert(place, remarks);
+        if !(special_cases.unresolved.is_empty()
+            && special_cases.refused.is_empty()
+            && special_cases.former.is_empty())
+        {
+            self.special_cases.insert(place, special_cases);
         }
         changed
     }

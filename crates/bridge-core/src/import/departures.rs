@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use super::loss::{Endpoint, Endpoints};
+use super::loss::{WrittenEndpoint, WrittenEndpoints};
 use crate::model::ServiceKey;
 
 /// Hosts that leave within this time leave together. The sessions of a partitioned site expire within a third of their
@@ -18,11 +18,11 @@ const MIN_HOSTS: usize = 3;
 
 /// The endpoints that each Service has lost, with the time at which they left.
 #[derive(Debug, Default)]
-pub struct Departures(BTreeMap<ServiceKey, BTreeMap<SocketAddr, (Endpoint, Duration)>>);
+pub struct Departures(BTreeMap<ServiceKey, BTreeMap<SocketAddr, (WrittenEndpoint, Duration)>>);
 
 impl Departures {
     /// Records the endpoints of a Service that are not registered. Those that were recorded before keep their time.
-    pub fn record(&mut self, key: &ServiceKey, gone: &Endpoints, now: Duration) {
+    pub fn record(&mut self, key: &ServiceKey, gone: &WrittenEndpoints, now: Duration) {
         self.forget(key, gone, now);
         for (address, endpoint) in gone {
             let departed = self.0.entry(key.clone()).or_default();
@@ -32,7 +32,7 @@ impl Departures {
 
     /// Forgets the earlier departures of a Service, except those that are still to be written, and so in `gone`. Returns
     /// when to call it again.
-    pub fn forget(&mut self, key: &ServiceKey, gone: &Endpoints, now: Duration) -> Option<Duration> {
+    pub fn forget(&mut self, key: &ServiceKey, gone: &WrittenEndpoints, now: Duration) -> Option<Duration> {
         let departed = self.0.get_mut(key)?;
         departed.retain(|address, (_, left)| now < *left + TOGETHER || gone.contains_key(address));
         let next = departed.values().map(|(_, left)| *left + TOGETHER).filter(|time| *time > now).max();
@@ -51,8 +51,8 @@ impl Departures {
     }
 
     /// The endpoints that have just left an import, by Service.
-    pub fn recent(&self, import: &str, now: Duration) -> BTreeMap<ServiceKey, Endpoints> {
-        let mut recent: BTreeMap<ServiceKey, Endpoints> = BTreeMap::new();
+    pub fn recent(&self, import: &str, now: Duration) -> BTreeMap<ServiceKey, WrittenEndpoints> {
+        let mut recent: BTreeMap<ServiceKey, WrittenEndpoints> = BTreeMap::new();
         for (key, departed) in &self.0 {
             for (address, (endpoint, left)) in departed {
                 if endpoint.import == import && now < *left + TOGETHER {
@@ -66,7 +66,7 @@ impl Departures {
 
 /// Whether more hosts have vanished than are still `registered`, not counting the application that has lost the most.
 pub fn have_most_hosts_vanished(
-    departed: &BTreeMap<ServiceKey, Endpoints>,
+    departed: &BTreeMap<ServiceKey, WrittenEndpoints>,
     registered: impl FnOnce() -> BTreeSet<IpAddr>,
 ) -> bool {
     if failpoints::is_active("counts-endpoints-as-hosts") {
@@ -90,7 +90,7 @@ pub fn have_most_hosts_vanished(
 
 /// The hosts of each application. Services that share an endpoint, as the interfaces of a Dubbo provider do, are one
 /// application.
-fn applications(departed: &BTreeMap<ServiceKey, Endpoints>) -> Vec<BTreeSet<IpAddr>> {
+fn applications(departed: &BTreeMap<ServiceKey, WrittenEndpoints>) -> Vec<BTreeSet<IpAddr>> {
     let mut services_at: BTreeMap<SocketAddr, Vec<&ServiceKey>> = BTreeMap::new();
     for (key, endpoints) in departed {
         for address in endpoints.keys() {

@@ -27,8 +27,8 @@ const ANY_HOST: &str = "0.0.0.0";
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DubboRules {
     /// By `interface[:version[:group]]`.
-    of_services: BTreeMap<String, Vec<Rule>>,
-    of_applications: BTreeMap<String, Vec<Rule>>,
+    of_services: BTreeMap<String, Vec<DubboRule>>,
+    of_applications: BTreeMap<String, Vec<DubboRule>>,
     /// The applications of each interface that has a rule.
     mapping: BTreeMap<String, BTreeSet<String>>,
     /// Whether the bridge may not list the rules.
@@ -36,7 +36,7 @@ pub struct DubboRules {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Rule {
+struct DubboRule {
     /// The name of its znode.
     name: String,
     settings: Vec<Setting>,
@@ -57,7 +57,7 @@ struct Setting {
 }
 
 /// A provider, as rules select it.
-pub(super) struct Provider<'p> {
+pub(super) struct RuleTarget<'p> {
     /// `interface[:version[:group]]`; `None` for an instance of a whole application.
     pub(super) service: Option<&'p str>,
     pub(super) application: Option<&'p str>,
@@ -67,7 +67,7 @@ pub(super) struct Provider<'p> {
 
 /// What the rules mean for a provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Routing {
     Called,
     /// It is called only if no other one is: its weight is 0, or only some interfaces of its application are disabled.
     Avoided,
@@ -96,7 +96,7 @@ impl DubboRules {
     pub fn add(&mut self, name: &str, data: Option<&[u8]>) {
         let Some((key, kind)) = name.rsplit_once('.') else { return };
         let is_of_service = key.contains(':');
-        let mut rule = Rule { name: name.to_owned(), ..Rule::default() };
+        let mut rule = DubboRule { name: name.to_owned(), ..DubboRule::default() };
         match data.map(|data| (data.trim_ascii().is_empty(), serde_saphyr::from_slice::<Value>(data))) {
             None => rule.problem = Some("the bridge may not read it"),
             Some((true, _)) => {}
@@ -127,12 +127,12 @@ impl DubboRules {
         self.of_services.is_empty() && self.of_applications.is_empty()
     }
 
-    /// Whether [`Provider::application`] matters for the provider of an interface.
+    /// Whether [`RuleTarget::application`] matters for the provider of an interface.
     pub(super) fn has_applications(&self) -> bool {
         !self.of_applications.is_empty()
     }
 
-    pub(super) fn verdict(&self, provider: &Provider<'_>) -> Verdict {
+    pub(super) fn verdict(&self, provider: &RuleTarget<'_>) -> Routing {
         let of_application = self.of_application(provider).flat_map(|rule| &rule.settings);
         let of_application = of_application.filter(|setting| setting.selects(provider));
         let Some(service) = provider.service else {
@@ -148,8 +148,8 @@ impl DubboRules {
                 partial.extend(settings.filter(is_its).filter(|setting| setting.selects(provider)));
             }
             return match verdict(whole) {
-                Verdict::Called if partial.iter().any(|setting| verdict([*setting]) != Verdict::Called) => {
-                    Verdict::Avoided
+                Routing::Called if partial.iter().any(|setting| verdict([*setting]) != Routing::Called) => {
+                    Routing::Avoided
                 }
                 verdict => verdict,
             };
@@ -160,7 +160,7 @@ impl DubboRules {
     }
 
     /// The rules for a provider that are not evaluated, each with its name and the reason.
-    pub(super) fn problems(&self, provider: &Provider<'_>) -> Vec<(&str, &'static str)> {
+    pub(super) fn problems(&self, provider: &RuleTarget<'_>) -> Vec<(&str, &'static str)> {
         let mut rules = Vec::from_iter(self.of_application(provider));
         match provider.service {
             Some(service) => rules.extend(self.of_services.get(service).into_iter().flatten()),
@@ -173,7 +173,7 @@ impl DubboRules {
         rules.into_iter().filter_map(|rule| Some((rule.name.as_str(), rule.problem?))).collect()
     }
 
-    fn of_application(&self, provider: &Provider<'_>) -> impl Iterator<Item = &Rule> + use<'_> {
+    fn of_application(&self, provider: &RuleTarget<'_>) -> impl Iterator<Item = &DubboRule> + use<'_> {
         provider
             .application
             .and_then(|application| self.of_applications.get(application))
@@ -181,14 +181,14 @@ impl DubboRules {
             .flatten()
     }
 
-    fn provides(&self, provider: &Provider<'_>, service: &str) -> bool {
+    fn provides(&self, provider: &RuleTarget<'_>, service: &str) -> bool {
         let applications = self.mapping.get(interface(service));
         applications.zip(provider.application).is_some_and(|(all, application)| all.contains(application))
     }
 }
 
 /// The result of settings, of which later ones override earlier ones.
-fn verdict<'s>(settings: impl IntoIterator<Item = &'s Setting>) -> Verdict {
+fn verdict<'s>(settings: impl IntoIterator<Item = &'s Setting>) -> Routing {
     let mut all = Setting::default();
     for setting in settings {
         all.is_disabled = setting.is_disabled.or(all.is_disabled);
@@ -196,15 +196,15 @@ fn verdict<'s>(settings: impl IntoIterator<Item = &'s Setting>) -> Verdict {
         all.has_tag |= setting.has_tag;
     }
     if all.has_tag || all.is_disabled == Some(true) {
-        Verdict::Excluded
+        Routing::Excluded
     } else if all.has_weight == Some(false) {
-        Verdict::Avoided
+        Routing::Avoided
     } else {
-        Verdict::Called
+        Routing::Called
     }
 }
 
-impl Rule {
+impl DubboRule {
     fn read(&mut self, kind: &str, yaml: &Value, is_of_service: bool) {
         let is_enabled = flag(&yaml["enabled"]) != Some(false);
         match kind {
@@ -276,7 +276,7 @@ impl Rule {
 }
 
 impl Setting {
-    fn selects(&self, provider: &Provider<'_>) -> bool {
+    fn selects(&self, provider: &RuleTarget<'_>) -> bool {
         self.addresses.is_empty() || self.addresses.iter().any(|address| is_at(address, provider))
     }
 
@@ -290,7 +290,7 @@ impl Setting {
     }
 }
 
-fn is_at(address: &str, provider: &Provider<'_>) -> bool {
+fn is_at(address: &str, provider: &RuleTarget<'_>) -> bool {
     let address = address.strip_suffix(":*").unwrap_or(address);
     let (host, port) = match Host::parse_with_port(address) {
         Some((host, port)) => (Some(host), Some(port)),
@@ -335,18 +335,18 @@ fn flag(scalar: &Value) -> Option<bool> {
 
 #[cfg(test)]
 mod tests {
-    use super::Verdict::{Avoided, Called, Excluded};
+    use super::Routing::{Avoided, Called, Excluded};
     use super::*;
 
     /// The verdicts for 10.0.0.2:8080 of the application `orders`, by interface and by application, and whether each
     /// has a warning.
-    fn judged(name: &str, yaml: &str) -> [(Verdict, bool); 2] {
+    fn judged(name: &str, yaml: &str) -> [(Routing, bool); 2] {
         let mut rules = DubboRules::default();
         rules.add(name, Some(yaml.as_bytes()));
         rules.map("a.B", b"carts,orders");
         let host = Host::parse("10.0.0.2").unwrap();
         [Some("a.B:1"), None].map(|service| {
-            let provider = Provider { service, application: Some("orders"), host: &host, port: 8080 };
+            let provider = RuleTarget { service, application: Some("orders"), host: &host, port: 8080 };
             (rules.verdict(&provider), !rules.problems(&provider).is_empty())
         })
     }

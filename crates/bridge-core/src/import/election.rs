@@ -25,7 +25,7 @@ use std::sync::Arc;
 use super::change::{Change, SliceWanted};
 use super::instance::{Backends, Leaf};
 use super::pack::Members;
-use super::ports::Layout;
+use super::ports::PortLayout;
 use super::slices::deleted;
 use super::state::{EndpointsThere, SliceThere, State};
 use crate::model::{Family, ServiceKey};
@@ -64,7 +64,7 @@ pub(super) fn limit(state: &State, leader: &mut Backends) {
     // A leader that is registered by name may have several addresses.
     *leader = std::mem::take(leader).into_iter().take(1).collect();
     if has_another(state, leader) && !failpoints::is_active("swaps-leaders") {
-        // The next plan follows as soon as that is written.
+        // This plan removes the former leader. The response causes the next plan, which adds the new one.
         leader.clear();
     }
 }
@@ -88,7 +88,7 @@ fn has_another(state: &State, leader: &Backends) -> bool {
 pub(super) fn slices(
     key: &ServiceKey,
     uid: &Arc<str>,
-    layout: &Layout,
+    layout: &PortLayout,
     leader: &Backends,
     state: &State,
 ) -> Vec<Change> {

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use zk_wire::ids::Zxid;
 
-use super::loss::{Endpoints, Loss};
+use super::loss::{Loss, WrittenEndpoints};
 use crate::model::ServiceKey;
 
 /// The holds of all imports of one ensemble.
@@ -49,14 +49,14 @@ pub enum HoldCause {
     HostsVanished,
     /// The import was changed or removed.
     Reconfigured,
-    /// That of the previous leader.
+    /// The previous leader began the hold, so its evidence is not known.
     Inherited,
 }
 
 #[derive(Debug)]
 struct Protected {
     protection: Protection,
-    last_good: Endpoints,
+    last_good: WrittenEndpoints,
     /// Whether the Service would be empty now.
     is_held: bool,
 }
@@ -78,7 +78,7 @@ pub struct ImportHold {
 
 impl Guard {
     /// Protects a Service. One that is protected already keeps its endpoints and its deadline.
-    pub fn protect(&mut self, key: &ServiceKey, last_good: Endpoints, protection: Protection) {
+    pub fn protect(&mut self, key: &ServiceKey, last_good: WrittenEndpoints, protection: Protection) {
         if last_good.is_empty() || failpoints::is_active("no-import-hold") {
             return;
         }
@@ -107,8 +107,14 @@ impl Guard {
     }
 
     /// The endpoints that a Service keeps now. `has_returned` is whether an instance has registered since the loss.
-    pub fn held(&mut self, key: &ServiceKey, loss: &Loss, has_returned: bool, now: Duration) -> Endpoints {
-        let Some(protected) = self.protected.get_mut(key) else { return Endpoints::new() };
+    pub fn held(
+        &mut self,
+        key: &ServiceKey,
+        loss: &Loss,
+        has_returned: bool,
+        now: Duration,
+    ) -> WrittenEndpoints {
+        let Some(protected) = self.protected.get_mut(key) else { return WrittenEndpoints::new() };
         let has_ended = protected.protection.until <= now;
         let is_held = loss.is_empty && !has_ended;
         if std::mem::replace(&mut protected.is_held, is_held) != is_held {
@@ -120,7 +126,7 @@ impl Guard {
         if has_returned || has_ended && loss.gone.is_empty() {
             self.protected.remove(key);
         }
-        Endpoints::new()
+        WrittenEndpoints::new()
     }
 
     /// Reports the hold of an import again, even if there is none.

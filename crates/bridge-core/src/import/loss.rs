@@ -11,11 +11,11 @@ use super::state::{ServiceThere, SliceThere, State};
 use crate::model::{Known, ServiceKey};
 
 /// The endpoints of a Service.
-pub type Endpoints = BTreeMap<SocketAddr, Endpoint>;
+pub type WrittenEndpoints = BTreeMap<SocketAddr, WrittenEndpoint>;
 
 /// An endpoint as it was written.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Endpoint {
+pub struct WrittenEndpoint {
     /// The import that has written it. It may not be in the configuration any more.
     pub import: String,
     /// Its readiness, and the name of its port.
@@ -28,7 +28,7 @@ pub struct Loss {
     /// Endpoints that may belong to an instance whose host has not been resolved. They stay.
     pub unresolved: BTreeSet<SocketAddr>,
     /// The other endpoints that are not registered.
-    pub gone: Endpoints,
+    pub gone: WrittenEndpoints,
     /// Whether the Service would have no endpoint.
     pub is_empty: bool,
     /// Whether the import's configuration is the likely cause.
@@ -37,14 +37,14 @@ pub struct Loss {
 
 /// The endpoints of a Service that stay although they are not registered.
 #[derive(Debug, Default)]
-pub struct Kept {
+pub struct KeptEndpoints {
     /// These stay if a slice has them.
     pub written: BTreeSet<SocketAddr>,
     /// These are held, and return if they were removed.
-    pub held: Endpoints,
+    pub held: WrittenEndpoints,
 }
 
-impl Kept {
+impl KeptEndpoints {
     /// Whether nothing stays.
     pub fn is_empty(&self) -> bool {
         self.written.is_empty() && self.held.is_empty()
@@ -52,25 +52,28 @@ impl Kept {
 }
 
 /// The endpoints in the slices of a Service.
-pub fn written(state: &State) -> Endpoints {
+pub fn written(state: &State) -> WrittenEndpoints {
     let Some(ServiceThere::Ours(service) | ServiceThere::Elsewhere(service)) = &state.service else {
-        return Endpoints::new();
+        return WrittenEndpoints::new();
     };
     state.slices.values().flat_map(|slice| endpoints(slice, &service.import)).collect()
 }
 
 /// The endpoints of a slice whose Service belongs to the import `owner`.
-fn endpoints<'s>(slice: &'s SliceThere, owner: &'s str) -> impl Iterator<Item = (SocketAddr, Endpoint)> {
+fn endpoints<'s>(
+    slice: &'s SliceThere,
+    owner: &'s str,
+) -> impl Iterator<Item = (SocketAddr, WrittenEndpoint)> {
     let import = slice.import.as_deref().unwrap_or(owner);
     let protocol = slice.names.iter().find(|name| !name.is_empty());
     slice.members.iter().flatten().filter_map(move |(ip, ready)| {
         let backend = Backend { ready: *ready, protocol: protocol.cloned().unwrap_or_default() };
-        Some((SocketAddr::new(*ip, slice.port?), Endpoint { import: import.to_owned(), backend }))
+        Some((SocketAddr::new(*ip, slice.port?), WrittenEndpoint { import: import.to_owned(), backend }))
     })
 }
 
 /// The context that [`Loss::of`] needs.
-pub struct Evidence<'a> {
+pub struct LossContext<'a> {
     /// Which registered services claim which Service.
     pub claims: &'a Claims,
     /// The registry of each import.
@@ -83,8 +86,8 @@ pub struct Evidence<'a> {
 
 impl Loss {
     /// The loss of one Service. Endpoints from a registry that has not been read are not lost.
-    pub fn of(key: &ServiceKey, state: &State, evidence: &Evidence<'_>) -> Loss {
-        let Evidence { claims, registries, is_elsewhere, is_inherited } = evidence;
+    pub fn of(key: &ServiceKey, state: &State, context: &LossContext<'_>) -> Loss {
+        let LossContext { claims, registries, is_elsewhere, is_inherited } = context;
         let mut loss = Loss::default();
         let (service, is_ours) = match &state.service {
             Some(ServiceThere::Ours(service)) => (service, true),
@@ -137,7 +140,7 @@ impl Loss {
                     loss.is_excluded = registered.is_empty()
                         && index
                             .zip(source)
-                            .is_some_and(|(index, source)| is_excluded(index, source, evidence));
+                            .is_some_and(|(index, source)| is_excluded(index, source, context));
                 }
                 loss.gone.insert(address, endpoint);
                 loss.is_excluded |= !is_admitted;
@@ -149,11 +152,11 @@ impl Loss {
 }
 
 /// Whether an import does not read the directory of a source any more, or refuses instances there.
-fn is_excluded(index: usize, source: &Source, evidence: &Evidence<'_>) -> bool {
-    let import = evidence.registries[index].import();
+fn is_excluded(index: usize, source: &Source, context: &LossContext<'_>) -> bool {
+    let import = context.registries[index].import();
     match import.znode(&source.directory) {
         Some(Znode::Directory(place) | Znode::Leaf(_, Some(place))) if import.wants(&place.service) => {
-            evidence.claims.has_refused(index, source)
+            context.claims.has_refused(index, source)
         }
         _ => true,
     }

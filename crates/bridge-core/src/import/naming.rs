@@ -10,10 +10,10 @@ use crate::rules::{Piece, TemplateError, pieces};
 /// has versions and groups; elsewhere they are empty.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String")]
-pub struct NameTemplate(#[schemars(with = "String")] Vec<Part>);
+pub struct NameTemplate(#[schemars(with = "String")] Vec<NamePart>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Part {
+enum NamePart {
     Text(String),
     /// The position in the result of [`Format::identity`].
     Registered(usize),
@@ -38,8 +38,8 @@ impl NameTemplate {
     pub fn fill(&self, format: Format, service: &str) -> String {
         let registered = format.identity(service);
         let parts = self.0.iter().map(|part| match part {
-            Part::Text(text) => text,
-            Part::Registered(position) => registered[*position],
+            NamePart::Text(text) => text,
+            NamePart::Registered(position) => registered[*position],
         });
         parts.collect()
     }
@@ -48,7 +48,7 @@ impl NameTemplate {
     #[must_use]
     pub fn fixed(&self) -> Option<&str> {
         match &self.0[..] {
-            [Part::Text(text)] => Some(text),
+            [NamePart::Text(text)] => Some(text),
             [] => Some(""),
             _ => None,
         }
@@ -58,7 +58,7 @@ impl NameTemplate {
     #[must_use]
     pub fn beginning(&self) -> &str {
         match self.0.first() {
-            Some(Part::Text(text)) => text,
+            Some(NamePart::Text(text)) => text,
             _ => "",
         }
     }
@@ -69,9 +69,9 @@ impl TryFrom<String> for NameTemplate {
 
     fn try_from(text: String) -> Result<Self, NameTemplateError> {
         let part = |piece| match piece {
-            Piece::Text(text) => Ok(Part::Text(text.to_owned())),
+            Piece::Text(text) => Ok(NamePart::Text(text.to_owned())),
             Piece::Placeholder(name) => match PLACEHOLDERS.iter().position(|known| *known == name) {
-                Some(position) => Ok(Part::Registered(position)),
+                Some(position) => Ok(NamePart::Registered(position)),
                 None => Err(NameTemplateError::Unknown(crate::format::shortened(name))),
             },
         };

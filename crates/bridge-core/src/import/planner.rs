@@ -10,14 +10,15 @@ use std::time::Duration;
 
 use zk_wire::ids::SessionId;
 
-use self::guard::Guarding;
+use self::guard::GuardState;
 use self::queue::ImportQueue;
 use self::refusals::Refusals;
 use super::problem::{LOG_TARGET, warning};
 use super::{
-    Admitted, Backoff, Caveat, Change, Claims, Cluster, ClusterEvent, Denied, Finding, Import, ImportStatus,
-    Kept, Lookup, Obstacle, Plan, PlanContext, Reason, Refused, Registry, RegistryEvent, Room, ServiceThere,
-    Source, State, WriteError, WriteFailure, headless_caveat, plan_keeping,
+    Admitted, Caveat, Change, Claims, Cluster, ClusterEvent, Denied, Finding, IdleServices, Import,
+    ImportStatus, KeptEndpoints, Lookup, Obstacle, Plan, PlanContext, Reason, Refused, Registry,
+    RegistryEvent, ServiceThere, Source, State, WriteBackoff, WriteError, WriteFailure, headless_caveat,
+    plan_keeping,
 };
 use crate::guard::DEFAULT_HOLD;
 use crate::model::{HostName, ServiceKey, ZnodePath};
@@ -36,14 +37,14 @@ pub struct ImportPlanner {
     claims: Claims,
     cluster: Cluster,
     queue: ImportQueue,
-    backoff: Backoff,
+    backoff: WriteBackoff,
     /// Services with a change that waits for its backoff.
     delayed: BTreeSet<ServiceKey>,
     /// When the event arrived that led to the next write of a Service. The initial read has no event.
     event_times: BTreeMap<ServiceKey, Duration>,
     /// The same for the writes that are in flight.
     write_times: BTreeMap<ServiceKey, Duration>,
-    room: Room,
+    idle: IdleServices,
     /// Services that are being created, with the index of their import.
     creating: BTreeMap<ServiceKey, usize>,
     refusals: Refusals,
@@ -55,7 +56,7 @@ pub struct ImportPlanner {
     resolved: BTreeSet<(usize, ZnodePath)>,
     /// Whether a Service has been deleted, whose virtual address may be that of a refused instance.
     has_freed_address: bool,
-    guarding: Guarding,
+    guard_state: GuardState,
 }
 
 impl ImportPlanner {
@@ -66,14 +67,14 @@ impl ImportPlanner {
             is_ours: None,
             cluster: Cluster::new(elsewhere, &imports),
             queue: ImportQueue::new(&imports),
-            guarding: Guarding::new(imports.iter().map(|import| import.name.clone()), DEFAULT_HOLD),
+            guard_state: GuardState::new(imports.iter().map(|import| import.name.clone()), DEFAULT_HOLD),
             registries: imports.into_iter().map(Registry::new).collect(),
             claims: Claims::default(),
-            backoff: Backoff::default(),
+            backoff: WriteBackoff::default(),
             delayed: BTreeSet::new(),
             event_times: BTreeMap::new(),
             write_times: BTreeMap::new(),
-            room: Room::default(),
+            idle: IdleServices::default(),
             creating: BTreeMap::new(),
             refusals: Refusals::new(),
             refused_pods: BTreeMap::new(),
@@ -85,19 +86,19 @@ impl ImportPlanner {
     }
 
     /// Sets the time. Services whose deadline has passed are planned again.
-    pub fn at(&mut self, now: Duration) {
+    pub fn advance_to(&mut self, now: Duration) {
         self.now = now;
-        let due = self.queue.at(now);
+        let due = self.queue.advance_to(now);
         self.push_all(due);
     }
 
     /// When the time must be set again.
     pub fn deadline(&self) -> Option<Duration> {
-        self.queue.deadline().into_iter().chain(self.guarding.deadline(self.now)).min()
+        self.queue.deadline().into_iter().chain(self.guard_state.deadline(self.now)).min()
     }
 
     /// Whether the responses to writes suggest that the cluster cache is stale. Reading resets the flag.
-    pub fn wants_to_list(&mut self) -> bool {
+    pub fn take_relist_request(&mut self) -> bool {
         self.backoff.take_cache_suspicion()
     }
 
@@ -127,12 +128,14 @@ impl ImportPlanner {
             RegistryEvent::Revisions(revisions) => {
                 self.update_registries(|registry| registry.set_revisions(&revisions))
             }
-            RegistryEvent::Lost(index, backup) => self.lost(index, backup),
-            RegistryEvent::Found(index, finding, event_time) => drop(self.found(index, finding, event_time)),
+            RegistryEvent::Lost(index, backup) => self.record_data_loss(index, backup),
+            RegistryEvent::Found(index, finding, event_time) => {
+                drop(self.apply_finding(index, finding, event_time))
+            }
             RegistryEvent::Audited(index, finding, notified) => {
                 let (was_known, import) =
                     (self.registries[index].is_known(), self.registries[index].import().name.clone());
-                for directory in self.found(index, finding, None) {
+                for directory in self.apply_finding(index, finding, None) {
                     let below = format!("{directory}/");
                     let was_notified = notified.contains(directory.as_str())
                         || notified
@@ -153,7 +156,7 @@ impl ImportPlanner {
     fn update_registries(&mut self, update: impl Fn(&mut Registry) -> BTreeSet<ZnodePath>) {
         for index in 0..self.registries.len() {
             let directories = update(&mut self.registries[index]);
-            self.claim(index, &directories, None);
+            self.update_claims(index, &directories, None);
             // Released Services are not indexed by their directory.
             let keys = directories
                 .iter()
@@ -200,7 +203,7 @@ impl ImportPlanner {
     pub fn observed(&mut self, event: ClusterEvent) {
         let was_synced = self.cluster.is_synced();
         let changed = self.cluster.observe(event);
-        self.changed(changed);
+        self.replan_changed(changed);
         if !was_synced && self.cluster.is_synced() {
             self.plan_everything();
         }
@@ -250,12 +253,12 @@ impl ImportPlanner {
             self.event_times.insert(key.clone(), time);
         }
         if self.creating.remove(&key).is_some() {
-            self.room.changed();
+            self.idle.mark_changed();
         }
         let failures = self.backoff.answered(&key, written.len(), error.as_ref(), self.now);
         for written in written.into_iter().flatten() {
             let changed = self.cluster.answered(written);
-            self.changed(changed);
+            self.replan_changed(changed);
         }
         // The changes after a failed one are still pending.
         if error.is_some() || self.delayed.contains(&key) {
@@ -276,13 +279,13 @@ impl ImportPlanner {
 
     /// For a dry run, in which no time passes: nothing is held, and refusals are not logged.
     pub fn use_for_dry_run(&mut self) {
-        self.guarding.hold_for = Duration::ZERO;
+        self.guard_state.hold_for = Duration::ZERO;
         self.refusals.is_quiet = true;
     }
 
     /// Sets `deletionGuard.holdFor`.
     pub fn set_hold_for(&mut self, hold_for: Duration) {
-        self.guarding.hold_for = hold_for;
+        self.guard_state.hold_for = hold_for;
     }
 
     /// What is known of the cluster.
@@ -322,7 +325,7 @@ impl ImportPlanner {
     }
 
     /// The Services whose warnings may have changed since the last call, each with its new ones and all current ones.
-    pub fn warnings(&mut self) -> Vec<(ServiceKey, Vec<Problem>, Vec<Problem>)> {
+    pub fn take_problems(&mut self) -> Vec<(ServiceKey, Vec<Problem>, Vec<Problem>)> {
         let changed = self.refusals.take_warnings().into_iter().map(|(key, new)| {
             let all = self.refusals.current(&key, self.cluster.state(&key).service.as_ref());
             (key, new, all)
@@ -331,8 +334,8 @@ impl ImportPlanner {
     }
 
     /// The Services whose writes have started or stopped failing since the last call.
-    pub fn problems(&mut self) -> BTreeMap<ServiceKey, Option<WriteFailure>> {
-        self.refusals.take_problems()
+    pub fn take_failures(&mut self) -> BTreeMap<ServiceKey, Option<WriteFailure>> {
+        self.refusals.take_failures()
     }
 
     /// The numbers of refusals, failing writes and caveats that may have changed since the last call.
@@ -345,7 +348,7 @@ impl ImportPlanner {
         ImportStatus {
             leading: self.is_ours.is_some(),
             known: self.cluster.is_synced() && self.registries.iter().all(Registry::is_known),
-            stale: self.is_stale || self.guarding.is_stale(),
+            stale: self.is_stale || self.guard_state.is_stale(),
             services: self.claims.keys().len(),
             imported: self.cluster.services(),
             endpoints: self.cluster.endpoints(),
@@ -368,7 +371,7 @@ impl ImportPlanner {
 
     fn plan_everything(&mut self) {
         if self.is_ours.is_some() {
-            self.guarding.uncounted.extend(self.cluster.ours());
+            self.guard_state.uncounted.extend(self.cluster.ours());
             self.push_all(self.keys());
         }
     }
@@ -376,9 +379,9 @@ impl ImportPlanner {
     /// Processes everything that has arrived since the last plan.
     fn catch_up(&mut self) {
         for (index, directory) in std::mem::take(&mut self.resolved) {
-            self.claim(index, &[directory].into(), None);
+            self.update_claims(index, &[directory].into(), None);
         }
-        self.guard();
+        self.update_holds();
         self.make_room();
         if std::mem::take(&mut self.has_freed_address) {
             self.push_all(self.refusals.of(Reason::ServiceAddress));
@@ -397,15 +400,20 @@ impl ImportPlanner {
 
     /// Processes the result of a read after an event that arrived at `event_time`. Returns the directories that have
     /// changed.
-    fn found(&mut self, index: usize, finding: Finding, event_time: Option<Duration>) -> BTreeSet<ZnodePath> {
+    fn apply_finding(
+        &mut self,
+        index: usize,
+        finding: Finding,
+        event_time: Option<Duration>,
+    ) -> BTreeSet<ZnodePath> {
         self.is_stale = false;
         if matches!(finding, Finding::Everything { .. }) {
-            self.guarding.read(index);
+            self.guard_state.read(index);
         }
         let was_known = self.registries[index].is_known();
         let changed = self.registries[index].found(finding);
         self.has_new_names |= !changed.is_empty() && self.registries[index].import().resolve_names;
-        self.claim(index, &changed, event_time);
+        self.update_claims(index, &changed, event_time);
         if !was_known && self.registries[index].is_known() {
             let import = &self.registries[index].import().name;
             tracing::info!(target: LOG_TARGET, import, "read the whole registry");
@@ -414,10 +422,15 @@ impl ImportPlanner {
         changed
     }
 
-    fn claim(&mut self, index: usize, directories: &BTreeSet<ZnodePath>, event_time: Option<Duration>) {
+    fn update_claims(
+        &mut self,
+        index: usize,
+        directories: &BTreeSet<ZnodePath>,
+        event_time: Option<Duration>,
+    ) {
         let Some(is_ours) = &self.is_ours else { return };
         let is_ignored = |path: &ZnodePath, session| {
-            is_ours(path, session) || self.guarding.revived.get(path) == Some(&session)
+            is_ours(path, session) || self.guard_state.revived.get(path) == Some(&session)
         };
         let registry = &self.registries[index];
         let mut changed = BTreeSet::new();
@@ -437,7 +450,7 @@ impl ImportPlanner {
             changed.extend(self.record_refusals(index, directory));
         }
         self.refusals.log(self.registries[index].import());
-        self.guarding.uncounted.extend(changed.iter().cloned());
+        self.guard_state.uncounted.extend(changed.iter().cloned());
         self.push_all(changed);
     }
 
@@ -476,7 +489,7 @@ impl ImportPlanner {
     }
 
     /// Plans these Services again if they concern us.
-    fn changed(&mut self, keys: BTreeSet<ServiceKey>) {
+    fn replan_changed(&mut self, keys: BTreeSet<ServiceKey>) {
         if self.is_ours.is_none() {
             return;
         }
@@ -490,10 +503,10 @@ impl ImportPlanner {
                 (self.cluster.import_of(&key).is_some(), !self.cluster.has_service(&key));
             self.has_freed_address |= is_gone;
             if !is_ours {
-                self.room.changed();
+                self.idle.mark_changed();
             }
             let is_tracked =
-                || self.refusals.has(&key) || self.room.is_idle(&key) || self.is_registered(&key);
+                || self.refusals.has(&key) || self.idle.is_idle(&key) || self.is_registered(&key);
             if is_ours || is_gone || is_tracked() || !self.cluster.state(&key).slices.is_empty() {
                 self.push(key);
             }
@@ -503,16 +516,16 @@ impl ImportPlanner {
     /// Plans a Service, and returns the changes that are not in backoff.
     fn plan(&mut self, key: &ServiceKey) -> Vec<Change> {
         let state = self.cluster.state(key);
-        let (kept, held_until) = self.kept(key, &state);
+        let (kept, held_until) = self.kept_endpoints(key, &state);
         let mut planned = self.planned(key, &state, &kept);
         let claim = self.claims.first(key).map(|(claim, _)| claim.import);
         let is_full = planned.refused.iter().any(|it| it.reason() == Reason::TooManyServices);
-        self.room.waits(key, claim.filter(|_| is_full));
-        if planned.stays.is_some() && !self.room.is_idle(key) {
+        self.idle.set_waiting(key, claim.filter(|_| is_full));
+        if planned.stays.is_some() && !self.idle.is_idle(key) {
             self.report_renaming(key, &state);
         }
         let is_unclaimed = !self.is_registered(key) && self.cluster.import_of(key).is_some();
-        let kept_until = self.room.planned(key, &planned, is_unclaimed, self.now);
+        let kept_until = self.idle.record_plan(key, &planned, is_unclaimed, self.now);
 
         let Admitted { changes, retry } = self.backoff.admit(key, planned.changes, &state, self.now);
         planned.changes = changes;
@@ -528,18 +541,18 @@ impl ImportPlanner {
         if state.service.is_some() || planned.changes.is_empty() {
             let caveats = state.service.as_ref().map(|service| self.caveats(key, Some(service)));
             self.refusals.report_caveats(key, state.service.as_ref(), caveats.unwrap_or_default());
-            self.refusals.report(key, state.service.as_ref(), planned.refused, self.backoff.problem(key));
+            self.refusals.report(key, state.service.as_ref(), planned.refused, self.backoff.failure(key));
         } else if let Some(import) = claim {
             self.creating.insert(key.clone(), import);
         }
         planned.changes
     }
 
-    fn planned(&self, key: &ServiceKey, state: &State, kept: &Kept) -> Plan {
+    fn planned(&self, key: &ServiceKey, state: &State, kept: &KeptEndpoints) -> Plan {
         let context = PlanContext {
-            has_room: &|index| self.free(index) > 0,
+            has_room: &|index| self.free_slots(index) > 0,
             is_virtual: &|ip| self.cluster.is_virtual(ip),
-            is_over: &|time| self.room.is_over(key, time, self.now),
+            is_over: &|time| self.idle.is_expired_or_evicted(key, time, self.now),
             keeps: !kept.is_empty(),
             joins_elsewhere: &|import| self.cluster.joins_elsewhere(import),
         };
@@ -547,7 +560,7 @@ impl ImportPlanner {
     }
 
     /// How many more Services an import may have.
-    fn free(&self, index: usize) -> usize {
+    fn free_slots(&self, index: usize) -> usize {
         let import = self.registries[index].import();
         // The watch may report a new Service before the response to its creation arrives. Do not count it twice.
         let is_new = |key: &ServiceKey| !self.cluster.has_service(key);
@@ -557,12 +570,12 @@ impl ImportPlanner {
 
     /// Plans Services again that were refused because of `maxServices`, or that must make room for those.
     fn make_room(&mut self) {
-        let mut room = std::mem::take(&mut self.room);
+        let mut idle = std::mem::take(&mut self.idle);
         let is_spare = |key: &ServiceKey, index: usize| {
             self.cluster.is_of(key, self.registries[index].import()) && !self.cluster.has_endpoints(key)
         };
-        let due = room.due(|index| self.free(index), is_spare);
-        self.room = room;
+        let due = idle.take_due(|index| self.free_slots(index), is_spare);
+        self.idle = idle;
         self.push_all(due);
     }
 

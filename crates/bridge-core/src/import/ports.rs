@@ -16,7 +16,7 @@ pub type Ports = BTreeMap<String, u16>;
 
 /// The protocols that instances speak, each with the ports that they listen on. Formats without protocols have an empty
 /// name here.
-pub(super) type Spoken = BTreeMap<String, BTreeSet<u16>>;
+pub(super) type ProtocolPorts = BTreeMap<String, BTreeSet<u16>>;
 
 /// The ports of imported Services.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
@@ -30,7 +30,7 @@ pub enum ServicePorts {
 
 /// The ports that a Service should have, and their names in its slices.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Layout {
+pub(super) struct PortLayout {
     pub(super) ports: Ports,
     /// The names of each protocol's port in the slices.
     names: BTreeMap<String, BTreeSet<String>>,
@@ -56,32 +56,36 @@ impl ServicePorts {
     }
 }
 
-impl Layout {
+impl PortLayout {
     /// Plans the ports of a Service that has the ports `there`.
     ///
     /// - A port keeps its number. A new one gets the lowest number that instances listen on, or the next free one.
     /// - A single port without a name stays unnamed as long as there is one protocol.
     /// - The port of a protocol that no instance speaks any more stays until another protocol appears.
-    pub(super) fn new(there: &Ports, spoken: &Spoken, configured: Option<&ServicePorts>) -> Self {
-        let only = |name: &str| match spoken.len() {
+    pub(super) fn new(
+        there: &Ports,
+        protocol_ports: &ProtocolPorts,
+        configured: Option<&ServicePorts>,
+    ) -> Self {
+        let only = |name: &str| match protocol_ports.len() {
             0 => true,
-            1 => name.is_empty() || spoken.contains_key(""),
+            1 => name.is_empty() || protocol_ports.contains_key(""),
             _ => false,
         };
         // The name of each port, and its protocol.
         let ports: Vec<(&str, &str)> = match there.first_key_value() {
             Some((name, _)) if there.len() == 1 && only(name) => {
-                vec![(name, spoken.keys().next().unwrap_or(name))]
+                vec![(name, protocol_ports.keys().next().unwrap_or(name))]
             }
-            _ if spoken.keys().all(|protocol| there.contains_key(protocol)) => {
+            _ if protocol_ports.keys().all(|protocol| there.contains_key(protocol)) => {
                 there.keys().map(|name| (&**name, &**name)).collect()
             }
-            _ => spoken.keys().map(|protocol| (&**protocol, &**protocol)).collect(),
+            _ => protocol_ports.keys().map(|protocol| (&**protocol, &**protocol)).collect(),
         };
         // The protocol of a previously unnamed port: the one whose instances listen on its number.
         let unnamed = there.get("").map(|&port| {
-            let listens = spoken.iter().find(|(_, listened)| listened.contains(&port));
-            (listens.or(spoken.first_key_value()).map_or("", |(protocol, _)| protocol), port)
+            let listens = protocol_ports.iter().find(|(_, listened)| listened.contains(&port));
+            (listens.or(protocol_ports.first_key_value()).map_or("", |(protocol, _)| protocol), port)
         });
         let kept = |name: &str| {
             let was_unnamed = || unnamed.filter(|(protocol, _)| *protocol == name).map(|(_, port)| port);
@@ -99,7 +103,7 @@ impl Layout {
             let configured = configured.and_then(|ports| ports.of(protocol));
             let configured =
                 configured.or_else(|| one.filter(|(which, _)| *which == name).map(|(_, port)| port));
-            let lowest = || spoken.get(protocol).and_then(|ports| ports.first().copied());
+            let lowest = || protocol_ports.get(protocol).and_then(|ports| ports.first().copied());
             let preferred = match (configured, kept(name)) {
                 (Some(port), _) => (0, name, port),
                 (None, Some(port)) => (1, name, port),
@@ -123,21 +127,24 @@ impl Layout {
         {
             names.insert(String::new());
         }
-        Layout { ports: numbers, names }
+        PortLayout { ports: numbers, names }
     }
 
     /// Finds the port of each protocol in a Service whose ports the bridge does not write: the one with its name, or with
     /// a number that its instances listen on. A single protocol also takes a port whose name is `written` in the slices,
     /// or the only one.
-    pub(super) fn fixed(there: &Ports, spoken: &Spoken, written: &BTreeSet<&String>) -> Self {
+    pub(super) fn fixed(there: &Ports, protocol_ports: &ProtocolPorts, written: &BTreeSet<&String>) -> Self {
         let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (protocol, listened) in spoken.iter().filter(|(protocol, _)| !there.contains_key(*protocol)) {
+        for (protocol, listened) in
+            protocol_ports.iter().filter(|(protocol, _)| !there.contains_key(*protocol))
+        {
             let is_free = |name: &String| {
-                let is_taken = spoken.contains_key(name) || names.values().any(|taken| taken.contains(name));
+                let is_taken =
+                    protocol_ports.contains_key(name) || names.values().any(|taken| taken.contains(name));
                 protocol.is_empty() || !is_taken && !DUBBO_PROTOCOLS.contains(&name.as_str())
             };
             let free = there.iter().filter(|(name, _)| is_free(name));
-            let is_single = spoken.len() == 1 || protocol.is_empty();
+            let is_single = protocol_ports.len() == 1 || protocol.is_empty();
             let by_name =
                 || free.clone().find(|(name, _)| is_single && (there.len() == 1 || written.contains(name)));
             let found = free.clone().find(|(_, port)| listened.contains(port)).or_else(by_name);
@@ -145,7 +152,7 @@ impl Layout {
                 names.insert(protocol.clone(), [name].into());
             }
         }
-        Layout { ports: there.clone(), names }
+        PortLayout { ports: there.clone(), names }
     }
 
     /// The names that the port of this protocol has in slices.
@@ -170,9 +177,9 @@ mod tests {
         ports.iter().map(|(name, port)| ((*name).to_owned(), *port)).collect()
     }
 
-    fn spoken(spoken: &[(&str, u16)]) -> Spoken {
-        let mut all = Spoken::new();
-        for (protocol, port) in spoken {
+    fn protocol_ports(protocol_ports: &[(&str, u16)]) -> ProtocolPorts {
+        let mut all = ProtocolPorts::new();
+        for (protocol, port) in protocol_ports {
             all.entry((*protocol).to_owned()).or_default().insert(*port);
         }
         all
@@ -203,19 +210,19 @@ mod tests {
             (&[("dubbo", 7), ("rest", 80)], &[("dubbo", 20880)], &[("dubbo", 7), ("rest", 80)]),
             (&[("dubbo", 7), ("rest", 80)], &[("dubbo", 20880), ("tri", 9)], &[("dubbo", 7), ("tri", 9)]),
         ] {
-            let layout = Layout::new(&ports(there), &spoken(speak), None);
+            let layout = PortLayout::new(&ports(there), &protocol_ports(speak), None);
             assert_eq!(layout.ports, ports(then), "{there:?} {speak:?}");
         }
     }
 
     #[test]
     fn configured_ports_come_first() {
-        let both = spoken(&[("dubbo", 20880), ("rest", 8087)]);
-        let new = |there: &[(&str, u16)], spoken: &Spoken, yaml: &str| {
-            Layout::new(&ports(there), spoken, Some(&configured(yaml))).ports
+        let both = protocol_ports(&[("dubbo", 20880), ("rest", 8087)]);
+        let new = |there: &[(&str, u16)], protocol_ports: &ProtocolPorts, yaml: &str| {
+            PortLayout::new(&ports(there), protocol_ports, Some(&configured(yaml))).ports
         };
-        assert_eq!(new(&[], &spoken(&[("", 8080)]), "80"), ports(&[("", 80)]));
-        assert_eq!(new(&[("", 8080)], &spoken(&[]), "80"), ports(&[("", 80)]));
+        assert_eq!(new(&[], &protocol_ports(&[("", 8080)]), "80"), ports(&[("", 80)]));
+        assert_eq!(new(&[("", 8080)], &protocol_ports(&[]), "80"), ports(&[("", 80)]));
         assert_eq!(new(&[], &both, "80"), ports(&[("dubbo", 80), ("rest", 8087)]));
         assert_eq!(new(&[("dubbo", 1), ("rest", 80)], &both, "80"), ports(&[("dubbo", 1), ("rest", 80)]));
         assert_eq!(new(&[], &both, "{rest: 80}"), ports(&[("dubbo", 20880), ("rest", 80)]));
@@ -232,7 +239,7 @@ mod tests {
     }
 
     prop_compose! {
-        fn any_spoken()(all in prop::collection::btree_map("(dubbo|rest|tri)", prop::collection::btree_set(1u16..6, 1..3), 0..4), unnamed in prop::option::weighted(0.2, 1u16..6)) -> Spoken {
+        fn any_spoken()(all in prop::collection::btree_map("(dubbo|rest|tri)", prop::collection::btree_set(1u16..6, 1..3), 0..4), unnamed in prop::option::weighted(0.2, 1u16..6)) -> ProtocolPorts {
             match unnamed {
                 Some(port) => [(String::new(), [port].into())].into(),
                 None => all,
@@ -247,20 +254,20 @@ mod tests {
         fn a_protocol_is_never_without_its_port(steps in prop::collection::vec(any_spoken(), 1..6), one in prop::option::of(1u16..6)) {
             let configured = one.and_then(NonZeroU16::new).map(ServicePorts::One);
             let mut there = Ports::new();
-            for spoken in steps {
-                let layout = Layout::new(&there, &spoken, configured.as_ref());
+            for protocol_ports in steps {
+                let layout = PortLayout::new(&there, &protocol_ports, configured.as_ref());
                 prop_assert!(layout.ports.len() <= 1 || !layout.ports.contains_key(""));
                 prop_assert_eq!(layout.ports.values().collect::<BTreeSet<_>>().len(), layout.ports.len());
-                for protocol in spoken.keys() {
+                for protocol in protocol_ports.keys() {
                     let names = layout.names(protocol);
                     // Before the Service has changed, and after it.
                     prop_assert!(names.contains(layout.name(protocol)) && layout.ports.contains_key(layout.name(protocol)));
-                    let others = spoken.keys().filter(|other| *other != protocol);
+                    let others = protocol_ports.keys().filter(|other| *other != protocol);
                     prop_assert!(others.clone().all(|other| layout.names(other).is_disjoint(&names)));
                 }
-                let is_there = spoken.keys().any(|protocol| layout.names(protocol).contains(""));
-                prop_assert!(!there.contains_key("") || spoken.is_empty() || is_there);
-                let again = Layout::new(&layout.ports, &spoken, configured.as_ref());
+                let is_there = protocol_ports.keys().any(|protocol| layout.names(protocol).contains(""));
+                prop_assert!(!there.contains_key("") || protocol_ports.is_empty() || is_there);
+                let again = PortLayout::new(&layout.ports, &protocol_ports, configured.as_ref());
                 prop_assert_eq!(&again.ports, &layout.ports);
                 there = layout.ports;
             }

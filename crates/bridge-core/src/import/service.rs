@@ -12,12 +12,12 @@ use super::election;
 use super::holder::{Holder, holder};
 use super::instance::{Backend, Backends};
 use super::limits::fitting;
-use super::loss::{Endpoint, Kept};
+use super::loss::{KeptEndpoints, WrittenEndpoint};
 use super::pack::Members;
-use super::ports::{Layout, Ports, Spoken};
+use super::ports::{PortLayout, Ports, ProtocolPorts};
 use super::registry::Registry;
 use super::shape;
-use super::slices::{By, deleted, slices};
+use super::slices::{SliceWriter, deleted, slices};
 use super::state::{EndpointsThere, OurService, ServiceThere, SliceThere, State, Version};
 use super::{Import, Refused};
 use crate::model::ServiceKey;
@@ -70,7 +70,10 @@ pub fn plan(
     state: &State,
     context: &PlanContext<'_>,
 ) -> Plan {
-    let kept = Kept { written: state.addresses().filter(|_| context.keeps).collect(), ..Kept::default() };
+    let kept = KeptEndpoints {
+        written: state.addresses().filter(|_| context.keeps).collect(),
+        ..KeptEndpoints::default()
+    };
     plan_keeping(key, claims, imports, state, context, &kept)
 }
 
@@ -81,7 +84,7 @@ pub fn plan_keeping(
     imports: &[Registry],
     state: &State,
     context: &PlanContext<'_>,
-    kept: &Kept,
+    kept: &KeptEndpoints,
 ) -> Plan {
     let mut planning = Planning { key, claims, imports, state, context, kept, plan: Plan::default() };
     match &state.service {
@@ -91,9 +94,9 @@ pub fn plan_keeping(
         }
         Some(ServiceThere::Ours(service) | ServiceThere::Elsewhere(service)) if service.is_terminating => {}
         Some(ServiceThere::Ours(service) | ServiceThere::Elsewhere(service)) if service.is_taken_over() => {
-            planning.released(service);
+            planning.plan_released(service);
         }
-        Some(ServiceThere::Ours(ours)) => planning.ours(ours),
+        Some(ServiceThere::Ours(ours)) => planning.plan_ours(ours),
         Some(ServiceThere::Elsewhere(other)) => planning.plan_elsewhere(other),
         None => planning.new_service(),
     }
@@ -138,7 +141,7 @@ struct Planning<'a> {
     imports: &'a [Registry],
     state: &'a State,
     context: &'a PlanContext<'a>,
-    kept: &'a Kept,
+    kept: &'a KeptEndpoints,
     plan: Plan,
 }
 
@@ -147,8 +150,8 @@ impl<'a> Planning<'a> {
         let Some((claim, backends)) = self.claims.first(self.key) else { return };
         let import = self.import(claim.import);
         if (self.context.has_room)(claim.import) {
-            let spoken = spoken([backends]);
-            let layout = Layout::new(&Ports::new(), &spoken, import.service_port.as_ref());
+            let protocol_ports = protocol_ports([backends]);
+            let layout = PortLayout::new(&Ports::new(), &protocol_ports, import.service_port.as_ref());
             self.plan
                 .changes
                 .push(Change::Service { was: None, service: wanted(import, claim, layout.ports, None) });
@@ -158,7 +161,7 @@ impl<'a> Planning<'a> {
         }
     }
 
-    fn ours(&mut self, ours: &OurService) {
+    fn plan_ours(&mut self, ours: &OurService) {
         let claims = self.claims;
         let (claim, backends) = match holder(self.key, ours, claims, self.imports, self.context.is_over) {
             Holder::Unknown => return,
@@ -166,8 +169,8 @@ impl<'a> Planning<'a> {
             Holder::Nameless(keep_for) => {
                 self.plan.stays = Some(keep_for);
                 let mut left = BTreeMap::new();
-                self.keep(Some(&ours.import), &mut left);
-                let layout = Layout::new(&ours.ports, &spoken(left.values()), None);
+                self.add_kept_endpoints(Some(&ours.import), &mut left);
+                let layout = PortLayout::new(&ours.ports, &protocol_ports(left.values()), None);
                 return self.slices(&ours.version, Some(&ours.import), &left, &layout);
             }
             Holder::Nobody => return self.delete_all(ours),
@@ -180,7 +183,7 @@ impl<'a> Planning<'a> {
         let mut sharing = BTreeMap::from([(claim.import, backends)]);
         for (other, backends) in claims.of(self.key).iter().filter(|(other, _)| **other != claim) {
             if import.join && self.import(other.import).join {
-                add(sharing.entry(other.import).or_default(), backends);
+                add_missing(sharing.entry(other.import).or_default(), backends);
             } else {
                 let (what, by) = (other.source.clone(), claim.source.clone());
                 self.plan.refused.insert(Refused::Taken { what, by });
@@ -188,25 +191,25 @@ impl<'a> Planning<'a> {
         }
         for (other, pods) in claims.published_for(self.key, &claim, import) {
             if *other == claim || import.join && self.import(other.import).join {
-                add(sharing.entry(other.import).or_default(), pods);
+                add_missing(sharing.entry(other.import).or_default(), pods);
             }
         }
         if !import.election {
-            self.keep(Some(&ours.import), &mut sharing);
+            self.add_kept_endpoints(Some(&ours.import), &mut sharing);
         }
-        self.fit(&mut sharing);
+        self.apply_limits(&mut sharing);
         if import.election
             && let Some(leader) = sharing.get_mut(&claim.import)
         {
             election::limit(self.state, leader);
         }
-        let mut spoken = spoken(sharing.values());
+        let mut protocol_ports = protocol_ports(sharing.values());
         for slice in self.state.slices.values().filter(|slice| self.is_elsewhere(slice.import.as_deref())) {
             for name in slice.names.iter().filter(|name| !name.is_empty()) {
-                spoken.entry(name.clone()).or_default().extend(slice.port);
+                protocol_ports.entry(name.clone()).or_default().extend(slice.port);
             }
         }
-        let layout = Layout::new(&ours.ports, &spoken, import.service_port.as_ref());
+        let layout = PortLayout::new(&ours.ports, &protocol_ports, import.service_port.as_ref());
         match sharing.get(&claim.import).filter(|_| import.election) {
             Some(leader) => {
                 let slices = election::slices(self.key, &ours.version.uid, &layout, leader, self.state);
@@ -215,8 +218,8 @@ impl<'a> Planning<'a> {
             None => self.slices(&ours.version, Some(&import.name), &sharing, &layout),
         }
         let service = wanted(import, &claim, layout.ports.clone(), Some(ours));
-        // A Service of release 0.1 is only updated while it has a claim. So it can still be distinguished from later
-        // ones.
+        // Only Services of release 0.1 lack `PreferDualStack`, which `Claims::renamed` relies on. An update would add it,
+        // so such a Service is updated only while it has a claim.
         let is_left_over = !ours.has_all_families && claims.of(self.key).is_empty();
         if !ours.is(&service) && !is_left_over {
             self.plan.changes.push(Change::Service { was: Some(ours.version.clone()), service });
@@ -240,7 +243,8 @@ impl<'a> Planning<'a> {
             && (self.context.has_room)(claim.import)
         {
             let import = self.import(claim.import);
-            let layout = Layout::new(&other.ports, &spoken([backends]), import.service_port.as_ref());
+            let layout =
+                PortLayout::new(&other.ports, &protocol_ports([backends]), import.service_port.as_ref());
             let was = Some(other.version.clone());
             let service = wanted(import, claim, layout.ports, Some(other));
             return self.plan.changes.push(Change::Service { was, service });
@@ -249,7 +253,7 @@ impl<'a> Planning<'a> {
         let mut sharing: BTreeMap<usize, Backends> = BTreeMap::new();
         for (claim, backends) in here {
             if joins && self.import(claim.import).join {
-                add(sharing.entry(claim.import).or_default(), backends);
+                add_missing(sharing.entry(claim.import).or_default(), backends);
             } else {
                 let (what, import) = (claim.source.clone(), other.import.clone());
                 self.plan.refused.insert(Refused::Elsewhere { what, import });
@@ -257,26 +261,26 @@ impl<'a> Planning<'a> {
         }
         for (claim, pods) in self.claims.published(self.key) {
             if joins && self.import(claim.import).join {
-                add(sharing.entry(claim.import).or_default(), pods);
+                add_missing(sharing.entry(claim.import).or_default(), pods);
             }
         }
-        self.keep(None, &mut sharing);
-        self.fit(&mut sharing);
-        let layout = Layout::new(&other.ports, &spoken(sharing.values()), None);
+        self.add_kept_endpoints(None, &mut sharing);
+        self.apply_limits(&mut sharing);
+        let layout = PortLayout::new(&other.ports, &protocol_ports(sharing.values()), None);
         self.slices(&other.version, None, &sharing, &layout);
     }
 
     /// Adds the endpoints that stay although they are not registered.
-    fn keep(&self, owner: Option<&str>, sharing: &mut BTreeMap<usize, Backends>) {
+    fn add_kept_endpoints(&self, owner: Option<&str>, sharing: &mut BTreeMap<usize, Backends>) {
         if self.kept.is_empty() {
             return;
         }
-        for (address, Endpoint { import, backend }) in &self.kept.held {
+        for (address, WrittenEndpoint { import, backend }) in &self.kept.held {
             if let Some(import) = self.position(import) {
                 sharing.entry(import).or_default().insert(*address, backend.clone());
             }
         }
-        let protocols = spoken(sharing.values());
+        let protocols = protocol_ports(sharing.values());
         for slice in self.state.slices.values() {
             let Some(by) = slice.import.as_deref().or(owner) else { continue };
             let (Some(import), Some(port), Some(members)) = (self.position(by), slice.port, &slice.members)
@@ -297,7 +301,7 @@ impl<'a> Planning<'a> {
     }
 
     /// Drops the endpoints that the Service cannot have.
-    fn fit(&mut self, sharing: &mut BTreeMap<usize, Backends>) {
+    fn apply_limits(&mut self, sharing: &mut BTreeMap<usize, Backends>) {
         for (import, backends) in sharing {
             let here = self.claims.of(self.key).keys().chain(self.claims.published(self.key).keys());
             let Some(what) = here.filter(|claim| claim.import == *import).map(|claim| &claim.source).next()
@@ -319,7 +323,7 @@ impl<'a> Planning<'a> {
         service: &Version,
         owner: Option<&str>,
         sharing: &BTreeMap<usize, Backends>,
-        layout: &Layout,
+        layout: &PortLayout,
     ) {
         let none = Backends::new();
         for (index, registry) in self.imports.iter().enumerate() {
@@ -327,7 +331,7 @@ impl<'a> Planning<'a> {
             if backends.is_some() || registry.is_known() {
                 let name = &registry.import().name;
                 let is_owner = owner == Some(name);
-                let by = By { import: name, is_owner, keeps_empty_slice: is_owner };
+                let by = SliceWriter { import: name, is_owner, keeps_empty_slice: is_owner };
                 let backends = backends.unwrap_or(&none);
                 self.plan.changes.extend(slices(self.key, &service.uid, by, layout, backends, self.state));
             }
@@ -413,16 +417,16 @@ fn wanted(import: &Import, claim: &Claim, ports: Ports, there: Option<&OurServic
     }
 }
 
-fn spoken<'b>(backends: impl IntoIterator<Item = &'b Backends>) -> Spoken {
-    let mut spoken = Spoken::new();
+fn protocol_ports<'b>(backends: impl IntoIterator<Item = &'b Backends>) -> ProtocolPorts {
+    let mut protocol_ports = ProtocolPorts::new();
     for (address, Backend { protocol, .. }) in backends.into_iter().flatten() {
-        spoken.entry(protocol.clone()).or_default().insert(address.port());
+        protocol_ports.entry(protocol.clone()).or_default().insert(address.port());
     }
-    spoken
+    protocol_ports
 }
 
 /// The backends that fit into `Endpoints`, ready ones first, with names of ports in place of protocols.
-fn for_endpoints(backends: Backends, layout: &Layout) -> Backends {
+fn for_endpoints(backends: Backends, layout: &PortLayout) -> Backends {
     let mut first: Vec<_> = backends.into_iter().collect();
     first.sort_by_key(|(_, backend)| !backend.ready);
     first.truncate(ENDPOINTS);
@@ -431,7 +435,7 @@ fn for_endpoints(backends: Backends, layout: &Layout) -> Backends {
 }
 
 /// Adds endpoints that are not there yet.
-fn add(all: &mut Backends, more: &Backends) {
+fn add_missing(all: &mut Backends, more: &Backends) {
     for (address, backend) in more {
         all.entry(*address).or_insert_with(|| backend.clone());
     }

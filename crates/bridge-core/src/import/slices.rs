@@ -8,20 +8,20 @@ use super::change::{Change, SliceWanted};
 use super::instance::Backends;
 use super::names;
 use super::pack::{Members, pack};
-use super::ports::Layout;
+use super::ports::PortLayout;
 use super::state::{SliceThere, State};
 use crate::model::{Family, ServiceKey};
 
 /// The existing slices for one address family, port and protocol, and the endpoints that should be in them.
 #[derive(Default)]
-struct Group {
+struct SliceGroup {
     there: BTreeMap<String, Members>,
     members: Members,
 }
 
 /// The import that writes slices.
 #[derive(Clone, Copy)]
-pub(super) struct By<'a> {
+pub(super) struct SliceWriter<'a> {
     pub(super) import: &'a str,
     /// Whether the Service belongs to it.
     pub(super) is_owner: bool,
@@ -33,16 +33,16 @@ pub(super) struct By<'a> {
 pub(super) fn slices(
     key: &ServiceKey,
     service_uid: &Arc<str>,
-    by: By<'_>,
-    layout: &Layout,
+    writer: SliceWriter<'_>,
+    layout: &PortLayout,
     backends: &Backends,
     state: &State,
 ) -> Vec<Change> {
     let is_ours = |slice: &SliceThere| match &slice.import {
-        Some(import) => import == by.import,
-        None => by.is_owner,
+        Some(import) => import == writer.import,
+        None => writer.is_owner,
     };
-    let mut groups: BTreeMap<(Family, u16, &str), Group> = BTreeMap::new();
+    let mut groups: BTreeMap<(Family, u16, &str), SliceGroup> = BTreeMap::new();
     for (address, backend) in backends {
         let group = groups.entry((family(address.ip()), address.port(), &backend.protocol)).or_default();
         group.members.insert(address.ip(), backend.ready);
@@ -60,10 +60,11 @@ pub(super) fn slices(
         groups.entry((slice.family, port, protocol)).or_default().there.insert(name.clone(), members.clone());
         taken.insert(name.clone());
     }
-    let prefix = if by.is_owner { key.name.to_string() } else { format!("{}.{}", key.name, by.import) };
+    let prefix =
+        if writer.is_owner { key.name.to_string() } else { format!("{}.{}", key.name, writer.import) };
     let (mut changes, mut wanted) = (Vec::new(), BTreeSet::new());
-    let mut keep = by.keeps_empty_slice && backends.is_empty();
-    for ((family, port, protocol), Group { there, members }) in groups {
+    let mut keep = writer.keeps_empty_slice && backends.is_empty();
+    for ((family, port, protocol), SliceGroup { there, members }) in groups {
         let names = (0..).map(|number| names::slice_name(&prefix, family, port, number));
         let packed = pack(&there, &members, keep, names.filter(|name| !taken.contains(name)));
         keep &= packed.is_empty();
@@ -79,7 +80,7 @@ pub(super) fn slices(
                 name,
                 import: match was {
                     Some(was) => was.import.clone(),
-                    None => (!by.is_owner).then(|| by.import.to_owned()),
+                    None => (!writer.is_owner).then(|| writer.import.to_owned()),
                 },
                 family,
                 port,

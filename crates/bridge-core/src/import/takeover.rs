@@ -28,14 +28,17 @@ impl OurService {
     /// value of its [`IMPORT_ANNOTATION`].
     #[doc(hidden)]
     #[must_use]
-    pub fn released(version: Version, ports: Ports, asks_for: Option<String>) -> Self {
+    pub fn released(version: Version, ports: Ports, requested_import: Option<String>) -> Self {
         OurService {
             version,
             import: String::new(),
             source: None,
             ports,
             labels: BTreeMap::new(),
-            annotations: asks_for.map(|import| (IMPORT_ANNOTATION.to_owned(), import)).into_iter().collect(),
+            annotations: requested_import
+                .map(|import| (IMPORT_ANNOTATION.to_owned(), import))
+                .into_iter()
+                .collect(),
             added: String::new(),
             has_all_families: true,
             has_selector: false,

@@ -8,7 +8,7 @@ use serde_saphyr::granit_parser::{self, ErrorKind, Event, Parser, ScalarStyle, S
 use super::{Budget, Document, Error, Property, scalar};
 
 /// A node. Aliases share it.
-struct Node {
+struct YamlNode {
     line: usize,
     /// The number of levels below it, including those of aliases.
     height: usize,
@@ -20,13 +20,13 @@ enum Value {
     Scalar(String, bool),
     /// The key `<<`.
     Merge,
-    Sequence(Vec<Rc<Node>>),
-    Mapping(Vec<(Rc<str>, Rc<Node>)>),
+    Sequence(Vec<Rc<YamlNode>>),
+    Mapping(Vec<(Rc<str>, Rc<YamlNode>)>),
 }
 
-struct Reader<'t> {
+struct YamlReader<'t> {
     parser: Parser<'t, StrInput<'t>>,
-    anchors: BTreeMap<usize, Rc<Node>>,
+    anchors: BTreeMap<usize, Rc<YamlNode>>,
     budget: Budget,
 }
 
@@ -45,7 +45,7 @@ pub(super) fn read(bytes: &[u8], budget: Budget) -> Result<Vec<Document>, Error>
     }
     let options = granit_parser::options! { emit_comments: false, block_scalar_eof_without_line_feed: true };
     let parser = Parser::new_from_str_with_options(text, options);
-    let mut reader = Reader { parser, anchors: BTreeMap::new(), budget };
+    let mut reader = YamlReader { parser, anchors: BTreeMap::new(), budget };
     let mut documents = Vec::new();
     while let Some(root) = reader.node(0)? {
         let mut document = Document::new();
@@ -60,9 +60,9 @@ pub(super) fn read(bytes: &[u8], budget: Budget) -> Result<Vec<Document>, Error>
     Ok(documents)
 }
 
-impl Reader<'_> {
+impl YamlReader<'_> {
     /// The next node; `None` at the end of its collection or of the file.
-    fn node(&mut self, depth: usize) -> Result<Option<Rc<Node>>, Error> {
+    fn node(&mut self, depth: usize) -> Result<Option<Rc<YamlNode>>, Error> {
         while let Some((event, span)) = self.parser.next().transpose().map_err(|error| syntax(&error))? {
             let line = span.start.line();
             let too_deep = || (line, format!("more than {MAX_DEPTH} levels are nested"));
@@ -96,7 +96,7 @@ impl Reader<'_> {
                 return Err(too_deep());
             }
             self.budget.spend(0, line)?;
-            let node = Rc::new(Node { line, height, value });
+            let node = Rc::new(YamlNode { line, height, value });
             self.anchors.extend(event.anchor_id().map(|id| (id, Rc::clone(&node))));
             return Ok(Some(node));
         }
@@ -104,7 +104,7 @@ impl Reader<'_> {
     }
 
     /// The nodes of a collection, and its height.
-    fn children(&mut self, depth: usize) -> Result<(Vec<Rc<Node>>, usize), Error> {
+    fn children(&mut self, depth: usize) -> Result<(Vec<Rc<YamlNode>>, usize), Error> {
         let nodes: Vec<_> =
             std::iter::from_fn(|| self.node(depth + 1).transpose()).collect::<Result<_, _>>()?;
         let height = nodes.iter().map(|node| node.height + 1).max().unwrap_or(0);
@@ -113,10 +113,10 @@ impl Reader<'_> {
 
     /// Builds a mapping from alternating keys and values. Its own keys take precedence over merged ones, and an earlier
     /// merge over a later one.
-    fn mapping(&mut self, nodes: &[Rc<Node>]) -> Result<Value, Error> {
+    fn mapping(&mut self, nodes: &[Rc<YamlNode>]) -> Result<Value, Error> {
         let (mut entries, mut positions, mut own) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
         for [key, value] in nodes.as_chunks().0 {
-            let mut add = |name: &Rc<str>, value: &Rc<Node>, replaces: bool| {
+            let mut add = |name: &Rc<str>, value: &Rc<YamlNode>, replaces: bool| {
                 let position = *positions.entry(Rc::clone(name)).or_insert(entries.len());
                 match entries.get_mut(position) {
                     None => entries.push((Rc::clone(name), Rc::clone(value))),
@@ -165,8 +165,8 @@ fn read_scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Option<Valu
     })
 }
 
-fn flatten(name: &str, node: &Node, document: &mut Document, budget: &mut Budget) -> Result<(), Error> {
-    let Node { line, .. } = *node;
+fn flatten(name: &str, node: &YamlNode, document: &mut Document, budget: &mut Budget) -> Result<(), Error> {
+    let YamlNode { line, .. } = *node;
     budget.spend(name.len(), line)?;
     let value = match &node.value {
         Value::Scalar(text, _) => text,

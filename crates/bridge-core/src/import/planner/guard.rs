@@ -8,8 +8,8 @@ use zk_wire::ids::{SessionId, Zxid};
 
 use super::ImportPlanner;
 use crate::import::{
-    Backup, Departures, Endpoints, Evidence, Guard, HoldCause, ImportHold, Kept, Loss, Protection, Registry,
-    State, has_registered_since, have_most_hosts_vanished, revived, written,
+    Backup, Departures, Guard, HoldCause, ImportHold, KeptEndpoints, Loss, LossContext, Protection, Registry,
+    State, WrittenEndpoints, has_registered_since, have_most_hosts_vanished, revived, written,
 };
 use crate::model::{ServiceKey, ZnodePath};
 
@@ -21,7 +21,7 @@ const BACKUP_EXPIRY: Duration = Duration::from_secs(90);
 
 /// The planner's state for the deletion guard.
 #[derive(Default)]
-pub(super) struct Guarding {
+pub(super) struct GuardState {
     /// `deletionGuard.holdFor`.
     pub(super) hold_for: Duration,
     guard: Guard,
@@ -55,9 +55,9 @@ struct DataLoss {
     is_read: bool,
 }
 
-impl Guarding {
+impl GuardState {
     pub(super) fn new(imports: impl Iterator<Item = String>, hold_for: Duration) -> Self {
-        Guarding { hold_for, reviews: imports.map(|name| (name, None)).collect(), ..Guarding::default() }
+        GuardState { hold_for, reviews: imports.map(|name| (name, None)).collect(), ..GuardState::default() }
     }
 
     /// Whether Services have endpoints from a registry that was lost and has not been read since.
@@ -70,7 +70,7 @@ impl Guarding {
         self.lost.entry(index).and_modify(|loss| loss.is_read = true);
     }
 
-    /// When [`ImportPlanner::guard`] has work to do without any event.
+    /// When [`ImportPlanner::update_holds`] has work to do without any event.
     pub(super) fn deadline(&self, now: Duration) -> Option<Duration> {
         let count = (!self.emptied.is_empty()).then_some(self.next_count);
         let expiry = (!self.revived.is_empty()).then_some(self.revived_until);
@@ -80,41 +80,45 @@ impl Guarding {
 
 impl ImportPlanner {
     /// Continues a hold of the previous leader. Call it before the registries are read.
-    pub fn inherit(&mut self, import: String, remaining: Duration) {
+    pub fn inherit_hold(&mut self, import: String, remaining: Duration) {
         let until = self.now + remaining.min(self.hold_for(&import));
-        self.guarding.reviews.insert(import, Some(until));
+        self.guard_state.reviews.insert(import, Some(until));
     }
 
     /// An operator has confirmed the deletions that an import holds.
-    pub fn confirm(&mut self, import: &str) {
-        if let Some(Some(until)) = self.guarding.reviews.get_mut(import) {
+    pub fn confirm_hold(&mut self, import: &str) {
+        if let Some(Some(until)) = self.guard_state.reviews.get_mut(import) {
             *until = Duration::ZERO;
         }
-        self.guarding.departures.clear(import);
-        self.guarding.revived_until = Duration::ZERO;
-        let released = self.guarding.guard.release(import);
+        self.guard_state.departures.clear(import);
+        self.guard_state.revived_until = Duration::ZERO;
+        let released = self.guard_state.guard.release(import);
         self.push_all(released);
     }
 
     /// The imports whose hold has begun, changed or ended since the last call.
-    pub fn holds(&mut self) -> Vec<(String, Option<ImportHold>)> {
-        self.guarding.guard.take_changes()
+    pub fn take_holds(&mut self) -> Vec<(String, Option<ImportHold>)> {
+        self.guard_state.guard.take_changes()
     }
 
     /// The registry of an import has lost data. Call it before the result of the next read.
-    pub(super) fn lost(&mut self, index: usize, backup: Backup) {
+    pub(super) fn record_data_loss(&mut self, index: usize, backup: Backup) {
         let name = &self.registries[index].import().name;
         let has_endpoints = self.cluster.of_import(name).any(|key| self.cluster.has_endpoints(key));
-        let earlier = self.guarding.lost.remove(&index).map(|earlier| earlier.before);
+        let earlier = self.guard_state.lost.remove(&index).map(|earlier| earlier.before);
         let before = earlier.unwrap_or_else(|| self.registered(index).collect());
-        self.guarding.lost.insert(index, DataLoss { before, has_endpoints, backup, is_read: false });
+        self.guard_state.lost.insert(index, DataLoss { before, has_endpoints, backup, is_read: false });
     }
 
     /// The endpoints of a Service that stay although they are not registered, and when that may change.
-    pub(super) fn kept(&mut self, key: &ServiceKey, state: &State) -> (Kept, Option<Duration>) {
+    pub(super) fn kept_endpoints(
+        &mut self,
+        key: &ServiceKey,
+        state: &State,
+    ) -> (KeptEndpoints, Option<Duration>) {
         let loss = self.loss(key, state, false);
         let has_returned = !loss.is_empty && !self.has_only_a_backup(key);
-        let Guarding { guard, departures, inherited, .. } = &mut self.guarding;
+        let GuardState { guard, departures, inherited, .. } = &mut self.guard_state;
         if let Some(addresses) = inherited.get_mut(key) {
             addresses.retain(|address| loss.unresolved.contains(address));
             if addresses.is_empty() {
@@ -124,23 +128,23 @@ impl ImportPlanner {
         let held = guard.held(key, &loss, has_returned, self.now);
         let until = guard.protection(key).map(|protection| protection.until).filter(|time| *time > self.now);
         let forgotten = departures.forget(key, &loss.gone, self.now);
-        (Kept { written: loss.unresolved, held }, until.into_iter().chain(forgotten).min())
+        (KeptEndpoints { written: loss.unresolved, held }, until.into_iter().chain(forgotten).min())
     }
 
     /// Looks for evidence that a registry is wrong. Call it before any Service is planned.
-    pub(super) fn guard(&mut self) {
-        if self.now >= self.guarding.revived_until && !self.guarding.revived.is_empty() {
-            let revived = std::mem::take(&mut self.guarding.revived);
+    pub(super) fn update_holds(&mut self) {
+        if self.now >= self.guard_state.revived_until && !self.guard_state.revived.is_empty() {
+            let revived = std::mem::take(&mut self.guard_state.revived);
             self.claim_again(&revived);
         }
-        let read: Vec<_> = self.guarding.lost.extract_if(.., |_, loss| loss.is_read).collect();
+        let read: Vec<_> = self.guard_state.lost.extract_if(.., |_, loss| loss.is_read).collect();
         for (index, loss) in read {
             self.protect_from(index, loss);
         }
-        self.review();
+        self.review_new_registries();
         self.record_departures();
-        if self.now >= self.guarding.next_count {
-            for import in std::mem::take(&mut self.guarding.emptied) {
+        if self.now >= self.guard_state.next_count {
+            for import in std::mem::take(&mut self.guard_state.emptied) {
                 self.count_hosts(&import);
             }
         }
@@ -157,20 +161,20 @@ impl ImportPlanner {
         if backup.is_certain {
             before.extend(last_good.values().flat_map(BTreeMap::keys));
             let revived = revived(&self.registries[index], backup.last, |address| before.contains(&address));
-            self.guarding.revived.extend(revived.clone());
-            self.guarding.revived_until = protection.until.min(self.now + BACKUP_EXPIRY);
+            self.guard_state.revived.extend(revived.clone());
+            self.guard_state.revived_until = protection.until.min(self.now + BACKUP_EXPIRY);
             self.claim_again(&revived);
         }
         self.protect(last_good, &protection);
     }
 
     /// Compares the Services of each import with its registry, when that has been read for the first time.
-    fn review(&mut self) {
+    fn review_new_registries(&mut self) {
         let is_due = |name: &String| match self.position(name) {
             Some(index) => self.registries[index].is_known(),
             None => self.registries.iter().all(Registry::is_known),
         };
-        let due: Vec<_> = self.guarding.reviews.keys().filter(|name| is_due(name)).cloned().collect();
+        let due: Vec<_> = self.guard_state.reviews.keys().filter(|name| is_due(name)).cloned().collect();
         if due.is_empty() {
             return;
         }
@@ -178,7 +182,7 @@ impl ImportPlanner {
         for key in self.cluster.ours() {
             let mut loss = self.loss(&key, &self.cluster.state(&key), true);
             if !loss.unresolved.is_empty() {
-                self.guarding.inherited.entry(key.clone()).or_default().append(&mut loss.unresolved);
+                self.guard_state.inherited.entry(key.clone()).or_default().append(&mut loss.unresolved);
             }
             if let Some(endpoint) = loss.gone.values().next() {
                 by_import.entry(endpoint.import.clone()).or_default().push((key, loss));
@@ -186,7 +190,7 @@ impl ImportPlanner {
         }
         for import in due {
             let losses = by_import.remove(&import).unwrap_or_default();
-            let protection = match self.guarding.reviews.remove(&import).flatten() {
+            let protection = match self.guard_state.reviews.remove(&import).flatten() {
                 Some(until) => Protection { import: import.clone(), cause: HoldCause::Inherited, until },
                 None if self.excludes_most(&import, &losses) => {
                     self.protection(&import, HoldCause::Reconfigured)
@@ -195,7 +199,7 @@ impl ImportPlanner {
             };
             let emptied = losses.into_iter().filter(|(_, loss)| loss.is_empty);
             self.protect(emptied.map(|(key, loss)| (key, loss.gone)).collect(), &protection);
-            self.guarding.guard.touch(&import);
+            self.guard_state.guard.touch(&import);
         }
     }
 
@@ -207,40 +211,40 @@ impl ImportPlanner {
     }
 
     fn record_departures(&mut self) {
-        for key in std::mem::take(&mut self.guarding.uncounted) {
+        for key in std::mem::take(&mut self.guard_state.uncounted) {
             // Its instances leave because its pods have replaced them.
             if self.cluster.has_selector(&key) {
-                self.guarding.pods.remove(&key);
+                self.guard_state.pods.remove(&key);
                 continue;
             }
             let mut loss = self.loss(&key, &self.cluster.state(&key), false);
             self.omit_pods(&key, &mut loss.gone);
-            if self.guarding.guard.protection(&key).is_some() && loss.is_empty {
+            if self.guard_state.guard.protection(&key).is_some() && loss.is_empty {
                 continue;
             }
-            self.guarding.departures.record(&key, &loss.gone, self.now);
+            self.guard_state.departures.record(&key, &loss.gone, self.now);
             let imports = loss.gone.into_values().map(|endpoint| endpoint.import);
-            self.guarding.emptied.extend(imports.filter(|_| loss.is_empty));
+            self.guard_state.emptied.extend(imports.filter(|_| loss.is_empty));
         }
     }
 
     /// Removes published pods from the endpoints that a Service has lost. The bridge itself has unpublished them, so they
     /// are no evidence that the registry is wrong.
-    fn omit_pods(&mut self, key: &ServiceKey, gone: &mut Endpoints) {
-        let mut pods = self.guarding.pods.remove(key).unwrap_or_default();
+    fn omit_pods(&mut self, key: &ServiceKey, gone: &mut WrittenEndpoints) {
+        let mut pods = self.guard_state.pods.remove(key).unwrap_or_default();
         pods.retain(|address| gone.remove(address).is_some());
         pods.extend(self.claims.published(key).values().flat_map(BTreeMap::keys));
         if !pods.is_empty() {
-            self.guarding.pods.insert(key.clone(), pods);
+            self.guard_state.pods.insert(key.clone(), pods);
         }
     }
 
     /// Holds the Services of an import that have just become empty, if most of its hosts have vanished.
     fn count_hosts(&mut self, import: &str) {
-        let mut departed = self.guarding.departures.recent(import, self.now);
+        let mut departed = self.guard_state.departures.recent(import, self.now);
         let endpoints: usize = departed.values().map(BTreeMap::len).sum();
         // A large application leaves in many events, and each count takes time for all of it.
-        self.guarding.next_count = self.now + Duration::from_millis(endpoints as u64 / 100);
+        self.guard_state.next_count = self.now + Duration::from_millis(endpoints as u64 / 100);
         let hosts = |index| self.registered(index).map(|address| address.ip()).collect();
         let cause = match self.position(import) {
             Some(index) if have_most_hosts_vanished(&departed, || hosts(index)) => HoldCause::HostsVanished,
@@ -251,13 +255,13 @@ impl ImportPlanner {
         self.protect(departed, &self.protection(import, cause));
     }
 
-    fn protect(&mut self, last_good: BTreeMap<ServiceKey, Endpoints>, protection: &Protection) {
+    fn protect(&mut self, last_good: BTreeMap<ServiceKey, WrittenEndpoints>, protection: &Protection) {
         for (key, endpoints) in last_good {
-            let is_new = self.guarding.guard.protection(&key).is_none();
-            self.guarding.guard.protect(&key, endpoints, protection.clone());
+            let is_new = self.guard_state.guard.protection(&key).is_none();
+            self.guard_state.guard.protect(&key, endpoints, protection.clone());
             if is_new {
                 // The hold is reported as a whole, however long its Services wait in the queue.
-                self.kept(&key, &self.cluster.state(&key));
+                self.kept_endpoints(&key, &self.cluster.state(&key));
                 self.push(key);
             }
         }
@@ -271,12 +275,12 @@ impl ImportPlanner {
     fn hold_for(&self, import: &str) -> Duration {
         let is_off =
             self.position(import).is_some_and(|index| self.registries[index].import().keep_for.is_zero());
-        if is_off { Duration::ZERO } else { self.guarding.hold_for }
+        if is_off { Duration::ZERO } else { self.guard_state.hold_for }
     }
 
     /// Whether no instance of a Service has registered since the restore that it is protected from.
     fn has_only_a_backup(&self, key: &ServiceKey) -> bool {
-        let cause = self.guarding.guard.protection(key).map(|protection| protection.cause);
+        let cause = self.guard_state.guard.protection(key).map(|protection| protection.cause);
         let Some(HoldCause::DataLoss { backup }) = cause else { return false };
         let mut claims = self.claims.of(key).keys().chain(self.claims.published(key).keys());
         backup != Zxid::ZERO
@@ -288,7 +292,7 @@ impl ImportPlanner {
     fn claim_again(&mut self, instances: &BTreeMap<ZnodePath, SessionId>) {
         let directories = instances.keys().filter_map(ZnodePath::parent).collect();
         for index in 0..self.registries.len() {
-            self.claim(index, &directories, None);
+            self.update_claims(index, &directories, None);
         }
     }
 
@@ -300,7 +304,7 @@ impl ImportPlanner {
     }
 
     /// The endpoints that an import has in slices, by Service.
-    fn written_by(&self, import: &str) -> BTreeMap<ServiceKey, Endpoints> {
+    fn written_by(&self, import: &str) -> BTreeMap<ServiceKey, WrittenEndpoints> {
         let of_service = |key: ServiceKey| {
             let mut endpoints = written(&self.cluster.state(&key));
             endpoints.retain(|_, endpoint| endpoint.import == import);
@@ -311,13 +315,13 @@ impl ImportPlanner {
 
     /// With `is_first`, all endpoints count as those of an earlier leader.
     fn loss(&self, key: &ServiceKey, state: &State, is_first: bool) -> Loss {
-        let inherited = self.guarding.inherited.get(key);
-        let evidence = Evidence {
+        let inherited = self.guard_state.inherited.get(key);
+        let context = LossContext {
             claims: &self.claims,
             registries: &self.registries,
             is_elsewhere: &|import| self.cluster.joins_elsewhere(import).is_some(),
             is_inherited: &|address| is_first || inherited.is_some_and(|all| all.contains(address)),
         };
-        Loss::of(key, state, &evidence)
+        Loss::of(key, state, &context)
     }
 }

@@ -30,7 +30,7 @@ impl ImportQueue {
     }
 
     /// Sets the time. Returns the Services whose deadline has passed.
-    pub(super) fn at(&mut self, now: Duration) -> Vec<ServiceKey> {
+    pub(super) fn advance_to(&mut self, now: Duration) -> Vec<ServiceKey> {
         self.now = now;
         self.paces.iter_mut().for_each(|pace| pace.at(now));
         std::iter::from_fn(|| self.deadlines.pop_due(now)).collect()

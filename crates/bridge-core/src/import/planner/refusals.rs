@@ -19,16 +19,16 @@ pub(super) struct Refusals {
     planned: BTreeMap<ServiceKey, (BTreeSet<Refused>, Option<WriteFailure>)>,
     /// The caveats of each Service.
     caveats: BTreeMap<ServiceKey, Vec<Caveat>>,
-    /// Problems that have begun, changed or ended since they were last taken.
-    problems: BTreeMap<ServiceKey, Option<WriteFailure>>,
+    /// Write failures that have begun, changed or ended since they were last taken.
+    failures: BTreeMap<ServiceKey, Option<WriteFailure>>,
     /// Instances that are not imported, by the position of their import and by their directory.
     instances: BTreeMap<(usize, ZnodePath), Instances>,
     /// Refused instances that are not logged yet.
     unlogged: Vec<(ZnodePath, String)>,
     /// Refusals of instances that are to be reported with the next plan of their Service.
-    unreported: BTreeMap<ServiceKey, BTreeMap<Reason, Group>>,
+    unreported: BTreeMap<ServiceKey, BTreeMap<Reason, RefusedGroup>>,
     /// The current refusals of instances of each Service, by reason, import and directory.
-    denied: BTreeMap<ServiceKey, BTreeMap<(Reason, usize, ZnodePath), Group>>,
+    denied: BTreeMap<ServiceKey, BTreeMap<(Reason, usize, ZnodePath), RefusedGroup>>,
     /// The number of refusals of each kind.
     counts: BTreeMap<Obstacle, usize>,
     /// The number of refused instances.
@@ -41,13 +41,13 @@ pub(super) struct Refusals {
 type Instances = BTreeMap<(ServiceKey, Reason), BTreeMap<ZnodePath, Denied>>;
 
 /// Instances of one Service that are refused for the same reason.
-struct Group {
+struct RefusedGroup {
     first: ZnodePath,
     why: String,
     more: usize,
 }
 
-impl Group {
+impl RefusedGroup {
     /// The warning about these instances and `others`.
     fn warning(
         &self,
@@ -56,7 +56,7 @@ impl Group {
         reason: Reason,
         others: usize,
     ) -> Problem {
-        let (Group { first, why, .. }, path) = (self, shortened(without_query(self.first.as_str())));
+        let (RefusedGroup { first, why, .. }, path) = (self, shortened(without_query(self.first.as_str())));
         let message = match self.more + others {
             0 => format!("{path} is not imported: {why}"),
             more => format!("{path} is not imported: {why}; there are {more} more such instances"),
@@ -93,17 +93,17 @@ impl Refusals {
         });
         let planned = self.planned.get(key).into_iter();
         let of_plan =
-            planned.flat_map(|(now, problem)| of_plan(key, there, &BTreeSet::new(), now, problem.as_ref()));
+            planned.flat_map(|(now, failure)| of_plan(key, there, &BTreeSet::new(), now, failure.as_ref()));
         let caveats = self.caveats.get(key).into_iter().flatten().map(|caveat| of_caveat(key, there, caveat));
         of_instances.chain(of_plan).chain(caveats).collect()
     }
 
-    /// The Services whose problem has changed since the last call.
-    pub(super) fn take_problems(&mut self) -> BTreeMap<ServiceKey, Option<WriteFailure>> {
-        std::mem::take(&mut self.problems)
+    /// The Services whose write failure has changed since the last call.
+    pub(super) fn take_failures(&mut self) -> BTreeMap<ServiceKey, Option<WriteFailure>> {
+        std::mem::take(&mut self.failures)
     }
 
-    /// Whether the last plan of this Service had a refusal, a problem or a caveat.
+    /// Whether the last plan of this Service had a refusal, a write failure or a caveat.
     pub(super) fn has(&self, key: &ServiceKey) -> bool {
         self.planned.contains_key(key) || self.caveats.contains_key(key)
     }
@@ -163,7 +163,7 @@ impl Refusals {
             if !before.get(&of).is_some_and(|names| names.contains_key(&path)) {
                 self.unlogged.push((path.clone(), why.clone()));
             }
-            let group = || Group { first: path.clone(), why: why.clone(), more: 0 };
+            let group = || RefusedGroup { first: path.clone(), why: why.clone(), more: 0 };
             let groups = self.denied.entry(of.0.clone()).or_default();
             groups
                 .entry((*reason, index, directory.clone()))
@@ -212,39 +212,39 @@ impl Refusals {
         }
     }
 
-    /// Records the refusals and the problem of a Service that was planned. New ones are queued for Events, one for each
+    /// Records the refusals and the write failure of a Service that was planned. New ones are queued for Events, one for each
     /// reason, even if there is no such Service.
     pub(super) fn report(
         &mut self,
         key: &ServiceKey,
         there: Option<&ServiceThere>,
         now: BTreeSet<Refused>,
-        problem: Option<WriteFailure>,
+        failure: Option<WriteFailure>,
     ) {
-        let (before, former_problem) = self.planned.remove(key).unwrap_or_default();
+        let (before, former_failure) = self.planned.remove(key).unwrap_or_default();
         let unreported = self.unreported.remove(key).unwrap_or_default();
-        // The Service may also have been re-created.
+        // Unchanged refusals are reported too: a re-created Service has another uid, and needs its own Events.
         if !(before.is_empty() && unreported.is_empty())
-            || former_problem.is_some()
+            || former_failure.is_some()
             || self.denied.contains_key(key)
         {
             let warnings = unreported.iter().map(|(reason, group)| group.warning(key, there, *reason, 0));
             self.warnings.entry(key.clone()).or_default().extend(warnings);
         }
-        let new_problem = problem.as_ref().filter(|_| problem != former_problem);
-        of_plan(key, there, &before, &now, new_problem)
+        let new_failure = failure.as_ref().filter(|_| failure != former_failure);
+        of_plan(key, there, &before, &now, new_failure)
             .into_iter()
             .for_each(|warning| self.warn(key, warning));
-        if problem != former_problem {
-            self.problems.insert(key.clone(), problem.clone());
+        if failure != former_failure {
+            self.failures.insert(key.clone(), failure.clone());
         }
-        let obstacles = |refused: &BTreeSet<Refused>, problem: &Option<WriteFailure>| {
+        let obstacles = |refused: &BTreeSet<Refused>, failure: &Option<WriteFailure>| {
             let refused = refused.iter().map(|refused| Obstacle::Refusal(refused.reason()));
             refused
-                .chain(problem.iter().map(|problem| Obstacle::WriteFailure(problem.kind)))
+                .chain(failure.iter().map(|failure| Obstacle::WriteFailure(failure.kind)))
                 .collect::<Vec<_>>()
         };
-        let (old, new) = (obstacles(&before, &former_problem), obstacles(&now, &problem));
+        let (old, new) = (obstacles(&before, &former_failure), obstacles(&now, &failure));
         if new.is_empty() && !old.is_empty() {
             tracing::info!(target: LOG_TARGET, service = %key, "nothing is refused any more");
         }
@@ -252,7 +252,7 @@ impl Refusals {
         new.iter().for_each(|obstacle| *self.counts.entry(*obstacle).or_default() += 1);
         self.recounted.extend(old.iter().chain(&new));
         if !new.is_empty() {
-            self.planned.insert(key.clone(), (now, problem));
+            self.planned.insert(key.clone(), (now, failure));
         }
     }
 
@@ -293,13 +293,13 @@ fn of_caveat(key: &ServiceKey, there: Option<&ServiceThere>, caveat: &Caveat) ->
     warning(key, there, Some(&caveat.directory), caveat.kind.name(), caveat.message.clone())
 }
 
-/// The warnings about the refusals of `now` that `before` lacks, and about a problem.
+/// The warnings about the refusals of `now` that `before` lacks, and about a write failure.
 fn of_plan(
     key: &ServiceKey,
     there: Option<&ServiceThere>,
     before: &BTreeSet<Refused>,
     now: &BTreeSet<Refused>,
-    problem: Option<&WriteFailure>,
+    failure: Option<&WriteFailure>,
 ) -> Vec<Problem> {
     let refused = group_by_reason(now.difference(before), Refused::reason).map(|new| {
         let (first, more) = (new[0], new.len() - 1);
@@ -309,7 +309,7 @@ fn of_plan(
         };
         warning(key, there, Some(&first.what().directory), first.reason().name(), message)
     });
-    let problem =
-        problem.map(|WriteFailure { kind, message }| warning(key, there, None, kind.name(), message.clone()));
-    refused.chain(problem).collect()
+    let failure =
+        failure.map(|WriteFailure { kind, message }| warning(key, there, None, kind.name(), message.clone()));
+    refused.chain(failure).collect()
 }

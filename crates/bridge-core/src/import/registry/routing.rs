@@ -9,7 +9,7 @@ use super::{Directory, Registry, Source};
 use crate::format::dubbo_routing::{application, has_tag};
 use crate::format::{Format, Registered, shortened};
 use crate::import::caveat::{Caveat, CaveatKind};
-use crate::import::dubbo_rules::{DUBBO_RULES, DubboRules, Provider, Verdict};
+use crate::import::dubbo_rules::{DUBBO_RULES, DubboRules, Routing, RuleTarget};
 use crate::model::ZnodePath;
 
 /// How many instances a warning names.
@@ -62,12 +62,12 @@ impl Registry {
     /// The names of the instances that rules keep consumers away from.
     pub(super) fn ruled_out(&self, path: &ZnodePath) -> BTreeSet<&str> {
         let verdicts = self.verdicts(path);
-        let called = verdicts.iter().filter(|(_, _, verdict)| *verdict == Verdict::Called);
+        let called = verdicts.iter().filter(|(_, _, verdict)| *verdict == Routing::Called);
         let served: BTreeSet<_> = called.map(|(_, registered, _)| &registered.service).collect();
-        let is_out = |(_, registered, verdict): &&(&str, &Registered, Verdict)| match verdict {
-            Verdict::Called => false,
-            Verdict::Avoided => served.contains(&registered.service),
-            Verdict::Excluded => true,
+        let is_out = |(_, registered, verdict): &&(&str, &Registered, Routing)| match verdict {
+            Routing::Called => false,
+            Routing::Avoided => served.contains(&registered.service),
+            Routing::Excluded => true,
         };
         verdicts.iter().filter(is_out).map(|(name, ..)| *name).collect()
     }
@@ -98,9 +98,9 @@ impl Registry {
         }
         let mut verdicts = self.verdicts(&source.directory);
         verdicts.retain(|(_, registered, verdict)| {
-            registered.service == source.service && *verdict != Verdict::Excluded
+            registered.service == source.service && *verdict != Routing::Excluded
         });
-        let problems = |(name, registered, _): &(&str, &Registered, Verdict)| {
+        let problems = |(name, registered, _): &(&str, &Registered, Routing)| {
             self.with_provider(name, registered, |provider| self.rules.problems(provider))
         };
         let problems: BTreeSet<_> = verdicts.iter().flat_map(problems).collect();
@@ -117,7 +117,7 @@ impl Registry {
             ));
         }
         let is_avoided =
-            !verdicts.is_empty() && verdicts.iter().all(|(.., verdict)| *verdict == Verdict::Avoided);
+            !verdicts.is_empty() && verdicts.iter().all(|(.., verdict)| *verdict == Routing::Avoided);
         (is_avoided && self.import.format == Format::Dubbo3).then(|| {
             format!(
                 "rules in {DUBBO_RULES} give each instance of {source} weight 0, or disable one of its interfaces. The \
@@ -155,7 +155,7 @@ impl Registry {
     }
 
     /// The verdict of the rules for each instance that is offered, with its name. Empty without rules.
-    fn verdicts(&self, path: &ZnodePath) -> Vec<(&str, &Registered, Verdict)> {
+    fn verdicts(&self, path: &ZnodePath) -> Vec<(&str, &Registered, Routing)> {
         let Some(directory) = self.directory(path).filter(|_| !self.rules.is_empty()) else {
             return Vec::new();
         };
@@ -170,12 +170,22 @@ impl Registry {
         verdicts
     }
 
-    fn with_provider<T>(&self, name: &str, registered: &Registered, ask: impl Fn(&Provider<'_>) -> T) -> T {
+    fn with_provider<T>(
+        &self,
+        name: &str,
+        registered: &Registered,
+        evaluate: impl Fn(&RuleTarget<'_>) -> T,
+    ) -> T {
         let Registered { service, host, port, .. } = registered;
         if self.import.format == Format::Dubbo3 {
-            return ask(&Provider { service: None, application: Some(service), host, port: *port });
+            return evaluate(&RuleTarget { service: None, application: Some(service), host, port: *port });
         }
         let application = self.rules.has_applications().then(|| application(name)).flatten();
-        ask(&Provider { service: Some(service), application: application.as_deref(), host, port: *port })
+        evaluate(&RuleTarget {
+            service: Some(service),
+            application: application.as_deref(),
+            host,
+            port: *port,
+        })
     }
 }

@@ -7,20 +7,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Planning, add, spoken};
+use super::{Planning, add_missing, protocol_ports};
 use crate::import::change::{Change, ServiceWanted, SliceWanted};
 use crate::import::instance::Backends;
-use crate::import::ports::Layout;
+use crate::import::ports::PortLayout;
 use crate::import::registry::Registry;
-use crate::import::slices::{By, deleted, slices};
+use crate::import::slices::{SliceWriter, deleted, slices};
 use crate::import::state::{EndpointsThere, OurService, ServiceThere, SliceThere};
 use crate::import::takeover::IMPORT_ANNOTATION;
 use crate::import::{Refused, election};
 
 impl Planning<'_> {
-    pub(super) fn released(&mut self, service: &OurService) {
+    pub(super) fn plan_released(&mut self, service: &OurService) {
         self.assign_slices(service);
-        // Otherwise the next plan follows as soon as that is written.
+        // Slices are labelled before their endpoints change. The response to that write causes the next plan.
         if self.plan.changes.is_empty() && !failpoints::is_active("freezes-released") {
             self.follow_instances(service);
         }
@@ -32,7 +32,7 @@ impl Planning<'_> {
 
     /// Labels each slice with its import. One whose import is unknown goes to an import with instances, or is deleted.
     fn assign_slices(&mut self, service: &OurService) {
-        let heir =
+        let successor =
             self.claims.of(self.key).keys().next().map(|claim| self.import(claim.import).name.as_str());
         let is_complete = self.imports.iter().all(Registry::is_readable) && !self.context.keeps;
         let is_our_namespace = self.imports.is_empty()
@@ -42,7 +42,7 @@ impl Planning<'_> {
             if self.is_elsewhere(Some(writer)) {
                 continue;
             }
-            match self.position(writer).map(|_| writer).or(heir) {
+            match self.position(writer).map(|_| writer).or(successor) {
                 Some(import) if slice.import.as_deref() == Some(import) => {}
                 Some(import) => self.plan.changes.push(labelled(name, slice, import)),
                 // A slice without any name of an import may be that of another ensemble.
@@ -59,13 +59,13 @@ impl Planning<'_> {
         let names = names.chain(service.annotations.get(IMPORT_ANNOTATION)).chain([&service.import]);
         let feeding: BTreeSet<usize> = names.filter_map(|name| self.position(name)).collect();
         let mut sharing = self.instances_of(&feeding, service);
-        self.keep(None, &mut sharing);
-        self.fit(&mut sharing);
+        self.add_kept_endpoints(None, &mut sharing);
+        self.apply_limits(&mut sharing);
 
         let written = self.state.slices.values().flat_map(|slice| &slice.names).collect();
-        let spoken = spoken(sharing.values());
-        let layout = Layout::fixed(&service.ports, &spoken, &written);
-        if spoken.keys().any(|protocol| !service.ports.contains_key(layout.name(protocol))) {
+        let protocol_ports = protocol_ports(sharing.values());
+        let layout = PortLayout::fixed(&service.ports, &protocol_ports, &written);
+        if protocol_ports.keys().any(|protocol| !service.ports.contains_key(layout.name(protocol))) {
             let claim = self.claims.of(self.key).keys().find(|claim| feeding.contains(&claim.import));
             self.plan.refused.extend(claim.map(|claim| Refused::Selector(claim.source.clone())));
         }
@@ -93,7 +93,7 @@ impl Planning<'_> {
         for (claim, backends) in claims {
             let is_second = sharing.contains_key(&claim.import) && !self.import(claim.import).join;
             if feeding.contains(&claim.import) && !is_second {
-                add(sharing.entry(claim.import).or_default(), backends);
+                add_missing(sharing.entry(claim.import).or_default(), backends);
             } else {
                 self.plan.refused.insert(Refused::Foreign(claim.source.clone()));
             }
@@ -102,18 +102,28 @@ impl Planning<'_> {
         if !service.has_selector {
             for (claim, pods) in self.claims.published(self.key) {
                 if feeding.contains(&claim.import) {
-                    add(sharing.entry(claim.import).or_default(), pods);
+                    add_missing(sharing.entry(claim.import).or_default(), pods);
                 }
             }
         }
         sharing
     }
 
-    fn slices_of(&mut self, index: usize, backends: &mut Backends, layout: &Layout, service: &OurService) {
+    fn slices_of(
+        &mut self,
+        index: usize,
+        backends: &mut Backends,
+        layout: &PortLayout,
+        service: &OurService,
+    ) {
         let import = self.import(index);
         let uid = &service.version.uid;
         if !import.election {
-            let by = By { import: &import.name, is_owner: false, keeps_empty_slice: !service.has_selector };
+            let by = SliceWriter {
+                import: &import.name,
+                is_owner: false,
+                keeps_empty_slice: !service.has_selector,
+            };
             return self.plan.changes.extend(slices(self.key, uid, by, layout, backends, self.state));
         }
         election::limit(self.state, backends);
@@ -126,7 +136,7 @@ impl Planning<'_> {
     }
 
     /// Updates the `Endpoints` that the bridge has written, and deletes them with the last slice.
-    fn follow_in_endpoints(&mut self, backends: Backends, layout: &Layout, service: &OurService) {
+    fn follow_in_endpoints(&mut self, backends: Backends, layout: &PortLayout, service: &OurService) {
         let Some(EndpointsThere::Ours(version, found)) = &self.state.endpoints else { return };
         let backends = super::for_endpoints(backends, layout);
         let is_deleted = |change: &&Change| matches!(change, Change::DeleteSlice { .. });

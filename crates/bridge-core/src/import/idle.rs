@@ -9,7 +9,7 @@ use crate::model::ServiceKey;
 
 /// Tracks the idle Services, and the waiting ones that could replace them.
 #[derive(Debug, Default)]
-pub struct Room {
+pub struct IdleServices {
     idle: BTreeMap<ServiceKey, Idle>,
     /// The Services that are refused for lack of room, by the position of their import.
     waiting: BTreeMap<usize, BTreeSet<ServiceKey>>,
@@ -27,9 +27,9 @@ struct Idle {
     is_evicted: bool,
 }
 
-impl Room {
+impl IdleServices {
     /// Whether a Service has been without instances for this long, or must make room.
-    pub fn is_over(&self, key: &ServiceKey, time: Duration, now: Duration) -> bool {
+    pub fn is_expired_or_evicted(&self, key: &ServiceKey, time: Duration, now: Duration) -> bool {
         self.idle.get(key).is_some_and(|idle| idle.is_evicted || now >= idle.since + time)
     }
 
@@ -40,7 +40,7 @@ impl Room {
 
     /// Records the plan of a Service. `is_unclaimed` means that it is ours and has no claim. Returns when its retention
     /// expires.
-    pub fn planned(
+    pub fn record_plan(
         &mut self,
         key: &ServiceKey,
         plan: &Plan,
@@ -58,7 +58,7 @@ impl Room {
             is_evicted: false,
         });
         let is_deleted = plan.changes.iter().any(|change| matches!(change, Change::DeleteService { .. }));
-        // It may also have lost its last endpoints only now.
+        // A deletable Service may just have lost its last endpoints, which makes it a candidate for eviction.
         self.has_changed |= is_deletable || idle.is_evicted && !is_deleted;
         idle.is_deletable = is_deletable;
         idle.is_evicted &= is_deleted;
@@ -66,7 +66,7 @@ impl Room {
     }
 
     /// Sets for which import a Service waits; `None` if it does not wait.
-    pub fn waits(&mut self, key: &ServiceKey, import: Option<usize>) {
+    pub fn set_waiting(&mut self, key: &ServiceKey, import: Option<usize>) {
         for (_, waiting) in self.waiting.iter_mut().filter(|(of, _)| Some(**of) != import) {
             self.has_changed |= waiting.remove(key);
         }
@@ -76,14 +76,14 @@ impl Room {
     }
 
     /// An import may have fewer Services than before.
-    pub fn changed(&mut self) {
+    pub fn mark_changed(&mut self) {
         self.has_changed = true;
     }
 
     /// The Services to plan again: waiting ones that have room now, and for each full import the one that has been
     /// without instances for longest. `free` returns the free slots of an import, and `is_spare` returns whether a
     /// Service belongs to it and has no endpoints.
-    pub fn due(
+    pub fn take_due(
         &mut self,
         free: impl Fn(usize) -> usize,
         is_spare: impl Fn(&ServiceKey, usize) -> bool,
