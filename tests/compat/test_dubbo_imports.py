@@ -19,6 +19,8 @@ pytestmark = pytest.mark.long(name="imports")
 HOST = "10.9.0.100"
 FIRST, SECOND, TAGGED, WEIGHTLESS = (f"10.9.0.{number}" for number in range(1, 5))
 QOS_PORT = 22222
+# After a timeout, a consumer would retry at the provider with weight 0.
+NO_TIMEOUT = "-Ddubbo.consumer.timeout=60000"
 CONFIGURATION = f"""
 zookeeper: {{connect: "{HOST}:2181"}}
 leaderElection: {{enabled: false}}
@@ -56,7 +58,8 @@ def test_ready_endpoints_are_the_providers_that_consumers_call(module, network, 
     config = processes.directory / "zoobridge.yaml"
     config.write_text(CONFIGURATION)
     processes.start("bridge", zoobridge, "run", "--config", config)
-    registry = f"-Ddubbo.registry.address=zookeeper://{HOST}:2181?timeout=60000"
+    # Dubbo 2.7 does not read rules from a registry that only a system property names.
+    registry = [f"-Ddubbo.{role}.address=zookeeper://{HOST}:2181?timeout=60000" for role in ("registry", "config-center")]
     # Dubbo 3 ignores all weights unless the first provider of an interface has one.
     weight = "-Ddubbo.provider.weight=100"
     providers = {
@@ -68,7 +71,7 @@ def test_ready_endpoints_are_the_providers_that_consumers_call(module, network, 
     for address, properties in providers.items():
         network.add_machine(address, f"{address}/24", "machines")
         home = processes.directory / address
-        command = dubbo(module, "orders", registry, *properties, provide=[ORDERS, REFUNDS], address=address, home=home)
+        command = dubbo(module, "orders", *registry, *properties, provide=[ORDERS, REFUNDS], address=address, home=home)
         processes.start(address, "ip", "netns", "exec", address, *command)
         processes.wait(address, "the provider listens", lambda address=address: listens(8080, address))
     # Each Service has a consumer that finds providers in the same way.
@@ -76,7 +79,7 @@ def test_ready_endpoints_are_the_providers_that_consumers_call(module, network, 
     for service in ["interface", "application"] if module == "dubbo3" else ["interface"]:
         discovery = f"-Ddubbo.application.service-discovery.migration=FORCE_{service.upper()}"
         home = processes.directory / service
-        processes.start(service, *dubbo(module, "web", registry, discovery, call=[ORDERS], address=HOST, home=home))
+        processes.start(service, *dubbo(module, "web", *registry, discovery, NO_TIMEOUT, call=[ORDERS], address=HOST, home=home))
         consumers[service] = Calls(processes, service)
 
     def ready(service):
@@ -122,10 +125,14 @@ def test_ready_endpoints_are_the_providers_that_consumers_call(module, network, 
     compare({FIRST})
     qos(SECOND, "online")
     compare({FIRST, SECOND})
-    qos(SECOND, "offline/com.acme.OrderService.*")
+    qos(SECOND, "offline?service=com.acme.OrderService.*")
     compare({FIRST}, application=("InstancesDiffer", SECOND))
     qos(SECOND, "online")
     compare({FIRST, SECOND})
     # This is last, because a consumer by application may not call the provider again when the rule is deleted.
-    zookeeper.create("/dubbo/config/dubbo/orders.configurators", yaml.safe_dump({**OF_APPLICATION, "configs": [DISABLED]}).encode())
+    zookeeper.create(
+        "/dubbo/config/dubbo/orders.configurators",
+        yaml.safe_dump({**OF_APPLICATION, "configs": [DISABLED]}).encode(),
+        makepath=True,
+    )
     compare({FIRST})
