@@ -317,7 +317,11 @@ fn an_adopted_service_is_released_and_its_endpoints_follow_the_instances() {
         let Some(EndpointsThere::Ours(_, Some(written))) = &state.endpoints else { panic!("{state:?}") };
         assert_eq!(Vec::from_iter(written.keys().map(ToString::to_string)), ["10.0.0.2:80"]);
         settle(&registry(None), &mut state);
-        assert!(state.service.is_some() && state.slices.is_empty() && state.endpoints.is_none(), "{name}");
+        assert!(state.service.is_some() && state.slices.len() == 1 && there(&state).is_empty(), "{name}");
+        let Some(EndpointsThere::Ours(_, Some(written))) = &state.endpoints else { panic!("{state:?}") };
+        assert!(written.is_empty(), "{name}");
+        settle(&registry(Some(&Instances::from([((3, 80), true)]))), &mut state);
+        assert_eq!(Vec::from_iter(there(&state).keys().map(ToString::to_string)), ["10.0.0.3:80"]);
     }
 }
 
