@@ -1,4 +1,28 @@
-//! A ZooKeeper-compatible coordination server.
+//! A ZooKeeper-compatible coordination server that runs inside a Rust program, without a JVM.
+//!
+//! ```
+//! use tokio_zookeeper::{Acl, CreateMode, ZooKeeper};
+//! use zab::{Server, ServerConfig};
+//!
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let temporary = tempfile::tempdir()?;
+//! # let data_dir = temporary.path().to_owned();
+//! let server = Server::start(ServerConfig::local(data_dir)).await?;
+//!
+//! let (client, _events) = ZooKeeper::connect(&server.client_address()).await?;
+//! client.create("/greeting", &b"hello"[..], Acl::open_unsafe(), CreateMode::Persistent).await??;
+//! assert!(client.exists("/greeting").await?.is_some());
+//!
+//! server.stop().await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! [`ServerConfig::local`] chooses a free port on the loopback; its fields are the settings of `zoo.cfg`. In tests, use
+//! [`TestServer`], which needs no directory, and can restart and expire sessions.
+//!
+//! # Design
 //!
 //! ```text
 //!  client frame ─▶ prep ─▶ quorum engine ─▶ log (group commit) ─▶ commit ─▶ tree ─▶ events, reply
@@ -46,9 +70,14 @@ mod rescue;
 mod start;
 mod start_error;
 mod super_file;
+mod test_server;
 
 pub use config::{AdminConfig, ConfigError, ServerConfig};
 pub use net::report::{Report, Reporter};
 pub use rescue::{RescueError, Survivor};
 pub use start::Server;
 pub use start_error::StartError;
+
+#[doc(inline)]
+pub use storage::StorageError;
+pub use test_server::TestServer;

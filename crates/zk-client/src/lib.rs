@@ -1,5 +1,31 @@
 //! One ZooKeeper session whose owner can detach it, hand it over and resume it.
 //!
+//! ```
+//! use std::time::Duration;
+//!
+//! use zk_client::{Connector, Opening, Options, Permit, WatchSet, attach};
+//! use zk_wire::{acl::Acl, codes::CreateMode};
+//!
+//! # #[tokio::main]
+//! # async fn main() -> anyhow::Result<()> {
+//! # let server = zab::TestServer::start().await?;
+//! # let connect_string = server.address().to_string();
+//! let timeout = Duration::from_secs(30);
+//! let mut connector = Connector::new(connect_string.parse()?, timeout);
+//! let stream = connector.connect().await?;
+//! let (session, _events) = attach(stream, Permit::grant(), Opening::New { timeout }, Options::default()).await?;
+//! session.create("/provider", "10.0.0.7:8080", Acl::open(), CreateMode::Ephemeral).await?;
+//!
+//! // Any process that has the credentials can resume the session, and its ephemeral znodes stay.
+//! let resume = Opening::Resume(session.credentials(), WatchSet::default());
+//! drop(session);
+//! let stream = connector.connect().await?;
+//! let (session, _events) = attach(stream, Permit::grant(), resume, Options::default()).await?;
+//! assert!(session.exists("/provider").await?.is_some());
+//! # Ok(())
+//! # }
+//! ```
+//!
 //! ```text
 //!   Connector ──stream──▶ attach(Permit, Opening) ──▶ Session, Events
 //!   owner ──Request──▶ Session ──queue──▶ driver task ──frames──▶ server

@@ -1,5 +1,23 @@
 //! ZooKeeper's records as plain values: jute, client protocol, protocols of the ensemble, transactions, digests.
 //!
+//! This decodes a client's request, as a proxy would after removing its length prefix:
+//!
+//! ```
+//! use zk_wire::jute::Reader;
+//! use zk_wire::request::{Request, RequestHeader};
+//!
+//! let frame = b"\0\0\0\x01\0\0\0\x04\0\0\0\x06/dubbo\x01";
+//! let mut reader = Reader::new(frame);
+//! let header: RequestHeader = reader.read()?;
+//! let request = Request::decode(header.op, &mut reader)?;
+//! assert!(matches!(&request, Request::GetData(read) if read.path == "/dubbo" && read.watch));
+//!
+//! let mut encoded = Vec::new();
+//! request.encode(header.xid, &mut encoded);
+//! assert_eq!(encoded, frame);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
 //! ```text
 //!   bytes ──Reader──▶ ConnectRequest, Request, LoggedTxn …      values ──Jute::write──▶ bytes
 //! ```

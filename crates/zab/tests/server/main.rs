@@ -23,6 +23,7 @@ mod reattach;
 mod restarts;
 mod security;
 mod sessions;
+mod test_server;
 mod tls;
 mod virtual_clock;
 mod watches;

@@ -212,6 +212,13 @@ impl Core {
         }
     }
 
+    /// Expires a session before its timeout.
+    pub(crate) fn expire_session(&mut self, session: SessionId) {
+        if self.sessions.begin_close(session) {
+            self.expire(self.now, session);
+        }
+    }
+
     pub(super) fn send_session(
         &mut self,
         id: ConnectionId,
