@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::connection::{self, Handle};
+use super::connection;
+use super::executor::{Execute, Executor};
 use super::outstanding::Outstanding;
 use super::process;
 use super::tls::{Tls, begins_with_handshake};
@@ -57,10 +57,8 @@ pub struct Shared {
     pub outstanding: Arc<Outstanding>,
     /// Answers four-letter words.
     pub words: Words,
-    /// To the driver.
-    pub inputs: mpsc::Sender<Input>,
-    /// To the driver, ahead of the connection's inputs.
-    pub handles: mpsc::UnboundedSender<(ConnectionId, Handle)>,
+    /// The core.
+    pub executor: Arc<Executor>,
     /// Ends the ports and all connections.
     pub stop: CancellationToken,
     last_id: AtomicU64,
@@ -92,8 +90,7 @@ impl Shared {
         limits: &Limits,
         max_frame: usize,
         words: Words,
-        inputs: mpsc::Sender<Input>,
-        handles: mpsc::UnboundedSender<(ConnectionId, Handle)>,
+        executor: Arc<Executor>,
         stop: CancellationToken,
     ) -> Arc<Self> {
         let handshakes = Arc::clone(&words.tally().handshakes);
@@ -103,8 +100,7 @@ impl Shared {
             first_message: limits.first_message,
             outstanding: Outstanding::new(limits),
             words,
-            inputs,
-            handles,
+            executor,
             stop,
             last_id: AtomicU64::new(0),
             connections: Arc::default(),
@@ -112,9 +108,8 @@ impl Shared {
         })
     }
 
-    /// Begins to serve a stream. Core and driver get the connection before its first message, so that they can answer
-    /// it.
-    async fn begin(
+    /// Begins to serve a stream. The core gets the connection before its first message.
+    fn begin(
         &self,
         (reader, writer): (impl AsyncRead + Unpin + Send + 'static, impl AsyncWrite + Unpin + Send + 'static),
         peer: Peer,
@@ -122,14 +117,8 @@ impl Shared {
         place: impl Send + 'static,
     ) {
         let id = ConnectionId(self.last_id.fetch_add(1, Ordering::Relaxed) + 1);
-        if self.inputs.send(Input::Opened(id, peer)).await.is_err() {
-            return;
-        }
-        if let Some(subject) = subject
-            && self.inputs.send(Input::Certified(id, subject)).await.is_err()
-        {
-            return;
-        }
+        let mut inputs = vec![Input::Opened(id, peer)];
+        inputs.extend(subject.map(|subject| Input::Certified(id, subject)));
         let terms = connection::Terms {
             id,
             max_frame: self.max_frame,
@@ -141,13 +130,18 @@ impl Shared {
             writer,
             terms,
             self.words.clone(),
-            self.inputs.clone(),
+            Arc::clone(&self.executor),
             place,
             &self.stop,
         );
-        if self.handles.send((id, handle)).is_ok() {
-            tokio::spawn(task);
-        }
+        let executor = Arc::clone(&self.executor);
+        tokio::spawn(async move {
+            if executor.add_connection(id, handle).is_ok()
+                && executor.execute(id, inputs.into_iter()).await.is_ok()
+            {
+                task.await;
+            }
+        });
     }
 }
 
@@ -175,7 +169,7 @@ impl Listener {
                         );
                         self.shared.words.tally().rejected.fetch_add(1, Ordering::Relaxed);
                     } else {
-                        self.admit(socket, peer, &addresses).await;
+                        self.admit(socket, peer, &addresses);
                     }
                 }
                 Err(error) => {
@@ -187,7 +181,7 @@ impl Listener {
         }
     }
 
-    async fn admit(&self, socket: TcpStream, peer: SocketAddr, addresses: &Addresses) {
+    fn admit(&self, socket: TcpStream, peer: SocketAddr, addresses: &Addresses) {
         let (shared, address) = (&self.shared, peer.ip());
         let Some(place) = Counted::enter(&shared.connections, shared.max_connections) else {
             tracing::warn!(%address, limit = shared.max_connections, "refusing a connection: the server has too many (maxCnxns)");
@@ -204,7 +198,7 @@ impl Listener {
         match &self.encryption {
             Encryption::Off => {
                 let peer = Peer { address: peer, is_secure: false };
-                shared.begin(socket.into_split(), peer, None, place).await;
+                shared.begin(socket.into_split(), peer, None, place);
             }
             Encryption::On(tls) => self.start_handshake(socket, peer, place, Arc::clone(tls), true),
             Encryption::Either(tls) => self.start_handshake(socket, peer, place, Arc::clone(tls), false),
@@ -235,14 +229,14 @@ impl Listener {
                 if !must && !begins_with_handshake(&socket, tls.handshake_timeout()).await {
                     drop(handshake);
                     let peer = Peer { address, is_secure: false };
-                    return shared.begin(socket.into_split(), peer, None, place).await;
+                    return shared.begin(socket.into_split(), peer, None, place);
                 }
                 let accepted = tls.accept_client(socket).await;
                 drop(handshake);
                 match accepted {
                     Ok((stream, subject)) => {
                         let peer = Peer { address, is_secure: true };
-                        shared.begin(tokio::io::split(stream), peer, subject, place).await;
+                        shared.begin(tokio::io::split(stream), peer, subject, place);
                     }
                     Err(error) => tracing::warn!(%address, %error, "closing a connection: TLS failed"),
                 }
