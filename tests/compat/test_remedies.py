@@ -286,8 +286,8 @@ def test_enabling_reconfig_again_keeps_the_static_voters(processes):
     assert voters(members, 3) == [*THREE]
 
 
-@pytest.mark.parametrize("joins_first", [False, True])
-def test_member_that_got_its_data_without_reconfig_adopts_no_outdated_configuration(processes, joins_first):
+@pytest.mark.parametrize("starts", [("false",), ("false", "true"), ("true",)], ids="-".join)
+def test_member_that_got_its_data_without_reconfig_adopts_no_outdated_configuration(processes, starts):
     members = started(processes, "reconfigEnabled=true", voters=FIVE)
     members.stop(*FIVE)
     members.settings = SETTINGS
@@ -297,13 +297,12 @@ def test_member_that_got_its_data_without_reconfig_adopts_no_outdated_configurat
     members.stop(3)
     members.wipe(3)
     members.serve(1, 2)
-    members.start(3)
-    members.serve(3)
-    members.settings += ("reconfigEnabled=true",)
-    if joins_first:
-        # It rewrites its record, but a static leader gives it no configuration.
-        members.start(3, voters=THREE)
+    # A static leader gives it no configuration in either mode.
+    for is_enabled in starts:
+        members.configure(3, THREE, f"reconfigEnabled={is_enabled}")
+        members.start(3)
         members.serve(3)
+    members.settings += ("reconfigEnabled=true",)
     members.stop(3)
     assert not list(members[3].data.glob("version-2/zoo.cfg.dynamic.*"))
     members.serve(1, 2)
@@ -313,6 +312,49 @@ def test_member_that_got_its_data_without_reconfig_adopts_no_outdated_configurat
     eventually("member 4 learns or serves", lambda: members[4].mode() or members[4].log().count("membership has changed") > 1)
     assert not members[3].mode() and not members[4].mode(), "they serve without the last writes"
     members.start(1, voters=THREE)
+    members.serve(1, 3)
+
+
+def test_reconfiguration_waits_for_a_static_voter(processes):
+    members = started(processes, "reconfigEnabled=true", "skipACL=yes", voters=FIVE)
+    members.stop(5)
+    leader = eventually("a member leads", lambda: [myid for myid in members.running() if members[myid].mode() == "leader"])[0]
+    dynamic = members.settings
+    members.settings = SETTINGS
+    members.start(5, voters=FIVE)
+    members.serve(*FIVE)
+    removed = min(myid for myid in FIVE if myid != leader)
+    remove = (zoobridge(), "server", "members", "--servers", members[leader].address, "--remove", removed)
+    assert attempt(*remove).returncode != 0
+    members.logged(leader, "restart it with reconfigEnabled=true")
+    members.settings = dynamic
+    members.start(5, voters=FIVE)
+    members.serve(5)
+    run(*remove)
+    assert removed not in voters(members, leader)
+
+
+def test_static_member_stores_the_configuration_of_a_dynamic_leader(processes):
+    members = started(processes, voters=FIVE)
+    members.stop(*FIVE)
+    members.settings += ("reconfigEnabled=true", "skipACL=yes")
+    members.start(*THREE, voters=FIVE)
+    members.serve(*THREE)
+    run(zoobridge(), "server", "members", "--servers", members[1].address, "--remove", "4,5")
+    members.serve(*THREE)
+    members.stop(3)
+    members.wipe(3)
+    members.serve(1, 2)
+    members.settings = SETTINGS
+    members.start(3, voters=THREE)
+    members.serve(3)
+    members.stop(3)
+    members.serve(1, 2)
+    members.stop(1, 2)
+    members.start(3, 4, 5)
+    eventually("member 4 learns or serves", lambda: members[4].mode() or "voters={#1, #2, #3}" in members[4].log())
+    assert not members[3].mode() and not members[4].mode(), "they serve without the last writes"
+    members.start(1)
     members.serve(1, 3)
 
 

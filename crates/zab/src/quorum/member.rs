@@ -162,11 +162,11 @@ impl Member {
     }
 
     /// The voters to adopt under a leader that stores none and counts by this list. It decides, as far as this member
-    /// knows no voters, or has the same list in `zoo.cfg`.
+    /// knows no voters, has missed a reconfiguration, or has the same list in `zoo.cfg`.
     pub(super) fn voters_under(&self, list: &Members, epoch: u32) -> Option<Voters> {
         let ours = self.tally.static_voters().filter(|_| list.voters().next().is_some())?;
-        if ours.is_provisional() {
-            return Some(Voters::inherited(list.clone()));
+        if ours.is_provisional() || (list.version > ours.version() && !ours.is_only(list)) {
+            return Some(Voters::of_dynamic(list.clone()));
         }
         (self.tally.is_changing() && list.has_the_quorums_of(self.tally.active()))
             .then(|| ours.replaced_by(self.tally.active(), epoch))

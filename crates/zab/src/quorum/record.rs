@@ -162,8 +162,8 @@ pub enum Refusal {
     /// The list in `zoo.cfg` would apply at once, beside members that count by the stored voters.
     #[error(
         "reconfigEnabled and the voters have both changed, so there could be two leaders: the voters in force are \
-         {in_force:?}. Start all members with the new server.N lines and reconfigEnabled=false, wait until those \
-         voters log \"the voters have changed\", and then set reconfigEnabled=true"
+         {in_force:?}. Start all members with the new server.N lines and reconfigEnabled=false, wait until this \
+         member logs \"the voters have changed\", and then set reconfigEnabled=true"
     )]
     PendingVoters {
         /// The stored voters.

@@ -90,6 +90,15 @@ impl Screen {
         (!member.tally.is_fixed() && is_trusted && is_later && theirs.wildcard().is_none()).then_some(theirs)
     }
 
+    /// The voters of a static leader, if this member has `reconfigEnabled=true` and no configuration yet. It gets none
+    /// from that leader, and needs the voters to recognize an outdated one.
+    pub(super) fn voters_to_record(&self, member: &Member, from: Sid) -> Option<Voters> {
+        let sender = self.senders.get(&from).filter(|sender| sender.state == Some(MemberState::Leading))?;
+        let theirs = sender.voters.as_ref()?;
+        let lacks_configuration = !member.tally.is_fixed() && member.tally.active().version == 0;
+        (lacks_configuration && theirs.version() > member.record.voters_version()).then(|| theirs.clone())
+    }
+
     /// Whether the last vote of this sender is from a list that could elect a second leader.
     pub(super) fn may_split(&mut self, member: &Member, from: Sid) -> bool {
         self.senders.get_mut(&from).is_some_and(|sender| sender.may_split(member.me, &member.tally, from))

@@ -87,6 +87,9 @@ impl Quorum {
         if self.election.state() != MemberState::Looking {
             return;
         }
+        if let Some(voters) = self.screen.voters_to_record(&self.member, from) {
+            self.member.record.voters = Some(voters);
+        }
         if let Some(later) = self.screen.later_configuration(&self.member, from) {
             self.member.activate(later, commands);
             return self.vote(now);

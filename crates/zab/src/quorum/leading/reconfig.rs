@@ -26,6 +26,17 @@ impl Leading {
             return Err(ErrorCode::Unimplemented);
         }
         let members = next(request, &member.tally, version, min_voters)?;
+        // It would acknowledge the change and ignore it, and so could help the former voters to elect a second leader.
+        let mut static_learners = self.learners.values().filter(|learner| learner.stores_voters);
+        if let Some(sid) =
+            static_learners.find_map(|learner| learner.sid.filter(|_| learner.votes(&member.tally)))
+        {
+            tracing::warn!(
+                member = %sid,
+                "a reconfiguration is refused: a voter has reconfigEnabled=false; restart it with reconfigEnabled=true"
+            );
+            return Err(ErrorCode::ReconfigDisabled);
+        }
         // Observers send no `ACK`, so they would block the reconfiguration transaction itself.
         let is_ready =
             |sid| sid == member.me || self.follower(sid).is_some_and(|stage| stage == Stage::Serving);
