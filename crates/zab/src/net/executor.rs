@@ -147,6 +147,10 @@ impl Execute for Arc<Executor> {
         self.budget.acquire_many(count as u32).await.map_err(|_| Stopping)?.forget();
         let mut state = self.lock()?;
         let now = self.now();
+        // After a pause of the process, timeouts come before the requests that have arrived in the meantime.
+        if now.uptime >= state.scheduled_tick && now.uptime >= state.core.next_tick() {
+            state.core.handle(now, Input::Tick);
+        }
         for input in inputs {
             if matches!(input, Input::Closed(_)) {
                 state.connections.remove(&id);
