@@ -174,8 +174,8 @@ fn the_doctor_checks_the_rbac_permissions_of_the_manifests() {
 
 #[test]
 fn the_workloads_find_their_configuration_and_each_other() {
-    let (bridge, server) =
-        (manifest("kustomize/bridge/deployment.yaml"), manifest("kustomize/server/statefulset.yaml"));
+    let bridge = manifest("kustomize/bridge/deployment.yaml");
+    let server = manifest("kustomize/server/statefulset.yaml");
     let bridge = &of_kind(&bridge, "Deployment", "zoobridge")["spec"]["template"]["spec"];
     let zookeeper = &of_kind(&server, "StatefulSet", "zookeeper")["spec"]["template"]["spec"];
     let uninstall = manifest("kustomize/operator/uninstall.yaml");
@@ -239,7 +239,8 @@ fn mount<'a>(container: &'a Value, volume: &str) -> &'a str {
 #[test]
 fn the_chart_begins_with_this_release_and_a_valid_configuration() {
     let read = |name| manifest(name).remove(0);
-    let (chart, mut values) = (read("chart/Chart.yaml"), read("chart/values.yaml"));
+    let chart = read("chart/Chart.yaml");
+    let mut values = read("chart/values.yaml");
     let release = env!("CARGO_PKG_VERSION");
     assert_eq!((&chart["version"], &chart["appVersion"]), (&release.into(), &release.into()));
     // The templates add this key. JSON is YAML.
@@ -368,7 +369,8 @@ fn patched(component: &str) -> (Value, Value) {
     let overlay: Value = serde_saphyr::from_str(overlay).unwrap();
     let patch = &overlay["patches"][0];
     let documents = manifest(&format!("kustomize/{component}/rbac.yaml"));
-    let (kind, name) = (&patch["target"]["kind"], &patch["target"]["name"]);
+    let kind = &patch["target"]["kind"];
+    let name = &patch["target"]["name"];
     let role = of_kind(&documents, kind.as_str().unwrap(), name.as_str().unwrap());
     let ops: Value = serde_saphyr::from_str(patch["patch"].as_str().unwrap()).unwrap();
     let replaced = role.pointer(ops[0]["path"].as_str().unwrap()).unwrap();

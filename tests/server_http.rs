@@ -66,7 +66,10 @@ fn in_each_role(number: u8, line: &str, check: impl Fn(&Member, &str)) {
     let servers: String = (1..).zip(ports.chunks(5)).map(server).collect();
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(ip.to_string());
     let start = |(id, ports): (u8, &[u16])| {
-        let (dir, client, admin, metrics) = (root.join(id.to_string()), ports[0], ports[1], ports[2]);
+        let dir = root.join(id.to_string());
+        let client = ports[0];
+        let admin = ports[1];
+        let metrics = ports[2];
         let keys = KEYS.replace("$IP", &ip.to_string()).replace("$ADMIN", &admin.to_string());
         let keys = keys.replace("$METRICS", &metrics.to_string());
         let _ = std::fs::remove_dir_all(&dir);

@@ -144,7 +144,8 @@ fn voters_without_pod(voters: &[Member], service: &str, replicas: usize) -> Vec<
 pub(super) async fn create_passwords(name: &str) -> anyhow::Result<()> {
     let (client, namespace) = super::kubernetes().await?;
     // A version 4 UUID has 122 bits from the operating system's generator.
-    let (bridge, member) = (Uuid::new_v4().simple(), Uuid::new_v4().simple());
+    let bridge = Uuid::new_v4().simple();
+    let member = Uuid::new_v4().simple();
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     let members = format!(
         "QuorumServer {{ {module} user_member=\"{member}\"; }};\n\

@@ -186,7 +186,8 @@ fn feeds(first @ Spec { binding: one, .. }: &Spec, second @ Spec { binding: othe
 
 /// An earlier binding through which the writes of this one return to it. So each loop is reported once.
 fn find_loop(feeds: &[Vec<usize>], start: usize) -> Option<usize> {
-    let (mut next, mut seen) = (vec![start], BTreeSet::new());
+    let mut next = vec![start];
+    let mut seen = BTreeSet::new();
     while let Some(at) = next.pop() {
         if feeds[at].contains(&start) {
             return Some(at);
@@ -198,7 +199,8 @@ fn find_loop(feeds: &[Vec<usize>], start: usize) -> Option<usize> {
 
 /// The target that both bindings write, if any.
 fn both_write(first: &Spec, second: &Spec) -> Option<(&'static str, String)> {
-    let (one, other) = (&first.binding, &second.binding);
+    let one = &first.binding;
+    let other = &second.binding;
     let writes = |binding: &Binding, direction| [direction, Direction::Both].contains(&binding.direction);
     let both = |direction| writes(one, direction) && writes(other, direction);
     if both(Direction::ToKubernetes) && one.object() == other.object() {
@@ -251,7 +253,8 @@ mod tests {
                 bindings.iter().enumerate().map(binding).collect::<Vec<_>>().join(", ")
             )
         };
-        let (to, from) = ("to-zookeeper", "to-kubernetes");
+        let to = "to-zookeeper";
+        let from = "to-kubernetes";
         for (bindings, expected) in [
             (&[("a", "/x", to), ("a", "/x", from)][..], Some("loop with binding b0")),
             (

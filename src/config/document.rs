@@ -56,7 +56,8 @@ impl Document {
                 "the file is empty or has only comments; it needs `zookeeper` and `rules`",
             )),
             Ok(root) => {
-                let (mut root, mut errors) = (Node::from(root), Vec::new());
+                let mut root = Node::from(root);
+                let mut errors = Vec::new();
                 root.remove_duplicates("", &mut errors);
                 root.find_unreadable("", &mut errors);
                 errors.truncate(MAX_ERRORS);
@@ -124,9 +125,13 @@ impl Document {
 
     /// The position of a key, or of the innermost existing key above it.
     pub(super) fn place(&self, key: &str) -> Option<Place> {
-        let (mut node, mut place, mut rest) = (&self.root, None, key);
+        let mut node = &self.root;
+        let mut place = None;
+        let mut rest = key;
         while let Some((next, remainder)) = node.step(rest) {
-            (node, place, rest) = (next, Some(next.place), remainder.trim_start_matches('.'));
+            node = next;
+            place = Some(next.place);
+            rest = remainder.trim_start_matches('.');
         }
         place
     }
@@ -144,7 +149,8 @@ impl Document {
 
     /// Follows a path. Returns its key, its position and its node.
     fn find(&self, path: &[Segment]) -> (String, Place, &Node) {
-        let (mut node, mut key) = (&self.root, String::new());
+        let mut node = &self.root;
+        let mut key = String::new();
         for segment in path {
             let Some((name, next)) = node.child(segment) else { break };
             key = if name.starts_with('[') { key + &name } else { join(&key, &name) };
@@ -159,7 +165,8 @@ impl Document {
         let mut node = &self.root;
         for segment in path {
             let Some((_, next)) = node.child(segment) else { break };
-            (node, depth) = (next, depth + 1);
+            node = next;
+            depth = depth + 1;
         }
         let Some((last, above)) = path[..depth].split_last() else { return false };
         let Some(node) = self.at_mut(above) else { return false };
@@ -592,7 +599,8 @@ mod tests {
     #[test]
     fn differences_are_listed_by_their_keys() {
         let read = |text| Document::parse(text).unwrap();
-        let (one, other) = (read("{a: {b: 1, c: [1]}, d: x}"), read("{a: {b: 2, c: [1]}, e: x}"));
+        let one = read("{a: {b: 1, c: [1]}, d: x}");
+        let other = read("{a: {b: 2, c: [1]}, e: x}");
         assert_eq!(one.differences(&other), ["a.b", "d", "e"]);
         assert!(one.differences(&one).is_empty());
         assert_eq!(one.place("a.c[0]"), Some(Place { line: 1, column: 16 }));

@@ -158,8 +158,10 @@ fn overlaps((index, this): (usize, &Config), (other_index, other): (usize, &Conf
         let keys = config.written_paths().map(|(key, path)| (Config::key_of(index, &key), path));
         keys.chain(groups).collect()
     };
-    let (these, those) = (written(index, this), written(other_index, other));
-    let (read_here, read_there) = (imported(this), imported(other));
+    let these = written(index, this);
+    let those = written(other_index, other);
+    let read_here = imported(this);
+    let read_there = imported(other);
     let pairs = |of_this: &[(String, ZnodePath)], of_that: &[(String, ZnodePath)]| {
         let mut errors = Vec::new();
         for (key, path) in of_this {

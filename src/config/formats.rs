@@ -26,7 +26,8 @@ impl Config {
         if earlier.iter().any(|invalid| invalid.key.starts_with("formats")) {
             return Vec::new();
         }
-        let (custom, mut errors) = (&self.paths.custom, Vec::new());
+        let custom = &self.paths.custom;
+        let mut errors = Vec::new();
         for (index, written) in custom.iter().enumerate() {
             if let Err(invalid) = written.format() {
                 errors.push((format!("formats[{index}].{}", invalid.key), invalid.reason));
@@ -95,7 +96,8 @@ impl Paths {
             let mut earlier = self.all().take_while(|(other_key, _)| *other_key != key);
             let (other_key, other) =
                 earlier.find(|(_, other)| *other == root || other.is_below(&root) || root.is_below(other))?;
-            let (value, other) = (root.to_string(), other.to_string());
+            let value = root.to_string();
+            let other = other.to_string();
             Some(ConfigError::Overlap { key: key.clone(), value, other_key, other })
         })
     }

@@ -38,7 +38,8 @@ impl Config {
             if let Some((other_key, other)) =
                 paths.chain(others).find(|(_, other)| overlap(&group.path, other))
             {
-                let (key, value) = (format!("groups[{index}].path"), group.path.to_string());
+                let key = format!("groups[{index}].path");
+                let value = group.path.to_string();
                 errors.push(ConfigError::Overlap { key, value, other_key, other: other.to_string() });
             }
         }

@@ -111,7 +111,8 @@ impl Paths {
     /// leaves may have nothing else in it. Formats may share a root if their readers accept each other's
     /// leaves.
     pub(super) fn check(&self) -> Vec<ConfigError> {
-        let (mut errors, mut paths) = (Vec::new(), Vec::new());
+        let mut errors = Vec::new();
+        let mut paths = Vec::new();
         for (key, value) in self.written() {
             match path(&key.to_string(), value) {
                 Ok(path) => paths.push((key, path)),
@@ -127,8 +128,10 @@ impl Paths {
                     _ => false,
                 };
                 if this == that && !may_be_one || this.is_below(that) || that.is_below(this) {
-                    let (key, other_key) = (key.to_string(), other_key.to_string());
-                    let (value, other) = (this.to_string(), that.to_string());
+                    let key = key.to_string();
+                    let other_key = other_key.to_string();
+                    let value = this.to_string();
+                    let other = that.to_string();
                     errors.push(ConfigError::Overlap { key, value, other_key, other });
                 }
             }

@@ -26,7 +26,8 @@ fn the_sample_parses_and_shows_the_defaults() {
     assert_eq!(config.groups[0], Config::parse(group).unwrap().groups[0]);
     let further =
         "{zookeeper: {connect: zk}, rules: [], ensembles: [{name: legacy, zookeeper: {connect: other}}]}";
-    let (shown, defaults) = (config.each().remove(1), Config::parse(further).unwrap().each().remove(1));
+    let shown = config.each().remove(1);
+    let defaults = Config::parse(further).unwrap().each().remove(1);
     let messages = |config: &Config| {
         let Config { paths, sessions, history, policy, zookeeper, .. } = config;
         format!("{paths:?} {sessions:?} {history:?} {policy:?} {:?}", zookeeper.session_timeout)

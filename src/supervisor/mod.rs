@@ -194,7 +194,8 @@ impl Ensembles {
     ) -> Result<(), Ended> {
         let mut delays = Delays::new(RESTART_BACKOFF);
         loop {
-            let (began, resets) = (Instant::now(), ensemble.instruments.resets());
+            let began = Instant::now();
+            let resets = ensemble.instruments.resets();
             let bridging = Arc::clone(ensemble).bridge(leadership.clone(), stop.child_token());
             let bridging = AbortOnDropHandle::new(tokio::spawn(bridging.instrument(ensemble.span.clone())));
             let Err(ended) = bridging.await.unwrap_or(Err(Ended::Panicked)) else { return Ok(()) };
@@ -226,7 +227,8 @@ impl Ensembles {
                 delay if was_replaced => delay.min(MAX_BACKOFF_IF_REPLACED),
                 delay => delay,
             };
-            let (name, reason) = (&ensemble.config.ensemble, anyhow::Error::from(ended));
+            let name = &ensemble.config.ensemble;
+            let reason = anyhow::Error::from(ended);
             tracing::error!(ensemble = %name, ?delay, "the bridge failed; restarting: {reason:#}");
             let again = tokio::time::sleep(delay);
             if stop.run_until_cancelled(ensemble.report_failure_until(again)).await.is_none() {
@@ -244,7 +246,8 @@ impl Ensemble {
         tracing::info!(zookeeper = %self.config.zookeeper.connect, "starting");
         let by = leadership.me().to_owned();
         let pool = PoolStart { config: self.pool.clone(), store: self.store.clone(), leadership };
-        let (client, instruments) = (self.client.clone(), self.instruments.clone());
+        let client = self.client.clone();
+        let instruments = self.instruments.clone();
         let importer = Importer::new(
             self.config.importing(&self.namespace),
             self.pool.ensemble.clone(),

@@ -192,7 +192,8 @@ mod tests {
 
     #[tokio::test]
     async fn with_several_ensembles_the_unready_one_is_named() {
-        let (first, legacy) = (Instruments::default(), Instruments::of("legacy".parse().unwrap()));
+        let first = Instruments::default();
+        let legacy = Instruments::of("legacy".parse().unwrap());
         let alone = MonitoredBridges::new(&ReloadMetrics::default(), [first.clone()]);
         let both = MonitoredBridges::new(&ReloadMetrics::default(), [first.clone(), legacy.clone()]);
         assert_eq!(alone.ready().await.unwrap_err(), "Services and EndpointSlices are not listed yet");

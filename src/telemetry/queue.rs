@@ -97,7 +97,8 @@ mod tests {
 
     /// A queue for two lines, whose thread is blocked in an earlier line. Then these lines are written to it.
     fn behind_a_blocked_reader(lines: &[&str]) -> (Guard, Receiver<Vec<u8>>, Sender<()>) {
-        let ((sender, seen), (resume, pause)) = (channel(), channel());
+        let (sender, seen) = channel();
+        let (resume, pause) = channel();
         let (mut queue, guard) = start(2, Reader { lines: sender, pause }).unwrap();
         queue.write_all(b"earlier").unwrap();
         assert_eq!(seen.recv().unwrap(), b"earlier");

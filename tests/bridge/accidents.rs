@@ -51,8 +51,8 @@ fn typo() -> String {
 impl Installation {
     async fn new(rest: &str) -> Self {
         let sides = Sides::new().await;
-        let (eye, files) =
-            (session(sides.zookeeper()).await, Files::with(&sides.kube, sides.zookeeper(), RULES));
+        let eye = session(sides.zookeeper()).await;
+        let files = Files::with(&sides.kube, sides.zookeeper(), RULES);
         for name in ["orders", "carts"] {
             service(&sides.client, name, &[("curator", "")]).await;
         }
@@ -125,7 +125,8 @@ async fn everything_is_published_again_after_zookeeper_was_wiped() {
         it.eye.create("/n", "", Acl::open(), CreateMode::PersistentSequential).await.unwrap();
     }
     let Installation { sides, files, bridge, .. } = it.fail_over(RULES).await;
-    let (address, empty) = (sides.zookeeper(), tempfile::tempdir().unwrap());
+    let address = sides.zookeeper();
+    let empty = tempfile::tempdir().unwrap();
     sides.server.stop().await.unwrap();
     let sides = Sides { server: server_at(address, empty.path()).await, ..sides };
     let it = Installation { eye: session(address).await, sides, files, bridge };
@@ -510,7 +511,8 @@ async fn a_refused_write_is_visible_and_does_not_block_removals() {
 #[tokio::test]
 async fn a_secret_that_cannot_be_written_is_visible_and_delays_no_endpoint() {
     let sides = Sides::new().await;
-    let (eye, files) = (session(sides.zookeeper()).await, Files::with(&sides.kube, sides.zookeeper(), RULES));
+    let eye = session(sides.zookeeper()).await;
+    let files = Files::with(&sides.kube, sides.zookeeper(), RULES);
     service(&sides.client, "orders", &[("curator", "")]).await;
     slice(&sides.client, "orders", &[1]).await;
     let store = CredentialStore::secret(sides.client.clone(), "missing", "zoobridge-sessions");
@@ -531,7 +533,8 @@ async fn a_secret_that_cannot_be_written_is_visible_and_delays_no_endpoint() {
 #[tokio::test]
 async fn providers_follow_their_pods_beside_a_refused_parameter_or_interface() {
     let sides = Sides::new().await;
-    let (client, eye) = (&sides.client, session(sides.zookeeper()).await);
+    let client = &sides.client;
+    let eye = session(sides.zookeeper()).await;
     let rules =
         "rules: [{formats: [dubbo, dubbo3], names: ['com.acme.*', orders], addresses: [pod, custom]}]";
     let files = Files::with(&sides.kube, sides.zookeeper(), rules);
@@ -564,7 +567,8 @@ async fn providers_follow_their_pods_beside_a_refused_parameter_or_interface() {
 #[tokio::test]
 async fn a_service_with_thousands_of_views_does_not_stop_the_others() {
     let sides = Sides::new().await;
-    let (client, eye) = (&sides.client, session(sides.zookeeper()).await);
+    let client = &sides.client;
+    let eye = session(sides.zookeeper()).await;
     let files = Files::with(&sides.kube, sides.zookeeper(), RULES);
     service(client, "orders", &[("curator", "")]).await;
     slice(client, "orders", &[1]).await;
@@ -586,7 +590,8 @@ async fn a_service_with_thousands_of_views_does_not_stop_the_others() {
 async fn a_pod_with_the_readiness_gate_is_withdrawn_when_its_node_fails() {
     const GATE: &str = "zoobridge.io/registered";
     let sides = Sides::new().await;
-    let (client, eye) = (&sides.client, session(sides.zookeeper()).await);
+    let client = &sides.client;
+    let eye = session(sides.zookeeper()).await;
     let files = Files::with(&sides.kube, sides.zookeeper(), &format!("readinessGates: true\n{RULES}"));
     let services: Api<Service> = Api::default_namespaced(client.clone());
     let slices: Api<EndpointSlice> = Api::default_namespaced(client.clone());

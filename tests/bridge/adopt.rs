@@ -77,7 +77,8 @@ impl Shop {
         for document in documents {
             let name = document["metadata"]["name"].as_str().unwrap();
             // As `kubectl apply` does.
-            let (services, service) = (self.services(), serde_json::from_value(document.clone()).unwrap());
+            let services = self.services();
+            let service = serde_json::from_value(document.clone()).unwrap();
             match services.get_opt(name).await.unwrap() {
                 Some(_) => services.patch(name, &PatchParams::default(), &Patch::Merge(&document)).await,
                 None => services.create(&Default::default(), &service).await,
@@ -122,7 +123,8 @@ async fn provider(session: &Session, root: &str, interface: &str, url: &str) {
 }
 
 async fn instance(session: &Session, service: &str, mut record: Value) {
-    (record["name"], record["id"]) = (service.into(), "id".into());
+    record["name"] = service.into();
+    record["id"] = "id".into();
     let path = format!("/services/{service}/{}:{}", record["address"].as_str().unwrap(), record["port"]);
     create(session, &path, &record.to_string(), CreateMode::Ephemeral).await;
 }
@@ -145,7 +147,8 @@ async fn application(session: &Session, name: &str, ip: &str, timeout: Option<&s
 #[tokio::test]
 async fn the_bridge_publishes_the_same_after_the_output_is_applied() {
     let shop = Shop::new(json!({})).await;
-    let (pods, machine) = (session(shop.sides.zookeeper()).await, session(shop.sides.zookeeper()).await);
+    let pods = session(shop.sides.zookeeper()).await;
+    let machine = session(shop.sides.zookeeper()).await;
     for (pid, (_, ip)) in shop.run("orders", "orders", 2).await.iter().enumerate() {
         let query = format!("application=orders&pid={pid}&release=3.3.6&methods=pay,get");
         let url =
@@ -189,7 +192,8 @@ async fn the_bridge_publishes_the_same_after_the_output_is_applied() {
     let (text, keys) = shop.adopt("--annotations").await;
     assert!(text.contains("# not adopted: 192.0.2.1:20880 matches no pod (shop.A)"), "{text}");
     assert!(!text.contains(['\u{1b}', '\u{9b}', '\u{ffff}']), "{text:?}");
-    let (bridge, files) = (shop.bridge(&keys).await, shop.files(&keys));
+    let bridge = shop.bridge(&keys).await;
+    let files = shop.files(&keys);
     eventually(async || files.json(&["status"]).await.1["selfRegistered"] == 10).await;
     let (code, text) = files.run(&["verify"]).await;
     assert_eq!(code, 0, "{text}");
@@ -209,8 +213,8 @@ async fn the_bridge_publishes_the_same_after_the_output_is_applied() {
 #[tokio::test]
 async fn pods_that_differ_are_adopted_by_their_registrations() {
     let shop = Shop::new(json!({})).await;
-    let ((_, stable), (_, canary)) =
-        (shop.run("orders", "orders", 1).await.remove(0), shop.run("next", "orders", 1).await.remove(0));
+    let (_, stable) = shop.run("orders", "orders", 1).await.remove(0);
+    let (_, canary) = shop.run("next", "orders", 1).await.remove(0);
     let (_, stock) = shop.run("stock", "stock", 1).await.remove(0);
     let register = async |root: &str| {
         let pods = session(shop.sides.zookeeper()).await;
@@ -245,8 +249,8 @@ async fn pods_that_differ_are_adopted_by_their_registrations() {
 #[tokio::test]
 async fn host_names_match_and_the_service_of_the_team_stays() {
     let shop = Shop::new(json!({})).await;
-    let ((name, ip), pod) =
-        (shop.run("orders", "orders", 1).await.remove(0), session(shop.sides.zookeeper()).await);
+    let (name, ip) = shop.run("orders", "orders", 1).await.remove(0);
+    let pod = session(shop.sides.zookeeper()).await;
     instance(&pod, "orders", json!({"address": name, "port": 20880, "payload": {"@class": SPRING}})).await;
     instance(&pod, "a{name}", json!({"address": ip, "port": 20880})).await;
     application(&pod, "local", &ip, None).await;
@@ -321,8 +325,8 @@ async fn differences_are_reported_while_pods_register_themselves() {
         "zoobridge.io/dubbo": "shop.A?retries=2", "zoobridge.io/spring": "web", "zoobridge.io/dubbo3": "shop.S:2",
     }))
     .await;
-    let ((_, ip), pod) =
-        (shop.run("orders", "orders", 1).await.remove(0), session(shop.sides.zookeeper()).await);
+    let (_, ip) = shop.run("orders", "orders", 1).await.remove(0);
+    let pod = session(shop.sides.zookeeper()).await;
     let query =
         format!("application=orders&default.timeout=5000&retries=0&token={TOKEN}&release=2.7.23&owner=me");
     provider(&pod, "/dubbo", "shop.A", &format!("dubbo://{ip}:20880/shop.A?{query}")).await;
@@ -332,7 +336,8 @@ async fn differences_are_reported_while_pods_register_themselves() {
     // Another process at the same address, as in the network of a node.
     let neighbor = session(shop.sides.zookeeper()).await;
     provider(&neighbor, "/dubbo", "other.X", &format!("dubbo://{ip}:30000/other.X")).await;
-    let (bridge, files) = (shop.bridge(keys).await, shop.files(keys));
+    let bridge = shop.bridge(keys).await;
+    let files = shop.files(keys);
     event(&shop.sides.client, "orders", "RegistrationDiffers", "token of shop.A would be lost").await;
     provider(&pod, "/dubbo", "shop.B", &format!("dubbo://{ip}:20880/shop.B?application=orders")).await;
     let message = event(&shop.sides.client, "orders", "RegistrationDiffers", "shop.B").await.message.unwrap();

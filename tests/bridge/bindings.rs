@@ -188,8 +188,8 @@ impl Bound {
 
     /// Waits until the last revision is complete, and has the identities of both sides.
     async fn until_closed(&self) {
-        let (bridge, revisions) =
-            (self.session_as("bridge:secret").await, "/zoobridge/test/bindings/orders/revisions");
+        let bridge = self.session_as("bridge:secret").await;
+        let revisions = "/zoobridge/test/bindings/orders/revisions";
         eventually(async || {
             let last = bridge.children(revisions).await.unwrap().unwrap().0.into_iter().max().unwrap();
             let (entry, _) = bridge.get(&format!("{revisions}/{last}")).await.unwrap().unwrap();
@@ -208,7 +208,8 @@ impl Bound {
         let version = async || self.maps().get("orders").await.unwrap().metadata.resource_version;
         self.until_closed().await;
         tokio::time::sleep(Duration::from_millis(300)).await;
-        let (before, map) = (marker("/a").await, version().await);
+        let before = marker("/a").await;
+        let map = version().await;
         tokio::time::sleep(Duration::from_millis(500)).await;
         assert_eq!((marker("/b").await, version().await), (before + 1, map));
     }

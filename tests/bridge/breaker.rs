@@ -41,10 +41,14 @@ async fn a_wrong_list_deletes_nothing() {
     let mut status = instruments.status();
     let scraper = Scraper::new(MonitoredBridges::new(&ReloadMetrics::default(), [instruments.clone()])).await;
     let leading = bridge(&config, &sides.client, CredentialStore::memory(), Leadership::sole(), &instruments);
-    let (stop, lie, begun) =
-        (CancellationToken::new(), Arc::new(Notify::new()), Arc::new(AtomicUsize::new(0)));
+    let stop = CancellationToken::new();
+    let lie = Arc::new(Notify::new());
+    let begun = Arc::new(AtomicUsize::new(0));
     let running = tokio::spawn({
-        let (stop, client, lie, begun) = (stop.clone(), sides.client.clone(), lie.clone(), begun.clone());
+        let stop = stop.clone();
+        let client = sides.client.clone();
+        let lie = lie.clone();
+        let begun = begun.clone();
         async move {
             let observe = || {
                 let real = observations(&client, &instruments.watches, &Extra::default());

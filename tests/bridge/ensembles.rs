@@ -72,7 +72,8 @@ impl Two {
             slice(&sides.client, name, &[1]).await;
         }
         crate::world::annotate(&sides.client, "orders", "hostport", Some("")).await;
-        let (legacy_dir, more) = (dir.path().join("legacy"), String::new());
+        let legacy_dir = dir.path().join("legacy");
+        let more = String::new();
         Two { sides, eye, legacy, legacy_dir, more, dir }
     }
 
@@ -270,8 +271,8 @@ async fn a_missing_ensemble_does_not_delay_the_other() {
     let (code, text) = leader.scraper.get("/ready").await;
     assert_eq!((code, text.as_str()), (503, "ensemble legacy: the ZooKeeper sessions are not open yet\n"));
     assert_eq!(leader.scraper.get("/live").await.0, 200);
-    let (before, alone) =
-        (stat(&two.eye, &format!("{DIRECTORY}/10.0.0.1:8080")).await, two.latencies().await);
+    let before = stat(&two.eye, &format!("{DIRECTORY}/10.0.0.1:8080")).await;
+    let alone = two.latencies().await;
     assert_eq!(leader.value("zoobridge_leading", "legacy").await, 0.0);
     leader.first_was_left_alone().await;
 
@@ -290,7 +291,8 @@ async fn a_missing_ensemble_does_not_delay_the_other() {
 async fn a_restarted_ensemble_still_has_its_znodes() {
     let (two, legacy, there, leader) = Two::published().await;
     until(&two.eye, "/services/first", &["10.0.0.1:8080"]).await;
-    let (here, hosts) = (format!("{DIRECTORY}/10.0.0.1:8080"), format!("{HOSTS}/10.0.0.1:8080"));
+    let here = format!("{DIRECTORY}/10.0.0.1:8080");
+    let hosts = format!("{HOSTS}/10.0.0.1:8080");
     let before = (stat(&two.eye, &here).await, stat(&there, &hosts).await);
     let both = two.latencies().await;
     drop(there);
@@ -317,7 +319,8 @@ async fn a_restarted_ensemble_still_has_its_znodes() {
 #[tokio::test]
 async fn a_leader_continues_after_losing_all_ensembles() {
     let (two, legacy, there, leader) = Two::published().await;
-    let (here, hosts) = (format!("{DIRECTORY}/10.0.0.1:8080"), format!("{HOSTS}/10.0.0.1:8080"));
+    let here = format!("{DIRECTORY}/10.0.0.1:8080");
+    let hosts = format!("{HOSTS}/10.0.0.1:8080");
     let before = (stat(&two.eye, &here).await, stat(&there, &hosts).await);
     drop(there);
     legacy.stop().await.unwrap();
@@ -328,9 +331,11 @@ async fn a_leader_continues_after_losing_all_ensembles() {
     for ensemble in [0, 1] {
         leader.until(ensemble, |status| status.leading && status.attached == 0).await;
     }
-    let (server, legacy) = (server_at(address, dir.path()).await, server_at(legacy, &legacy_dir).await);
+    let server = server_at(address, dir.path()).await;
+    let legacy = server_at(legacy, &legacy_dir).await;
     slice(&client, "orders", &[1, 2]).await;
-    let (eye, there) = (session(address).await, session(legacy.client_address()).await);
+    let eye = session(address).await;
+    let there = session(legacy.client_address()).await;
     until(&eye, DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
     until(&there, HOSTS, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
     assert_eq!((stat(&eye, &here).await, stat(&there, &hosts).await), before);
@@ -396,7 +401,8 @@ async fn a_take_over_of_one_ensemble_does_not_affect_the_other() {
          rules: [{{services: [first], formats: [curator], names: ['*'], addresses: [pod, custom]}}]}}",
         two.legacy
     );
-    let (alone, client) = (Config::parse(&alone).unwrap(), two.sides.client.clone());
+    let alone = Config::parse(&alone).unwrap();
+    let client = two.sides.client.clone();
     let other = RunningBridge::start(&alone, client, CredentialStore::memory()).await.unwrap();
     until(&there, "/services/first", &["10.0.0.1:8080"]).await;
     // Our bridge notices the take-over at its next write.
@@ -417,7 +423,8 @@ async fn a_take_over_of_one_ensemble_does_not_affect_the_other() {
 #[tokio::test]
 async fn the_next_leader_resumes_both_ensembles() {
     let (two, legacy, there, first) = Two::published().await;
-    let (here, hosts) = (format!("{DIRECTORY}/10.0.0.1:8080"), format!("{HOSTS}/10.0.0.1:8080"));
+    let here = format!("{DIRECTORY}/10.0.0.1:8080");
+    let hosts = format!("{HOSTS}/10.0.0.1:8080");
     let before = (stat(&two.eye, &here).await, stat(&there, &hosts).await);
     let second = two.bridge(false).await;
     for ensemble in [0, 1] {

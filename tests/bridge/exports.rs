@@ -41,7 +41,8 @@ impl Shop {
         let quick = Duration::from_millis(20);
         let options = kube_dev::Options { pod_start: quick, pod_stop: quick, ..Default::default() };
         let kube = KubeDev::start(kube_dev::Options { workloads: true, ..options }).await.unwrap();
-        let (client, reader) = (client_of(&kube).unwrap(), session(server.client_address()).await);
+        let client = client_of(&kube).unwrap();
+        let reader = session(server.client_address()).await;
         let service = json!({
             "apiVersion": "v1", "kind": "Service", "metadata": {"name": "orders", "annotations": annotations},
             "spec": {"selector": {"app": "orders"}, "ports": [{"port": 80, "targetPort": 20880}]},
@@ -100,7 +101,8 @@ impl Shop {
 
     /// Registers a pod as a provider below this root, as Dubbo does, in a new session.
     pub(crate) async fn register(&self, root: &str, pod: &Value, interface: &str, query: &str) -> Session {
-        let (session, mut path) = (session(self.sides.zookeeper()).await, String::new());
+        let session = session(self.sides.zookeeper()).await;
+        let mut path = String::new();
         for name in root.split('/').skip(1).chain([interface, "providers"]) {
             path = format!("{path}/{name}");
             let _ = session.create(&path, "", Acl::open(), CreateMode::Persistent).await;
@@ -113,7 +115,8 @@ impl Shop {
 
     /// The names of the stored records of exports.
     async fn records(&self) -> BTreeSet<String> {
-        let (state, mut all) = ("/zoobridge/test/state", BTreeSet::new());
+        let state = "/zoobridge/test/state";
+        let mut all = BTreeSet::new();
         for directory in leaves(&self.reader, state).await.iter().filter(|it| it.starts_with("exports-")) {
             all.extend(leaves(&self.reader, &format!("{state}/{directory}")).await);
         }
@@ -142,8 +145,8 @@ async fn each_pod_is_published_with_the_annotations_of_its_template() {
     }
     let pod = shop.pod(|_| true).await;
     let patch = json!({"metadata": {"annotations": {"zoobridge.io/dubbo-parameters": "weight=5"}}});
-    let (pods, name) =
-        (Api::<Pod>::default_namespaced(shop.client()), pod["metadata"]["name"].as_str().unwrap());
+    let pods = Api::<Pod>::default_namespaced(shop.client());
+    let name = pod["metadata"]["name"].as_str().unwrap();
     pods.patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.unwrap();
     shop.until_provider(&pod, "weight=5").await;
     let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), &keys);
@@ -155,8 +158,8 @@ async fn each_pod_is_published_with_the_annotations_of_its_template() {
 async fn a_registration_is_published_and_outlives_its_session_and_the_leader() {
     let shop = Shop::new(json!({"zoobridge.io/exports": "registration"})).await;
     let keys = format!("{STAGING}\n{RULES}");
-    let (bridge, files) =
-        (shop.bridge(&keys).await, Files::with(&shop.sides.kube, shop.sides.zookeeper(), &keys));
+    let bridge = shop.bridge(&keys).await;
+    let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), &keys);
     shop.deploy(json!({}), json!([])).await;
     let pod = shop.pod(|_| true).await;
     let explained = async || files.json(&["explain", "default/orders"]).await.1;

@@ -133,7 +133,8 @@ async fn znodes_of_an_expired_session_are_recreated_while_the_api_server_is_unav
     world.slice("orders", &[1, 2]).await;
     world.until(DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
     let before = world.stats(DIRECTORY).await["10.0.0.1:8080"].ephemeral_owner;
-    let (config, kept) = (world.config(), world.credentials().load().await.unwrap().remove(0));
+    let config = world.config();
+    let kept = world.credentials().load().await.unwrap().remove(0);
     let World { local: Local { kube, bridge, server, client: _ }, eye, dir: _dir } = world;
     // The credentials of the new session cannot be stored now.
     kube.stop().await;

@@ -26,7 +26,8 @@ async fn a_new_request_has_an_event_but_neither_churn_nor_a_restart() {
     // The request is stored, and then the leader is killed.
     eventually(async || world.local.bridge.status().pending == 0 && world.local.bridge.status().znodes == 1)
         .await;
-    let (config, store) = (world.config(), world.credentials());
+    let config = world.config();
+    let store = world.credentials();
     let World { local, eye, dir } = world;
     local.bridge.kill().await;
     let bridge = RunningBridge::start(&config, client.clone(), store).await.unwrap();

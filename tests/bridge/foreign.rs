@@ -54,7 +54,8 @@ async fn rests(local: &Local) {
 
 impl World {
     async fn restart(self, shared: bool) -> World {
-        let (mut config, credentials) = (self.config(), self.credentials());
+        let mut config = self.config();
+        let credentials = self.credentials();
         config.rules = rules(shared);
         let World { local, eye, dir } = self;
         local.bridge.kill().await;
@@ -220,7 +221,8 @@ async fn an_endpoint_is_published_only_while_it_does_not_register_itself() {
     within(async { while leaves(&world.eye, PROVIDERS).await.len() < 2 {} }).await;
 
     // The endpoint registers itself again. It must stay visible throughout, under either name.
-    let (reader, missed) = (session(world.local.zookeeper()).await, Arc::new(AtomicUsize::new(0)));
+    let reader = session(world.local.zookeeper()).await;
+    let missed = Arc::new(AtomicUsize::new(0));
     let reading = tokio::spawn({
         let missed = Arc::clone(&missed);
         let name = itself.clone();

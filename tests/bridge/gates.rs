@@ -50,7 +50,8 @@ impl Cluster {
         let options =
             kube_dev::Options { workloads, pod_start: quick, pod_stop: quick, ..Default::default() };
         let kube = KubeDev::start(options).await.unwrap();
-        let (client, address) = (client_of(&kube).unwrap(), server.client_address());
+        let client = client_of(&kube).unwrap();
+        let address = server.client_address();
         Cluster { kube, client, server: Some(server), address, dir }
     }
 

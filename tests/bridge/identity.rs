@@ -104,7 +104,8 @@ async fn rotated_credentials_apply_on_reconnect_and_no_session_is_lost() {
     let bridge = place.bridge(&config).await;
     let scraper = Scraper::new(bridge.monitored()).await;
     let eye = session(place.sides.zookeeper()).await;
-    let (first, second) = (format!("{DIRECTORY}/10.0.0.1:8080"), format!("{DIRECTORY}/10.0.0.2:8080"));
+    let first = format!("{DIRECTORY}/10.0.0.1:8080");
+    let second = format!("{DIRECTORY}/10.0.0.2:8080");
     until(&eye, DIRECTORY, &["10.0.0.1:8080"]).await;
     let before = eye.exists(&first).await.unwrap().unwrap();
     let names = |acl: Vec<String>| -> Vec<String> {
@@ -356,7 +357,8 @@ async fn a_missing_chroot_is_waited_for_and_never_created() {
     let eye = session(place.sides.zookeeper()).await;
     let connect = format!("{}/typo", place.sides.zookeeper());
     let bridge = {
-        let (config, client) = (place.config(&connect, ""), place.sides.client.clone());
+        let config = place.config(&connect, "");
+        let client = place.sides.client.clone();
         RunningBridge::stand_by(&config, client, CredentialStore::memory(), Leadership::sole()).unwrap()
     };
     let tools = Files::of(&place.sides.kube, &format!("connect: '{connect}'"), "rules: []");
@@ -403,7 +405,8 @@ async fn the_operators_tools_authenticate_as_the_bridge_does() {
     place.write("digest", "one:secret\n");
     place.write("sasl", "bridge:sasl-secret\n");
     let eye = session(place.sides.zookeeper()).await;
-    let (plain, secure) = (place.sides.zookeeper(), place.sides.server.secure_client_address().unwrap());
+    let plain = place.sides.zookeeper();
+    let secure = place.sides.server.secure_client_address().unwrap();
     for (chroot, address, proofs, acl, reads_anonymously) in [
         ("/all", secure, format!("{ALL}{TLS}"), "sasl:bridge:cdrwa", false),
         ("/certificate", secure, TLS.to_owned(), "x509:CN=bridge:cdrwa", true),

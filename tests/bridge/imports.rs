@@ -246,7 +246,8 @@ async fn both_directions_at_one_root_converge_and_then_nothing_is_written() {
     world.until_status(|status| status.known && status.refused == 1 && status.pending == 0).await;
     eventually(async || world.local.bridge.status().pending == 0 && world.local.bridge.status().refused > 0)
         .await;
-    let (versions, before) = (world.versions().await, marker("/before").await);
+    let versions = world.versions().await;
+    let before = marker("/before").await;
     let expected = ["carts", "carts-ipv4-8080-0", "kubernetes", "orders", "orders-1"];
     assert_eq!(versions.keys().collect::<Vec<_>>(), expected);
     tokio::time::sleep(Duration::from_millis(500)).await;
@@ -547,8 +548,8 @@ async fn a_missing_namespace_has_an_event_a_metric_and_an_explanation() {
     let rest = format!("rules: []\nimports: [{import}]");
     let config = Config::parse(&format!("cluster: test\nzookeeper: {{connect: replaced}}\n{rest}")).unwrap();
     let world = Imports::new(config).await;
-    let (client, files) =
-        (&world.local.client, Files::with(&world.local.kube, world.local.zookeeper(), &rest));
+    let client = &world.local.client;
+    let files = Files::with(&world.local.kube, world.local.zookeeper(), &rest);
     world.register("carts", "10.1.0.1:80").await;
     let about = event(client, "shop-carts", "Rejected", "cannot write Service shop-carts/carts")
         .await

@@ -12,14 +12,16 @@ use crate::sides::Sides;
 /// Starts a proxy that accepts CONNECT. Returns its address and a counter of requests.
 async fn proxy() -> (String, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, asked) = (listener.local_addr().unwrap().to_string(), Arc::new(AtomicUsize::new(0)));
+    let address = listener.local_addr().unwrap().to_string();
+    let asked = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&asked);
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
             count.fetch_add(1, Ordering::Relaxed);
             tokio::spawn(async move {
                 let mut client = BufReader::new(client);
-                let (mut request, mut line) = (String::new(), String::new());
+                let mut request = String::new();
+                let mut line = String::new();
                 client.read_line(&mut request).await.unwrap();
                 while line != "\r\n" {
                     line.clear();
@@ -116,7 +118,8 @@ async fn the_options_of_kubectl_select_the_cluster_and_the_namespace() {
     other["current-context"] = "gone".into();
     let path = dir.path().join("other.json");
     std::fs::write(&path, other.to_string()).unwrap();
-    let (path, context) = (path.to_str().unwrap(), context.as_str().unwrap());
+    let path = path.to_str().unwrap();
+    let context = context.as_str().unwrap();
     for (args, code, expected) in [
         (&["plan", "--kubeconfig", path, "--context", context][..], 0, "default/carts"),
         (&["plan", "--kubeconfig", path], 1, "the context \"gone\" does not exist"),

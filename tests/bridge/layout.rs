@@ -56,7 +56,8 @@ type Tree = BTreeMap<String, (Option<Bytes>, Stat)>;
 
 /// Everything below `/` except the bridge's own znodes.
 async fn tree(eye: &Session) -> Tree {
-    let (mut tree, mut left) = (Tree::new(), leaves(eye, "/").await);
+    let mut tree = Tree::new();
+    let mut left = leaves(eye, "/").await;
     left.retain(|name| name != "zoobridge");
     left.iter_mut().for_each(|name| name.insert(0, '/'));
     while let Some(path) = left.pop() {

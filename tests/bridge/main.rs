@@ -89,7 +89,8 @@ async fn a_restart_resumes_the_session_and_changes_nothing() {
     world.until("/services/carts", &["10.0.0.7:8080"]).await;
     let before = world.stats(DIRECTORY).await;
 
-    let (config, credentials) = (world.config(), world.credentials());
+    let config = world.config();
+    let credentials = world.credentials();
     let World { local, eye, dir } = world;
     local.bridge.kill().await;
     // While no bridge runs, one endpoint and one Service disappear.

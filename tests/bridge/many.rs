@@ -57,7 +57,8 @@ async fn a_service_spans_sessions_and_each_can_be_lost_and_resumed() {
 
     // A restart resumes both and writes nothing.
     let before = world.stats(PROVIDERS).await;
-    let (config, credentials) = (world.config(), world.credentials());
+    let config = world.config();
+    let credentials = world.credentials();
     let World { local, eye, dir } = world;
     local.bridge.kill().await;
     let bridge = RunningBridge::start(&config, local.client.clone(), credentials).await.unwrap();
@@ -85,7 +86,8 @@ async fn a_restart_removes_a_large_service_that_was_deleted_meanwhile() {
     world.owners(count).await;
     let before = world.stats(PROVIDERS).await;
 
-    let (config, credentials) = (world.config(), world.credentials());
+    let config = world.config();
+    let credentials = world.credentials();
     let World { local, eye, dir } = world;
     local.bridge.kill().await;
     let services: Api<Service> = Api::default_namespaced(local.client.clone());

@@ -407,7 +407,8 @@ async fn a_server_has_apaches_names_and_reads_its_sizes_when_asked() {
         assert!(there.iter().any(|found| found == family), "{family}");
     }
     let eye = session(server.client_address()).await;
-    let (acl, mode) = (zk_wire::acl::Acl::open(), zk_wire::codes::CreateMode::Ephemeral);
+    let acl = zk_wire::acl::Acl::open();
+    let mode = zk_wire::codes::CreateMode::Ephemeral;
     eye.create("/a", "data", acl, mode).await.unwrap();
     eye.add_watch("/a", zk_wire::codes::AddWatchMode::Persistent).await.unwrap();
     let after = scraper.scrape().await;

@@ -93,8 +93,8 @@ impl Files {
     pub(crate) async fn run(&self, args: &[&str]) -> (i32, String) {
         let mut command = self.command(args);
         let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
-        let (out, err) =
-            (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
+        let out = String::from_utf8(output.stdout).unwrap();
+        let err = String::from_utf8(output.stderr).unwrap();
         (output.status.code().unwrap(), out + &err)
     }
 
@@ -141,7 +141,8 @@ async fn diff_predicts_the_writes_of_the_bridge() {
     world.until(DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
     assert_eq!(files.run(&["diff"]).await, (0, "nothing to write\n".to_owned()));
 
-    let (config, credentials) = (world.config(), world.credentials());
+    let config = world.config();
+    let credentials = world.credentials();
     let World { local, eye, dir } = world;
     local.bridge.kill().await;
     slice(&local.client, "orders", &[2, 3]).await;
@@ -425,7 +426,8 @@ async fn a_dry_run_logs_planned_writes_and_writes_nothing() {
     assert!(ended.success());
     let eye = session(server.client_address()).await;
     assert_eq!(eye.children("/").await.unwrap().unwrap().0, ["zookeeper"]);
-    let (secrets, leases) = (Api::<Secret>::all(client.clone()), Api::<Lease>::all(client));
+    let secrets = Api::<Secret>::all(client.clone());
+    let leases = Api::<Lease>::all(client);
     assert_eq!(secrets.list(&ListParams::default()).await.unwrap().items.len(), 0);
     assert_eq!(leases.list(&ListParams::default()).await.unwrap().items.len(), 0);
     kube.stop().await;
@@ -477,7 +479,8 @@ async fn history_records_writer_time_and_cause_of_a_removal() {
     let changed = slices.patch("orders-1", &kube::api::PatchParams::default(), &patch).await.unwrap();
     world.until(DIRECTORY, &["10.0.0.1:8080"]).await;
     // Another leader takes over, and then another client deletes a znode.
-    let (config, credentials) = (world.config(), world.credentials());
+    let config = world.config();
+    let credentials = world.credentials();
     let World { local, eye, dir } = world;
     local.bridge.kill().await;
     let bridge = RunningBridge::start(&config, local.client.clone(), credentials).await.unwrap();
@@ -524,7 +527,8 @@ async fn history_records_writer_time_and_cause_of_a_removal() {
         ]
     );
     assert_eq!(entries[0]["zxid"], created.to_string());
-    let (removed, slice) = (&entries[1]["writes"][0], changed.metadata);
+    let removed = &entries[1]["writes"][0];
+    let slice = changed.metadata;
     assert_eq!(removed["directory"], DIRECTORY);
     assert_eq!(removed["object"]["kind"], "EndpointSlice");
     assert_eq!(removed["object"]["uid"].as_str(), slice.uid.as_deref());

@@ -11,7 +11,8 @@ const RULES: &str =
 
 /// Kills the bridge and starts one with another policy.
 async fn succeeded_under(world: World, policy: Policy) -> World {
-    let (mut config, credentials) = (world.config(), world.credentials());
+    let mut config = world.config();
+    let credentials = world.credentials();
     let World { local, eye, dir } = world;
     local.bridge.kill().await;
     config.policy = policy;

@@ -157,7 +157,8 @@ async fn upgrade(client: &Client, yaml: &str) -> RunningBridge {
 
 /// All ephemerals except the bridge's own.
 async fn published(eye: &Session) -> BTreeMap<String, (String, Stat)> {
-    let (mut found, mut open) = (BTreeMap::new(), vec![String::new()]);
+    let mut found = BTreeMap::new();
+    let mut open = vec![String::new()];
     while let Some(directory) = open.pop() {
         for name in leaves(eye, if directory.is_empty() { "/" } else { &directory }).await {
             let path = format!("{directory}/{name}");
@@ -227,7 +228,8 @@ async fn publications_and_names_stay(release: Release) {
     for (tool, told) in tools {
         let (code, tells) = files.json(&tool.split(' ').collect::<Vec<_>>()).await;
         assert_eq!(code, 0, "{tool}: {tells}");
-        let (mut had, mut has) = (BTreeSet::new(), BTreeSet::new());
+        let mut had = BTreeSet::new();
+        let mut has = BTreeSet::new();
         keys(&told, &tool, &mut had);
         keys(&tells, &tool, &mut has);
         missing.extend(had.difference(&has).cloned());
@@ -294,7 +296,8 @@ async fn bindings_continue_with_their_history() {
 
 async fn bindings_continue(release: Release) {
     let (sides, yaml) = release.restore().await;
-    let (client, eye) = (&sides.client, session(sides.zookeeper()).await);
+    let client = &sides.client;
+    let eye = session(sides.zookeeper()).await;
     let keys = async || {
         let maps = list::<ConfigMap>(client).await.into_iter();
         let keys = maps.flat_map(|map| {
@@ -303,7 +306,8 @@ async fn bindings_continue(release: Release) {
         });
         keys.collect::<BTreeMap<_, _>>()
     };
-    let (mut expected, mut znodes) = (keys().await, BTreeMap::new());
+    let mut expected = keys().await;
+    let mut znodes = BTreeMap::new();
     for path in expected.keys() {
         znodes.insert(path.clone(), eye.get(path).await.unwrap().unwrap());
     }
@@ -323,7 +327,8 @@ async fn bindings_continue(release: Release) {
     eventually(async || keys().await == expected).await;
     for (path, value) in &expected {
         eventually(async || eye.get(path).await.unwrap().unwrap().0 == value).await;
-        let (now, before) = (eye.get(path).await.unwrap().unwrap(), &znodes[path]);
+        let now = eye.get(path).await.unwrap().unwrap();
+        let before = &znodes[path];
         assert!(before.0 != value || now == *before, "{path} was written again");
     }
     let files = Files::whole(&sides.kube, &yaml);

@@ -75,7 +75,8 @@ impl Installed {
     /// The numbers of Secrets and Leases.
     async fn objects(&self) -> (usize, usize) {
         let client = &self.sides.client;
-        let (secrets, leases) = (Api::<Secret>::all(client.clone()), Api::<Lease>::all(client.clone()));
+        let secrets = Api::<Secret>::all(client.clone());
+        let leases = Api::<Lease>::all(client.clone());
         let every = ListParams::default();
         (secrets.list(&every).await.unwrap().items.len(), leases.list(&every).await.unwrap().items.len())
     }
@@ -152,7 +153,8 @@ async fn uninstall_keeps_znodes_and_objects_that_others_use() {
     let notes = "/zoobridge/test/notes";
     eye.create(notes, "", Acl::open(), CreateMode::Persistent).await.unwrap();
     let labels = json!({"metadata": {"labels": {"app": "zoobridge"}}});
-    let (params, patch) = (PatchParams::default(), Patch::Merge(&labels));
+    let params = PatchParams::default();
+    let patch = Patch::Merge(&labels);
     let secrets = Api::<Secret>::default_namespaced(world.sides.client.clone());
     secrets.patch("zoobridge-sessions", &params, &patch).await.unwrap();
     let leases = Api::<Lease>::default_namespaced(world.sides.client.clone());
@@ -220,7 +222,8 @@ async fn a_bridge_that_starts_during_removal_stops_it() {
     world.service("orders", &[("curator", "")]).await;
     world.slice("orders", &[1]).await;
     world.until(DIRECTORY, &["10.0.0.1:8080"]).await;
-    let (config, credentials) = (world.config(), world.credentials());
+    let config = world.config();
+    let credentials = world.credentials();
     let own = config.own().unwrap();
     let World { local, eye, dir: _dir } = world;
     local.bridge.kill().await;

@@ -269,7 +269,8 @@ async fn new_leader_relists_before_planning() {
     let second = bridge(&cluster.config, &cluster.sides.client, store, leadership, &instruments);
     let stop = CancellationToken::new();
     let running = tokio::spawn({
-        let (stop, client) = (stop.clone(), cluster.sides.client.clone());
+        let stop = stop.clone();
+        let client = cluster.sides.client.clone();
         let begun = AtomicBool::new(false);
         async move {
             let observe = || {

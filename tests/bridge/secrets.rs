@@ -33,12 +33,14 @@ struct Bound {
 impl Bound {
     /// A Secret with the password `first-value`, and the files of a bridge.
     async fn new(more: &str) -> Bound {
-        let (dir, authority) = (tempfile::tempdir().unwrap(), Authority::new("test"));
+        let dir = tempfile::tempdir().unwrap();
+        let authority = Authority::new("test");
         authority.write_client(dir.path(), "bridge");
         std::fs::write(dir.path().join("digest"), "bridge:x").unwrap();
         std::fs::write(dir.path().join("key"), [7; 32]).unwrap();
         let sides = Sides::with(authority.server(dir.path()), dir).await;
-        let (dir, secure) = (sides.dir.path().display(), sides.server.secure_client_address().unwrap());
+        let dir = sides.dir.path().display();
+        let secure = sides.server.secure_client_address().unwrap();
         let zookeeper = format!(
             "connect: '{secure}', digestFile: {dir}/digest, \
              tls: {{caFile: {dir}/ca.crt, certFile: {dir}/tls.crt, keyFile: {dir}/tls.key, serverName: zoo}}"
@@ -87,7 +89,8 @@ impl Bound {
 #[tokio::test]
 async fn values_go_both_ways_and_are_in_no_log_event_history_or_tool() {
     let bound = Bound::new(&format!("direction: both, wins: kubernetes, acl: ['{READER}']")).await;
-    let (files, eye) = (&bound.files, session(bound.sides.zookeeper()).await);
+    let files = &bound.files;
+    let eye = session(bound.sides.zookeeper()).await;
     let znode_is = async |value: &str| eye.get(ZNODE).await.unwrap().is_some_and(|(data, _)| data == value);
     let bridge = files.start(&["--log", "trace", "run"]);
     eventually(async || znode_is("first-value").await).await;

@@ -133,7 +133,8 @@ async fn a_rule_that_changes_its_mode_hides_no_endpoint() {
     let (world, config) = published().await;
     let stop = Arc::new(AtomicBool::new(false));
     let reader = tokio::spawn({
-        let (stop, eye) = (Arc::clone(&stop), session(world.local.zookeeper()).await);
+        let stop = Arc::clone(&stop);
+        let eye = session(world.local.zookeeper()).await;
         async move {
             let mut reads = 0;
             while !stop.load(Ordering::Relaxed) {

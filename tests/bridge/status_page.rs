@@ -35,7 +35,8 @@ async fn ready_and_published_endpoints_are_side_by_side_and_trouble_comes_first(
     assert_eq!(names(&all), ["default/orders-port", "default/carts", "default/orders"]);
     assert_eq!((&all["leading"], &all["missing"], &all["trouble"]), (&json!(true), &json!(0), &Value::Null));
     assert_eq!(all["refusals"], json!({"PortNotFound": 1}));
-    let (refused, orders) = (&all["list"][0], &all["list"][2]);
+    let refused = &all["list"][0];
+    let orders = &all["list"][2];
     assert_eq!(refused["refusals"][0]["reason"], "PortNotFound");
     assert!(refused["refusals"][0]["message"].as_str().unwrap().contains("grpc"), "{refused}");
     assert_eq!(numbers(refused), [(2, 0)]);

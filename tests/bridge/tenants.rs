@@ -299,7 +299,8 @@ async fn ten_thousand_services_of_which_none_disturbs_another() {
     for tenant in &tenants {
         let services: Api<Service> = Api::namespaced(local.client.clone(), &tenant.namespace);
         let slices: Api<EndpointSlice> = Api::namespaced(local.client.clone(), &tenant.namespace);
-        let (service, slice) = (tenant.service(), tenant.slice());
+        let service = tenant.service();
+        let slice = tenant.slice();
         services.create(&PostParams::default(), &serde_json::from_value(service).unwrap()).await.unwrap();
         slices.create(&PostParams::default(), &serde_json::from_value(slice).unwrap()).await.unwrap();
     }

@@ -53,7 +53,8 @@ async fn a_terminating_endpoint_is_disabled_for_its_grace_period_without_further
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(world.marker("/behind").await.0, zxid.0 + 1, "only the marker was written");
     world.until(DIRECTORY, &["10.0.0.2:8080"]).await;
-    let (most, least) = (began.elapsed(), marked.elapsed());
+    let most = began.elapsed();
+    let least = marked.elapsed();
     assert!(most >= Duration::from_secs(6) && least < Duration::from_secs(12), "{least:?} to {most:?}");
     // The leaf is gone, and it does not reappear while the endpoint still terminates.
     world.slice("orders-a", &[1]).await;

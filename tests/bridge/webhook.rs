@@ -18,7 +18,8 @@ pub(crate) fn behind_webhook(inner: Client) -> (Client, Refusing) {
         let is_about = |(resource, _): &(&str, u16)| {
             request.method() != Method::GET && request.uri().path().contains(resource)
         };
-        let (refusal, inner) = (rule.lock().unwrap().filter(is_about), inner.clone());
+        let refusal = rule.lock().unwrap().filter(is_about);
+        let inner = inner.clone();
         async move {
             let Some((_, code)) = refusal else { return inner.send(request).await };
             let status = json!({"kind": "Status", "status": "Failure", "code": code, "message": "the webhook says no"});

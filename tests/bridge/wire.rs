@@ -58,12 +58,15 @@ impl Wire {
             cut: Arc::default(),
             watches: watches.clone(),
         };
-        let (connections, open, cut) =
-            (Arc::clone(&wire.connections), Arc::clone(&wire.open), Arc::clone(&wire.cut));
+        let connections = Arc::clone(&wire.connections);
+        let open = Arc::clone(&wire.open);
+        let cut = Arc::clone(&wire.cut);
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 let lives = connections.lock().unwrap().clone();
-                let (open, cut, watches) = (Arc::clone(&open), Arc::clone(&cut), watches.clone());
+                let open = Arc::clone(&open);
+                let cut = Arc::clone(&cut);
+                let watches = watches.clone();
                 tokio::spawn(async move {
                     let (mut from_server, mut to_server) =
                         TcpStream::connect(server).await.unwrap().into_split();

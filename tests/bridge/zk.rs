@@ -37,7 +37,8 @@ async fn create(eye: &Session, path: &str, data: &[u8]) {
 
 #[tokio::test]
 async fn zk_commands_show_znodes_as_text_raw_and_json() {
-    let (dir, at) = (tempfile::tempdir().unwrap(), free());
+    let dir = tempfile::tempdir().unwrap();
+    let at = free();
     let server = server_at(at, dir.path()).await;
     let eye = session(at).await;
     for path in ["/dubbo", "/dubbo/a.B", "/dubbo/a.B/providers", "/services", "/services/orders"] {
@@ -96,7 +97,8 @@ async fn zk_commands_show_znodes_as_text_raw_and_json() {
 
 #[tokio::test]
 async fn a_watch_reports_each_change_including_those_while_disconnected() {
-    let (dir, at) = (tempfile::tempdir().unwrap(), free());
+    let dir = tempfile::tempdir().unwrap();
+    let at = free();
     let server = server_at(at, dir.path()).await;
     let eye = session(at).await;
     create(&eye, "/services", b"").await;
@@ -105,7 +107,8 @@ async fn a_watch_reports_each_change_including_those_while_disconnected() {
     command.args(["zk", "watch", "/services", "--output", "json", "--server", &at.to_string()]);
     let mut watching = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let (told, mut lines) = mpsc::unbounded_channel();
-    let (out, errors) = (watching.stdout.take().unwrap(), watching.stderr.take().unwrap());
+    let out = watching.stdout.take().unwrap();
+    let errors = watching.stderr.take().unwrap();
     for from in [Box::new(out) as Box<dyn std::io::Read + Send>, Box::new(errors)] {
         let told = told.clone();
         std::thread::spawn(move || {
@@ -155,7 +158,8 @@ async fn a_watch_reports_each_change_including_those_while_disconnected() {
 async fn direction_marks_in_names_are_escaped_for_people() {
     const MARKS: [char; 2] = ['\u{202e}', '\u{2067}'];
     let sides = Sides::new().await;
-    let (at, eye) = (sides.zookeeper(), session(sides.zookeeper()).await);
+    let at = sides.zookeeper();
+    let eye = session(sides.zookeeper()).await;
     let files =
         Files::with(&sides.kube, at, "rules: [{formats: [spring], names: ['*'], addresses: [pod, custom]}]");
     let name = "a\u{202e}b\u{2067}c";

@@ -52,7 +52,8 @@ fn each_variant<T: PartialEq + std::fmt::Debug>(
 ) {
     let expected = read(clean.as_bytes()).unwrap();
     let mut random = Rng::with_seed(SEED);
-    let (mut same, mut refused) = (0, 0);
+    let mut same = 0;
+    let mut refused = 0;
     for _ in 0..draws(300) {
         let text = variant(&mut random);
         match read(text.as_bytes()) {

@@ -330,8 +330,8 @@ fn the_model_follows_kube_proxys_rules() {
         .unwrap()
     };
     let endpoint = |ready: Value, serving: Value, terminating: Value| json!({"addresses": ["10.0.0.1"], "conditions": {"ready": ready, "serving": serving, "terminating": terminating}});
-    let (going, new) =
-        (endpoint(json!(false), json!(true), json!(true)), endpoint(json!(null), json!(null), json!(null)));
+    let going = endpoint(json!(false), json!(true), json!(true));
+    let new = endpoint(json!(null), json!(null), json!(null));
     let mut proxy = Proxy::default();
     let called = |proxy: &Proxy| usable(&proxy.endpoints("orders", "http", "IPv4")).unwrap().must.len();
     assert_eq!(called(&proxy), 0);

@@ -62,7 +62,9 @@ fn of_ten_thousand_services_valid_ones_are_planned_and_invalid_ones_refused() {
     let store = store(&tenants);
     let rules: Rules = serde_saphyr::from_str(RULES).unwrap();
     let roots = roots();
-    let (mut all, mut reasons, mut valid) = (BTreeSet::new(), BTreeMap::<_, usize>::new(), 0);
+    let mut all = BTreeSet::new();
+    let mut reasons = BTreeMap::<_, usize>::new();
+    let mut valid = 0;
     for tenant in &tenants {
         let desired = plan(&store, tenant, &rules, &roots);
         let told: Vec<_> = desired.refusals.iter().map(|one| (one.event_reason(), one.to_string())).collect();

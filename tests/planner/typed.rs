@@ -86,7 +86,9 @@ fn a_variant_of_the_configuration_is_understood_or_refused_with_its_line() {
     };
     let sample = read(SAMPLE.as_bytes()).unwrap();
     let mut random = Rng::with_seed(SEED);
-    let (mut same, mut refused, mut wrong) = (0, 0, Vec::new());
+    let mut same = 0;
+    let mut refused = 0;
+    let mut wrong = Vec::new();
     for _ in 0..draws(150) {
         let Variant { what, bytes, line, clean } =
             if random.u8(..4) == 0 { saved(&mut random) } else { typed(&mut random) };
@@ -94,7 +96,8 @@ fn a_variant_of_the_configuration_is_understood_or_refused_with_its_line() {
             Ok(found) if found == sample || found == read(clean.as_bytes()).unwrap() => same += 1,
             Ok(_) => wrong.push(format!("{what} in line {line:?} is read as something else")),
             Err(error) => {
-                let (told, (line, key)) = (error.to_string(), line.unwrap_or_default());
+                let told = error.to_string();
+                let (line, key) = line.unwrap_or_default();
                 // If the variant repeats a key, the second one is one line further down.
                 let is_there =
                     |told: &str| (line..line + 2).any(|line| told.contains(&format!("yaml:{line}:")));
@@ -182,7 +185,9 @@ fn published(annotations: &[(&str, &str)]) -> Desired {
 #[test]
 fn a_variant_of_an_annotation_is_understood_or_refused_with_its_name() {
     let mut random = Rng::with_seed(SEED);
-    let (mut same, mut refused, mut wrong) = (0, 0, Vec::new());
+    let mut same = 0;
+    let mut refused = 0;
+    let mut wrong = Vec::new();
     for _ in 0..draws(500) {
         let said = *random.choice(&ANNOTATIONS).unwrap();
         let clean = published(said);

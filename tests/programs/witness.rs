@@ -40,7 +40,9 @@ async fn main() -> anyhow::Result<()> {
     stop.cancel();
     let (judge, unreadable) = witness.verdict();
     let mut out = std::io::stdout();
-    let (path, reads, changes) = (directory.path(), judge.reads(), judge.changes());
+    let path = directory.path();
+    let reads = judge.reads();
+    let changes = judge.changes();
     writeln!(out, "{path}: {reads} reads, {changes} changes, {} faults", judge.fault_count())?;
     for fault in judge.faults().iter().take(10) {
         writeln!(out, "  at {:.3} s: {}", fault.at.as_secs_f64(), fault.kind)?;

@@ -54,7 +54,8 @@ fn keys<'a>(
     let is_required = |key: &str| object["required"].as_array().is_some_and(|all| all.contains(&key.into()));
     let mut properties: Vec<_> = object["properties"].as_object().unwrap().iter().collect();
     properties.sort_by_key(|(key, _)| (!is_required(key), *key));
-    let (mut rows, mut nested) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut nested = Vec::new();
     for (key, property) in properties {
         let is_list = property["items"].is_object();
         let item = resolve(root, if is_list { &property["items"] } else { property });

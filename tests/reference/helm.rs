@@ -7,7 +7,9 @@ use crate::{assert_page, code, read, table, yaml};
 
 /// Each key that follows a comment, with its path. A line like `# key: example` is a key without a default.
 fn commented(text: &str) -> Vec<(Vec<&str>, String)> {
-    let (mut found, mut path, mut comment) = (Vec::new(), Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut path = Vec::new();
+    let mut comment = Vec::new();
     for line in text.lines() {
         let text = line.trim_start().trim_start_matches("# ");
         let is_key =
@@ -27,7 +29,8 @@ fn commented(text: &str) -> Vec<(Vec<&str>, String)> {
 
 #[test]
 fn the_helm_page_is_current() {
-    let (text, root) = (read("deploy/chart/values.yaml"), &*CHART_SCHEMA);
+    let text = read("deploy/chart/values.yaml");
+    let root = &*CHART_SCHEMA;
     let values: Value = yaml("deploy/chart/values.yaml");
     let keys = commented(&text);
     let schema =

@@ -34,7 +34,8 @@ fn yaml<T: serde::de::DeserializeOwned>(path: &str) -> T {
 fn files(directory: impl AsRef<Path>, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(place(directory)).unwrap().map(Result::unwrap) {
-        let (path, name) = (entry.path(), entry.file_name().into_string().unwrap());
+        let path = entry.path();
+        let name = entry.file_name().into_string().unwrap();
         if name.starts_with('.') || ["target", "node_modules"].contains(&name.as_str()) {
             continue;
         } else if entry.file_type().unwrap().is_dir() {

@@ -36,7 +36,8 @@ fn the_zoo_cfg_page_is_current() {
     let section = |Section { title, keys }| {
         format!("## {title}\n\n{}", table(["Key", "Default", "Description"], keys.into_iter().map(row)))
     };
-    let (mut ignored, mut refused) = (Vec::new(), Vec::new());
+    let mut ignored = Vec::new();
+    let mut refused = Vec::new();
     for group in known().collect::<Vec<_>>().chunk_by(|one, next| one.1 == next.1) {
         let keys = codes(group.iter().map(|(key, _)| key));
         match group[0].1 {

@@ -201,7 +201,8 @@ impl Kubernetes {
 
     /// Creates or replaces an object. Of an object with a status, only that is replaced.
     pub(super) fn apply(&mut self, object: &Value) {
-        let (collection, has_status) = (collection(object), object.get("status").is_some());
+        let collection = collection(object);
+        let has_status = object.get("status").is_some();
         let is_new = self.get(object["kind"].as_str().unwrap(), name(object)).is_none();
         if is_new {
             self.request(Method::POST, &collection, object);

@@ -227,12 +227,15 @@ impl World {
 
     fn run_process(&mut self, index: usize) {
         let Cluster { now, zookeeper, kubernetes, replicas, skew_ms, .. } = &mut self.cluster;
-        let (now, process, health) = (*now, &mut self.processes[index], &mut replicas[index]);
+        let now = *now;
+        let process = &mut self.processes[index];
+        let health = &mut replicas[index];
         if process.replica.is_none() && now >= process.absent_until {
             process.starts += 1;
             health.first_commit = None;
             let name = format!("replica-{index}-{}", process.starts);
-            let (client, dialer) = (|| kubernetes.client(index), zookeeper.dialer(index));
+            let client = || kubernetes.client(index);
+            let dialer = zookeeper.dialer(index);
             process.replica = Some(Replica::start(index, name, &self.config, client, dialer, now));
         }
         if let Some(replica) = &mut process.replica {
@@ -243,11 +246,13 @@ impl World {
                 replica.run_until(now, std::mem::take(&mut process.paused), wall_ms);
                 kubernetes.attribute_writes(Some(index));
                 if replica.has_ended() {
-                    (process.replica, process.absent_until) = (None, now + Duration::from_secs(1));
+                    process.replica = None;
+                    process.absent_until = now + Duration::from_secs(1);
                 }
             }
         }
-        let (link, access) = (zookeeper.link(index), kubernetes.access(index));
+        let link = zookeeper.link(index);
+        let access = kubernetes.access(index);
         let is_connected =
             process.replica.is_some() && !process.is_paused && link.up && link.down && zookeeper.serves();
         health.connected = is_connected.then(|| health.connected.unwrap_or(now));

@@ -240,7 +240,8 @@ impl ZooKeeper {
         }
         let mut config = ServerConfig::local("/nowhere".into());
         config.tick_time = Duration::from_secs(2);
-        (config.min_session_timeout_ms, config.max_session_timeout_ms) = (4_000, i32::MAX);
+        config.min_session_timeout_ms = 4_000;
+        config.max_session_timeout_ms = i32::MAX;
         self.core = Some(Core::new(config, tree, self.time()));
         lock(&self.network).serves = true;
         self.take_outputs(None, false);

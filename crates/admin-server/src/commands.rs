@@ -138,7 +138,8 @@ impl Command {
             }
             Command::Connections => connections(&reporter.ask(|core| core.connection_views()).await?, false),
             Command::Dirs => {
-                let (data, log) = (facts.data_dir(), facts.log_dir());
+                let data = facts.data_dir();
+                let log = facts.log_dir();
                 let bytes = move || (directory_bytes(&data), directory_bytes(&log));
                 let (data, log) = tokio::task::spawn_blocking(bytes).await.ok()?;
                 object.with("datadir_size", data).with("logdir_size", log)
@@ -264,7 +265,8 @@ fn listed(views: &[ConnectionView], brief: bool) -> Member {
 
 async fn dump(reporter: &Reporter) -> Option<Object> {
     let sessions = reporter.ask(|core| core.sessions_view()).await?;
-    let (mut expiry, mut ephemerals) = (Object::default(), Object::default());
+    let mut expiry = Object::default();
+    let mut ephemerals = Object::default();
     for (at, of_bucket) in sessions.expiry {
         expiry.put(millis(at).to_string(), ids(&of_bucket));
     }
@@ -296,7 +298,8 @@ async fn monitor(reporter: &Reporter) -> Option<Object> {
 /// `ServerStats`, as Jackson serializes its getters.
 async fn server_stats(reporter: &Reporter) -> Option<Object> {
     let report = reporter.report().await?;
-    let (data, log) = (reporter.facts.data_dir(), reporter.facts.log_dir());
+    let data = reporter.facts.data_dir();
+    let log = reporter.facts.log_dir();
     let bytes = move || (directory_bytes(&data), directory_bytes(&log));
     let (data, log) = tokio::task::spawn_blocking(bytes).await.ok()?;
     let server_state = state(&report.view);

@@ -22,7 +22,8 @@ pub(super) enum Member {
 impl Object {
     /// Sets a member.
     pub(super) fn put(&mut self, name: impl Into<String>, member: impl Into<Member>) {
-        let (name, member) = (name.into(), member.into());
+        let name = name.into();
+        let member = member.into();
         match self.0.iter_mut().find(|(other, _)| *other == name) {
             Some((_, old)) => *old = member,
             None => self.0.push((name, member)),

@@ -38,7 +38,8 @@ const CHUNK: usize = 64 * 1024;
 
 impl Snapshots {
     pub(super) fn new(config: &AdminConfig) -> Self {
-        let (is_enabled, interval) = (config.snapshot_enabled, config.snapshot_interval);
+        let is_enabled = config.snapshot_enabled;
+        let interval = config.snapshot_interval;
         Snapshots { is_enabled, interval, last: Mutex::new(None) }
     }
 
@@ -79,7 +80,8 @@ impl Snapshots {
 
 /// Returns a snapshot that contains at least the current state. Writes one if none exists.
 async fn taken(reporter: &Reporter) -> Option<(i64, PathBuf)> {
-    let (dir, tally) = (reporter.facts.data_dir(), &reporter.facts.tally);
+    let dir = reporter.facts.data_dir();
+    let tally = &reporter.facts.tally;
     let errors = tally.snapshot_errors.load(Ordering::Relaxed);
     let wanted = reporter.ask(|core| core.view().zxid.0).await?;
     loop {

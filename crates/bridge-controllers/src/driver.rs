@@ -164,7 +164,8 @@ pub(crate) fn received_together<T>(
     mut receiver: tokio::sync::mpsc::Receiver<T>,
 ) -> impl Stream<Item = Vec<T>> {
     futures::stream::poll_fn(move |context| {
-        let (mut messages, limit) = (Vec::new(), receiver.max_capacity());
+        let mut messages = Vec::new();
+        let limit = receiver.max_capacity();
         receiver.poll_recv_many(context, &mut messages, limit).map(|count| (count > 0).then_some(messages))
     })
 }
@@ -228,7 +229,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn reconciles_once_per_batch_and_at_the_deadline() {
-        let (mut driver, deadline) = (Driver::new(), Duration::from_secs(7));
+        let mut driver = Driver::new();
+        let deadline = Duration::from_secs(7);
         let mut recorder = Recorder { deadline: Some(deadline), ..Recorder::default() };
         driver.watch("numbers", iter([9]));
         driver.watch("numbers", iter([1, 2, 3]));
@@ -239,7 +241,8 @@ mod tests {
 
     #[tokio::test]
     async fn busy_watch_starves_neither_tasks_nor_the_stop() {
-        let (mut driver, stop) = (Driver::new(), CancellationToken::new());
+        let mut driver = Driver::new();
+        let stop = CancellationToken::new();
         driver.watch("busy", repeat(1));
         driver.spawn(async { 0 });
         assert_eq!(driver.run(&mut Recorder::default(), &stop).await, Ended::Exited(()));
@@ -249,7 +252,8 @@ mod tests {
 
     #[tokio::test]
     async fn waiting_messages_take_one_turn() {
-        let (mut driver, (sender, receiver)) = (Driver::new(), tokio::sync::mpsc::channel(8));
+        let mut driver = Driver::new();
+        let (sender, receiver) = tokio::sync::mpsc::channel(8);
         (0..5).for_each(|_| sender.try_send(10).unwrap());
         driver.watch("numbers", iter([1, 2, 0]));
         driver.watch("messages", received_together(receiver).map(|all| all.into_iter().sum::<u32>()));

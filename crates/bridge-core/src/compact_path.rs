@@ -109,17 +109,22 @@ impl Delta {
         if directory(base.as_str()) != directory(path) {
             return None;
         }
-        let (mut old, mut new) = (base.as_str(), path);
-        let (mut edits, mut text) = (Vec::new(), String::new());
+        let mut old = base.as_str();
+        let mut new = path;
+        let mut edits = Vec::new();
+        let mut text = String::new();
         while old != new {
             let copy = new.floor_char_boundary(common_prefix(old.as_bytes(), new.as_bytes()));
-            (old, new) = (&old[copy..], &new[copy..]);
-            let (skipped, inserted) = (until_separator(old), until_separator(new));
+            old = &old[copy..];
+            new = &new[copy..];
+            let skipped = until_separator(old);
+            let inserted = until_separator(new);
             let suffix = equal_items(skipped.bytes().rev(), inserted.bytes().rev());
             let insert = inserted.ceil_char_boundary(inserted.len() - suffix);
             let skip = skipped.len() - (inserted.len() - insert);
             text.push_str(&inserted[..insert]);
-            (old, new) = (&old[skip..], &new[insert..]);
+            old = &old[skip..];
+            new = &new[insert..];
             let [copy, skip, insert] = [copy, skip, insert].map(|bytes| u16::try_from(bytes).ok());
             edits.push(Edit { copy: copy?, skip: skip?, insert: insert? });
             // This also ends the loop if only one of them has further parameters.
@@ -167,9 +172,11 @@ impl<'p> Iterator for Pieces<'p> {
         let Some(&Edit { copy, skip, insert }) = self.edits.split_off_first() else {
             return Some(std::mem::take(&mut self.base)).filter(|rest| !rest.is_empty());
         };
-        let ((copied, base), (inserted, text)) =
-            (self.base.split_at(copy.into()), self.text.split_at(insert.into()));
-        (self.base, self.text, self.inserted) = (&base[skip.into()..], text, Some(inserted));
+        let (copied, base) = self.base.split_at(copy.into());
+        let (inserted, text) = self.text.split_at(insert.into());
+        self.base = &base[skip.into()..];
+        self.text = text;
+        self.inserted = Some(inserted);
         Some(copied)
     }
 }
@@ -229,7 +236,8 @@ fn compare<'p>(mut left: Pieces<'p>, mut right: Pieces<'p>) -> Ordering {
     if std::ptr::eq(left.base, right.base) && std::ptr::eq(left.edits, right.edits) {
         return Ordering::Equal;
     }
-    let (mut one, mut other): (&[u8], &[u8]) = (&[], &[]);
+    let mut one: &[u8] = &[];
+    let mut other: &[u8] = &[];
     loop {
         for (piece, pieces) in [(&mut one, &mut left), (&mut other, &mut right)] {
             if piece.is_empty() {
@@ -252,7 +260,8 @@ macro_rules! ordered_by_text {
         impl Ord for $type {
             #[inline]
             fn cmp(&self, other: &Self) -> Ordering {
-                let (one, another) = (self.head(), other.head());
+                let one = self.head();
+                let another = other.head();
                 let common = one.len().min(another.len());
                 one[..common].cmp(&another[..common]).then_with(|| compare(self.pieces(), other.pieces()))
             }

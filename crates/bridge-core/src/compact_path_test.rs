@@ -77,7 +77,8 @@ fn similar() -> impl Strategy<Value = ZnodePath> {
 proptest! {
     #[test]
     fn compact_paths_behave_like_their_texts(paths in prop::collection::vec(similar(), 1..30), other in similar()) {
-        let (compact, whole) = (set(&paths), BTreeSet::from_iter(paths));
+        let compact = set(&paths);
+        let whole = BTreeSet::from_iter(paths);
         prop_assert!(compact.iter().map(CompactPath::expand).eq(whole.iter().cloned()));
         for (path, text) in compact.iter().zip(&whole) {
             prop_assert_eq!(path.bytes(), text.as_str().len());

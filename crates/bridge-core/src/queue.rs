@@ -264,7 +264,8 @@ mod tests {
 
     #[test]
     fn backoff_doubles_up_to_its_maximum_and_resets_after_a_success() {
-        let (mut queue, backoff) = (WorkQueue::default(), Backoff::new(SECOND, 5 * SECOND));
+        let mut queue = WorkQueue::default();
+        let backoff = Backoff::new(SECOND, 5 * SECOND);
         let delays = [(); 5].map(|()| queue.retry("a", backoff, Duration::ZERO).as_secs());
         assert_eq!(delays, [1, 2, 4, 5, 5]);
         assert_eq!(backoff.delay(u32::MAX), 5 * SECOND);

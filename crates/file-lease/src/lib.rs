@@ -40,7 +40,8 @@ mod tests {
     #[test]
     fn other_handles_are_detected_and_lease_breaks_do_not_kill_the_process() {
         let named = NamedTempFile::new().unwrap();
-        let (file, path) = (named.as_file(), named.path());
+        let file = named.as_file();
+        let path = named.path();
         assert!(is_open_only_here(file));
 
         let reader = File::open(path).unwrap();

@@ -178,8 +178,10 @@ impl Judge {
 
     /// Endpoints that the read should contain and does not, except those that are reported as faults here.
     fn missing(&mut self, began: Duration, seen: &BTreeSet<String>) -> BTreeSet<String> {
-        let (bounds, last_change) = (self.bounds, self.last_change);
-        let (mut missed, mut late) = (Vec::new(), BTreeSet::new());
+        let bounds = self.bounds;
+        let last_change = self.last_change;
+        let mut missed = Vec::new();
+        let mut late = BTreeSet::new();
         for (endpoint, alive) in &mut self.alive {
             let Some(since) = alive.ready_since else { continue };
             if seen.contains(endpoint) {

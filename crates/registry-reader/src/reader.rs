@@ -151,8 +151,8 @@ impl Reader {
             |error: tokio_zookeeper::error::Error| ReadError::Connection(self.address, error.to_string());
         let children = client.get_children(directory.path()).await.map_err(lost)?.unwrap_or_default();
         let Some(child) = children.first() else {
-            let (path, reason) =
-                (directory.path().to_owned(), "the directory has no instance znode to delete".to_owned());
+            let path = directory.path().to_owned();
+            let reason = "the directory has no instance znode to delete".to_owned();
             return Err(ReadError::Leaf { path, reason });
         };
         let path = format!("{}/{child}", directory.path());

@@ -158,7 +158,8 @@ mod tests {
         let mut timeline = Timeline::new(BOUNDS);
         for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let mut words = line.splitn(3, ' ');
-            let (verb, at) = (words.next().unwrap(), words.next().unwrap().parse().unwrap());
+            let verb = words.next().unwrap();
+            let at = words.next().unwrap().parse().unwrap();
             let endpoints = set(words.next().unwrap_or_default());
             match verb {
                 "heard" => timeline.heard(ms(at), endpoints),

@@ -91,7 +91,8 @@ impl Witness {
 
     /// Adds a read that was made elsewhere.
     pub fn add(&self, began: Instant, seen: BTreeSet<String>) {
-        let (began, ended) = (self.shared.at(began), self.shared.at(Instant::now()));
+        let began = self.shared.at(began);
+        let ended = self.shared.at(Instant::now());
         self.timeline().read(began, ended, seen);
     }
 
@@ -125,7 +126,8 @@ async fn watch(client: Client, subject: Subject, shared: Arc<Shared>) {
     let label = format!("kubernetes.io/service-name={}", subject.service);
     let events = watcher(api, watcher::Config::default().labels(&label).timeout(60)).default_backoff();
     let mut events = std::pin::pin!(events);
-    let (mut slices, mut listed) = (BTreeMap::new(), BTreeMap::new());
+    let mut slices = BTreeMap::new();
+    let mut listed = BTreeMap::new();
     while let Some(event) = events.next().await {
         match event {
             Ok(watcher::Event::Init) => {
@@ -169,7 +171,8 @@ async fn read(zookeeper: SocketAddr, directory: Directory, shared: Arc<Shared>) 
         let began = Instant::now();
         match reader.read(&directory).await {
             Ok(seen) => {
-                let (began, ended) = (shared.at(began), shared.at(Instant::now()));
+                let began = shared.at(began);
+                let ended = shared.at(Instant::now());
                 lock(&shared.last_seen).clone_from(&seen);
                 lock(&shared.timeline).read(began, ended, seen);
                 *lock(&shared.unreadable) = None;

@@ -19,7 +19,8 @@ const MAX_FAILURES: u32 = 10;
 
 fn main() -> ExitCode {
     let mut arguments = std::env::args().skip(1);
-    let (mut seeds, mut steps) = (0..100, STEPS);
+    let mut seeds = 0..100;
+    let mut steps = STEPS;
     while let Some(argument) = arguments.next() {
         let value = arguments.next().unwrap_or_default();
         match (argument.as_str(), range(&value), value.parse()) {
@@ -35,7 +36,9 @@ fn main() -> ExitCode {
     if runs == 1 {
         tracing_subscriber::fmt().without_time().with_max_level(tracing::Level::DEBUG).init();
     }
-    let (began, mut counts, mut failed) = (Instant::now(), Counts::default(), 0);
+    let began = Instant::now();
+    let mut counts = Counts::default();
+    let mut failed = 0;
     for seed in seeds {
         match run(seed, steps) {
             Ok(met) => counts.merge(&met),
@@ -52,7 +55,8 @@ fn main() -> ExitCode {
     if failed > 0 {
         return ExitCode::FAILURE;
     }
-    let (took, all) = (began.elapsed(), counts.get("steps").max(1));
+    let took = began.elapsed();
+    let all = counts.get("steps").max(1);
     print!("{counts}");
     println!("{runs} runs in {took:?}: {:.1} µs a step", took.as_secs_f64() * 1e6 / all as f64);
     ExitCode::SUCCESS

@@ -88,7 +88,9 @@ impl Sessions {
         let bucket = self.bucket(now, timeout);
         if let Entry::Vacant(place) = self.live.entry(id) {
             self.buckets.entry(bucket).or_default().insert(id);
-            let (closing, is_local, required) = (false, false, Vec::new());
+            let closing = false;
+            let is_local = false;
+            let required = Vec::new();
             let owner = if connection.is_some() { Owner::Here } else { Owner::Nobody };
             place.insert(Session {
                 timeout,
@@ -167,7 +169,8 @@ impl Sessions {
             return false;
         };
         let bytes = |id: &Id| id.scheme.len() + id.id.len() + 2;
-        let (before, mut total) = (session.required.len(), session.required.iter().map(bytes).sum::<usize>());
+        let before = session.required.len();
+        let mut total = session.required.iter().map(bytes).sum::<usize>();
         for id in ids {
             if !session.required.contains(id) && total + bytes(id) <= MAX_REQUIRED_BYTES {
                 total += bytes(id);
@@ -397,7 +400,8 @@ mod tests {
     #[test]
     fn ids_carry_the_server_and_never_repeat() {
         let mut sessions = sessions();
-        let (a, b) = (sessions.new_id(), sessions.new_id());
+        let a = sessions.new_id();
+        let b = sessions.new_id();
         assert_eq!(a.0 >> 56, 1);
         assert_eq!(b.0, a.0 + 1);
         assert_eq!(a.0 & 0xffff, 0);
@@ -455,7 +459,9 @@ mod tests {
     #[test]
     fn writes_from_the_previous_server_are_rejected_even_after_a_disconnect() {
         let mut sessions = sessions();
-        let (id, first, second) = (sessions.new_id(), LinkId(1), LinkId(2));
+        let id = sessions.new_id();
+        let first = LinkId(1);
+        let second = LinkId(2);
         sessions.track(secs(0), id, secs(10), None);
         assert_eq!(sessions.belongs_to(id, first), Some(true), "no client has used it in this term");
         assert_eq!(sessions.resume(secs(1), id, secs(10), A), Some(None));

@@ -109,7 +109,8 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> S
 
 /// The error is the number of the invalid line.
 fn parse(text: &str) -> Result<SessionKey, usize> {
-    let (mut key, mut derived) = (None, BTreeSet::new());
+    let mut key = None;
+    let mut derived = BTreeSet::new();
     for (number, line) in (1..).zip(text.lines()) {
         match line.split_once('=') {
             _ if line.starts_with('#') || line.is_empty() => {}
@@ -146,7 +147,8 @@ mod tests {
 
     #[test]
     fn the_key_is_created_once_with_mode_600() {
-        let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let one = tempfile::tempdir().unwrap();
+        let other = tempfile::tempdir().unwrap();
         let made = load(one.path(), &[1, i64::MIN + 5]).unwrap();
         let read = load(one.path(), &[7]).unwrap();
         assert_eq!((read.key, &read.derived), (made.key, &made.derived));

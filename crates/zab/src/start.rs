@@ -61,7 +61,8 @@ impl Server {
     /// # Errors
     /// The data cannot be used, or the server cannot listen on its port.
     pub async fn start(config: ServerConfig) -> Result<Server, StartError> {
-        let (opening, tally) = (config.clone(), Arc::new(Tally::default()));
+        let opening = config.clone();
+        let tally = Arc::new(Tally::default());
         let opening_tally = Arc::clone(&tally);
         let opened = tokio::task::spawn_blocking(move || {
             admit(&opening).and_then(|()| open(&opening, &opening_tally))
@@ -117,7 +118,8 @@ impl Server {
                 // Apache ZooKeeper takes the lowest byte, too (`SessionTrackerImpl.initializeNextSessionId`).
                 config.server_id = ensemble.me.0 as u8;
                 let gate = Gate::new(config.peers.clone(), ensemble.me, ensemble.members.clone())?;
-                let (limit, proposals) = (extended_limit(config.max_buffer), storage.proposals());
+                let limit = extended_limit(config.max_buffer);
+                let proposals = storage.proposals();
                 let opened = Peers::open(&ensemble, gate, limit, proposals).await;
                 Some(opened.map_err(|(address, source)| StartError::Listen {
                     keys: "server.N",
@@ -127,14 +129,17 @@ impl Server {
             }
             _ => None,
         };
-        let (address, secure_address) = (ports.address, ports.secure_address);
-        let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let address = ports.address;
+        let secure_address = ports.secure_address;
+        let stop = CancellationToken::new();
+        let tasks = TaskTracker::new();
         let (log, mut log_rx) = mpsc::unbounded_channel();
         let (done, done_rx) = mpsc::unbounded_channel();
         let (questions, questions_rx) = mpsc::channel(QUESTIONS);
         let log_tally = Arc::clone(&tally);
         let log_stop = stop.clone();
-        let (slow_sync, dir) = (config.slow_sync, config.data_dir.clone());
+        let slow_sync = config.slow_sync;
+        let dir = config.data_dir.clone();
         let has_first_snapshot = first_snapshot.is_some();
         let (log_begins, log_has_begun) = oneshot::channel();
         let log_ended = std::thread::Builder::new()
@@ -318,7 +323,8 @@ pub(crate) fn open(config: &ServerConfig, tally: &Tally) -> Result<(DiskStorage,
     let mut restoring = Restoring::keeping(if config.ensemble.is_some() { KEPT } else { 0 });
     let (mut storage, last) =
         DiskStorage::open(&config.data_dir, log_dir, options, &mut restoring).map_err(failed)?;
-    let (had_snapshot, replayed) = (restoring.had_snapshot(), restoring.replayed());
+    let had_snapshot = restoring.had_snapshot();
+    let replayed = restoring.replayed();
     let recent: Vec<_> = restoring.take_recent().map(|txn| Arc::new(Entry::new(txn))).collect();
     let (tree, mismatches) = restoring.finish();
     tally.recovery.add(began.elapsed());

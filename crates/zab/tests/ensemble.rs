@@ -314,7 +314,8 @@ async fn no_acknowledged_write_is_lost_when_leaders_are_killed() {
 
 /// Corrupts a znode in the data of a stopped member, in a way that its next start cannot detect.
 fn damage(directory: &Path, path: &str) {
-    let (options, mut restoring) = (StorageOptions::default(), Restoring::default());
+    let options = StorageOptions::default();
+    let mut restoring = Restoring::default();
     let (storage, last) = DiskStorage::open(directory, directory, options, &mut restoring).unwrap();
     let header = TxnHeader { session: SessionId(1), cxid: 0, zxid: last, time_ms: 0, op: OpCode::SetData };
     let txn = SetDataTxn { path: path.to_owned(), data: Some("wrong".into()), version: 1 };
@@ -330,7 +331,8 @@ fn damage(directory: &Path, path: &str) {
 async fn a_restarted_follower_syncs_from_the_log_or_a_snapshot() {
     let mut ensemble = Ensemble::start(3);
     let leader = ensemble.leader();
-    let (away, at_leader) = ((leader + 1) % 3, ensemble.members[leader].clients.to_string());
+    let away = (leader + 1) % 3;
+    let at_leader = ensemble.members[leader].clients.to_string();
     let session = begin(&at_leader).await;
     session.create("/data", "right", Acl::open(), CreateMode::Persistent).await.unwrap();
     for n in 0..1500 {
@@ -423,7 +425,8 @@ async fn reconfigure(servers: &str, joining: &str, leaving: &str) -> String {
 /// Writes until `stop` is set, and returns the acknowledged paths.
 async fn write(servers: String, stop: Arc<AtomicBool>) -> Vec<String> {
     let mut session = begin(&servers).await;
-    let (credentials, mut written) = (session.credentials(), Vec::new());
+    let credentials = session.credentials();
+    let mut written = Vec::new();
     while !stop.load(Ordering::Relaxed) {
         let path = format!("/{:06}", written.len());
         match session.create(&path, "", Acl::open(), CreateMode::Persistent).await {

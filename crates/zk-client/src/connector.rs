@@ -209,9 +209,11 @@ impl Connector {
     /// The error comes with whether an address timed out.
     async fn try_all(&mut self, end: Instant) -> Result<Stream, (ConnectError, bool)> {
         let count = self.to.servers.len();
-        let (mut last, mut is_silent) = ((String::new(), String::new()), false);
+        let mut last = (String::new(), String::new());
+        let mut is_silent = false;
         for left in (1..=count).rev() {
-            let (lap, index) = (self.next / count, self.next % count);
+            let lap = self.next / count;
+            let index = self.next % count;
             self.next = self.next.wrapping_add(1);
             match self.connect_to(index, lap, Instant::now() + share(end, left)).await {
                 Ok(stream) => return Ok(stream),

@@ -48,7 +48,8 @@ impl WatchSet {
     pub(crate) fn requests(&self, relative_zxid: Zxid, chroot: &Chroot, max_frame: usize) -> Vec<Request> {
         let limit = CHUNK_BYTES.min(max_frame.saturating_sub(OVERHEAD_BYTES));
         let mut requests = Vec::new();
-        let (mut chunk, mut bytes) = (empty(relative_zxid), 0);
+        let mut chunk = empty(relative_zxid);
+        let mut bytes = 0;
         for (kind, paths) in self.kinds().into_iter().enumerate() {
             for path in paths {
                 let mut path = path.clone();

@@ -90,7 +90,8 @@ impl Place {
             sasl_users: Some([("bob".to_owned(), Secret::new("bob\"secret"))].into()),
             ..Rules::default()
         });
-        let (key, trust) = (dir.path().join("key.pem"), dir.path().join("trust.pem"));
+        let key = dir.path().join("key.pem");
+        let trust = dir.path().join("trust.pem");
         config.security.tls = Some(TlsSettings::pem(key, trust, ClientAuth::Want));
         configure(&mut config);
         let server = Server::start(config).await.unwrap();
@@ -276,7 +277,8 @@ async fn a_resume_authenticates_every_identity_first() {
 #[test]
 fn invalid_keys_are_reported_without_being_shown() {
     let authority = Authority::new("authority");
-    let (bob, eve) = (authority.client("bob"), authority.client("eve"));
+    let bob = authority.client("bob");
+    let eve = authority.client("eve");
     let tls = |ca: &str, chain: &str, key: &str, name: Option<&str>| {
         let certificate = Certificate { chain: chain.as_bytes(), key: key.as_bytes() };
         Tls::from_pem(ca.as_bytes(), Some(certificate), name).unwrap_err().to_string()

@@ -65,7 +65,8 @@ impl Digest {
         let parts = [path, data.unwrap_or_default(), &stat_bytes(stat)];
         let mut hasher = CRC.clone();
         // Each update has a fixed cost, which for a small znode is more than that of a copy.
-        let (mut joined, mut end) = ([0; 256], 0);
+        let mut joined = [0; 256];
+        let mut end = 0;
         if parts.iter().map(|part| part.len()).sum::<usize>() <= joined.len() {
             for part in parts {
                 joined[end..end + part.len()].copy_from_slice(part);

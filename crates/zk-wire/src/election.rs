@@ -254,7 +254,8 @@ mod tests {
 
     #[test]
     fn recorded_notifications_round_trip() {
-        let (mut count, mut without_vote) = (0, 0);
+        let mut count = 0;
+        let mut without_vote = 0;
         for (line, bytes) in messages(|line| line.contains(" Notification ")) {
             let mut received = BytesMut::from(&[&bytes[..], b"next"].concat()[..]);
             let message = Notification::take(&mut received).unwrap().unwrap();

@@ -117,7 +117,9 @@ mod tests {
         write_sized(Some(IMAGE_END.as_bytes()), &mut received);
         received.extend_from_slice(b"what follows");
         for size in [1, 7, 100, received.len()] {
-            let (mut scanner, mut buffer, mut found) = (ImageScanner::default(), BytesMut::new(), Vec::new());
+            let mut scanner = ImageScanner::default();
+            let mut buffer = BytesMut::new();
+            let mut found = Vec::new();
             let mut parts = received.chunks(size);
             let is_last = loop {
                 let Some(part) = parts.next() else { break false };

@@ -203,7 +203,9 @@ impl Packet {
         let mut reader = Reader::new(&data);
         Ok(match kind {
             kind::REQUEST => {
-                let (session, cxid, op) = (reader.read()?, reader.read()?, reader.read()?);
+                let session = reader.read()?;
+                let cxid = reader.read()?;
+                let op = reader.read()?;
                 Packet::Request(Forwarded { session, cxid, op, body: data.slice(reader.offset()..), auth })
             }
             kind::PROPOSAL => Packet::Proposal { zxid, entry: data },
@@ -357,7 +359,8 @@ fn whole(received: &[u8], limit: usize) -> Result<Option<usize>, DecodeError> {
         Ok(()) => Ok(Some(reader.offset())),
         Err(DecodeError { kind: DecodeErrorKind::Truncated { .. }, .. }) => {
             // Identities are shorter than the data limit: a peer that sends more is malicious.
-            let (length, limit) = (received.len(), limit.saturating_mul(2).max(1024));
+            let length = received.len();
+            let limit = limit.saturating_mul(2).max(1024);
             if length > limit {
                 let kind = DecodeErrorKind::TooLong { length, limit };
                 return Err(DecodeError::new(0, kind).within("QuorumPacket", "authinfo"));

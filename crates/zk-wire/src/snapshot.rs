@@ -423,7 +423,8 @@ impl<R: Read> Sealed<R> {
     }
 
     fn seal(&mut self) -> Result<(), SnapshotError> {
-        let (computed, offset) = (self.adler.value(), self.offset);
+        let computed = self.adler.value();
+        let offset = self.offset;
         let bytes: [u8; SEAL] = self.array("seal")?;
         check_seal(bytes, computed, offset)
     }
@@ -565,7 +566,10 @@ mod tests {
     }
 
     fn write(items: Vec<SnapshotItem>) -> Vec<u8> {
-        let (mut sessions, mut acls, mut nodes, mut end) = (vec![], vec![], vec![], SnapshotTail::default());
+        let mut sessions = vec![];
+        let mut acls = vec![];
+        let mut nodes = vec![];
+        let mut end = SnapshotTail::default();
         for item in items {
             match item {
                 SnapshotItem::Session { id, timeout_ms } => sessions.push((id, timeout_ms)),

@@ -27,7 +27,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let mut count = 0;
     files(&vectors, &mut |path| {
-        let (name, content) = (path.file_name().unwrap_or_default().to_string_lossy(), fs::read(path)?);
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let content = fs::read(path)?;
         count += 1;
         if name.starts_with("log.") {
             log(&content, &corpus.join("log"), count)?;

@@ -142,7 +142,8 @@ pub(crate) fn config() -> anyhow::Result<Config> {
         }
         None => {
             let mut config = Config::incluster().map_err(|error| {
-                let (files, why) = (listed(&files), with_causes(&error));
+                let files = listed(&files);
+                let why = with_causes(&error);
                 anyhow!("found neither a kubeconfig at {files} nor the ServiceAccount of a pod ({why})")
             })?;
             config.proxy_url = proxy::of_environment(&config.cluster_url)?;

@@ -112,7 +112,8 @@ mod tests {
             (REFUSES, WORKS, "direct"),
             (HANGS, WORKS, "direct"),
         ] {
-            let ((proxied, proxy), (unproxied, direct)) = (route("proxy"), route("direct"));
+            let (proxied, proxy) = route("proxy");
+            let (unproxied, direct) = route("direct");
             proxy.store(of_proxy, Ordering::Relaxed);
             direct.store(of_direct, Ordering::Relaxed);
             assert_eq!(ask(&either(proxied, unproxied)).await, expected);
@@ -121,7 +122,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn route_is_chosen_again_after_a_failure() {
-        let ((proxied, proxy), (unproxied, direct)) = (route("proxy"), route("direct"));
+        let (proxied, proxy) = route("proxy");
+        let (unproxied, direct) = route("direct");
         let client = either(proxied, unproxied);
         proxy.store(REFUSES, Ordering::Relaxed);
         direct.store(REFUSES, Ordering::Relaxed);

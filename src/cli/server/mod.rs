@@ -59,7 +59,8 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         None => {}
     }
     let config = ServerConfig::load(args.config.as_deref(), &args.overrides)?;
-    let (metrics, admin) = (config.metrics_address, config.admin.clone());
+    let metrics = config.metrics_address;
+    let admin = config.admin.clone();
     let server = Server::start(config).await?;
     let _http = match metrics {
         Some(address) => {

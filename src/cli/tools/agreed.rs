@@ -166,7 +166,8 @@ pub(in crate::cli) async fn log(args: BindingArgs) -> anyhow::Result<ExitCode> {
             continue;
         };
         let time = Timestamp::from_millisecond(time_ms).unwrap_or_default().to_string();
-        let (changed, replaced) = (keys(revision.changes.iter()), keys(revision.losses()));
+        let changed = keys(revision.changes.iter());
+        let replaced = keys(revision.losses());
         lines.push(Line { revision: number, time, by: revision.by, changed, replaced });
     }
     if args.output == Output::Json {
@@ -211,7 +212,9 @@ pub(in crate::cli) async fn diff(args: BindingArgs, revision: Option<u64>) -> an
 /// The keys whose values differ between the two sides.
 async fn now(opened: &Opened, client: &Client) -> anyhow::Result<Vec<Difference>> {
     let sides = opened.sides(client).await?;
-    let (agreed, values, znodes) = (sides.agreed(&opened.history), sides.kubernetes(), sides.zookeeper());
+    let agreed = sides.agreed(&opened.history);
+    let values = sides.kubernetes();
+    let znodes = sides.zookeeper();
     let mut differences = Vec::new();
     // An invalid file has no properties to compare.
     let is_valid = sides.left_out().keys().all(|subject| subject.key.is_some());
@@ -241,7 +244,8 @@ pub(in crate::cli) async fn rollback(args: BindingArgs, number: u64, yes: bool) 
             "cannot roll back expanded files: the history has only their properties; apply the earlier ConfigMap"
         );
     }
-    let (mut values, mut undecided) = (BTreeMap::new(), Vec::new());
+    let mut values = BTreeMap::new();
+    let mut undecided = Vec::new();
     for (key, digest) in opened.revision(number).await?.revision.values {
         if !digest.is_of_value() || !opened.spec.covers(&key) {
             undecided.push(key);

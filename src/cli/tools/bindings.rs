@@ -186,12 +186,15 @@ impl Bound {
     }
 
     pub(super) fn new(spec: &Spec, history: &History, sides: &Sides) -> Bound {
-        let (binding, plan) = (&spec.binding, sides.preview(history));
-        let (values, znodes) = (sides.kubernetes(), sides.zookeeper());
+        let binding = &spec.binding;
+        let plan = sides.preview(history);
+        let values = sides.kubernetes();
+        let znodes = sides.zookeeper();
         let describe = |key: &String| {
             let below = znodes.get(key).map(|(path, _)| path.clone()).or_else(|| spec.new_znode(key));
             let znode = below.map(|below| format!("{}/{below}", binding.path));
-            let (has_value, has_znode) = (values.contains_key(key), znodes.contains_key(key));
+            let has_value = values.contains_key(key);
+            let has_znode = znodes.contains_key(key);
             let fate = plan.fates.get(key).copied();
             let write = match fate {
                 Some(Fate::Copied { from: Side::Kubernetes, .. }) => znode.clone().map(|path| Write {

@@ -53,7 +53,8 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
 }
 
 async fn at_ensemble(config: &Config, id: Option<&str>) -> anyhow::Result<Outcome> {
-    let (session, own) = (session(config).await?, config.own()?);
+    let session = session(config).await?;
+    let own = config.own()?;
     let read = async || read_holds(&session, &own).await.context("cannot read the holds");
     let mut holds = read().await?;
     let chosen = holds.iter().find(|active| Some(&*active.hold.id()) == id).cloned();

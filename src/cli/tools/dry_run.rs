@@ -54,7 +54,8 @@ async fn run_ensemble(
 ) -> anyhow::Result<()> {
     let (tree, ours, records) = there(config, client, namespace).await?;
     let now = rules.borrow_and_update().of(&config.ensemble);
-    let (extra, sources) = (config.extra(), config.export_sources());
+    let extra = config.extra();
+    let sources = config.export_sources();
     let dry_run = DryRun::new(now, config.roots()?, tree.clone(), ours).under(config.policy);
     let dry_run = dry_run.with_exports(sources.clone(), &tree, &records);
     drop(tree);
@@ -96,7 +97,8 @@ async fn run_ensemble(
 
 /// Logs the writes and refusals of bindings. A line is not repeated while it still applies.
 async fn dry_run_bindings(config: &Config, rules: watch::Receiver<Rules>, client: &Client) -> Infallible {
-    let (mut open, mut logged) = (None, BTreeSet::new());
+    let mut open = None;
+    let mut logged = BTreeSet::new();
     loop {
         let rules = rules.borrow().clone();
         let mut lines = BTreeSet::new();

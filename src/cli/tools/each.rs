@@ -69,7 +69,9 @@ impl Common {
             }
             return Ok(exit(differs));
         }
-        let (mut all, mut any_differs, mut failed) = (Map::new(), false, Vec::new());
+        let mut all = Map::new();
+        let mut any_differs = false;
+        let mut failed = Vec::new();
         for config in meant {
             let name = config.ensemble.as_str();
             let result = with_progress(about(config)).await;

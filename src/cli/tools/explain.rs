@@ -187,7 +187,8 @@ fn explain(
     }
     refusals.extend(failing_writes(key, !waiting.is_empty(), observed));
     let imported = matches!(observed.store.get(key), Known::Known((Some(service), _)) if service.is_imported);
-    let (service, publications) = (key.to_string(), publications.collect());
+    let service = key.to_string();
+    let publications = publications.collect();
     let ignored = observed.dry_run.ignored(&observed.store, key);
     let explanation = Explanation { service, imported, publications, refusals, kept, import, ignored };
     Ok(explanation.into())

@@ -114,7 +114,8 @@ async fn read(
         return Ok(Imports::default());
     }
     let session = session(config).await?;
-    let (ours, statics) = (ours.clone(), tree.statics.clone());
+    let ours = ours.clone();
+    let statics = tree.statics.clone();
     let is_ours = move |path: &ZnodePath, owner: SessionId| ours.contains(&owner) || statics.contains(path);
     let read = ImportDryRun::read_about(only, importing, &session, client, is_ours).await;
     let dry_run = read.context("cannot plan the imports")?;

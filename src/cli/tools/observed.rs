@@ -171,7 +171,8 @@ fn dry_run(
 /// Lists Services and EndpointSlices once, and the other watched resources. Fails at the first error, with the API
 /// server's own message.
 pub(super) async fn services(config: &Config, client: &Client) -> anyhow::Result<Store> {
-    let (extra, sources) = (config.extra(), config.export_sources());
+    let extra = config.extra();
+    let sources = config.export_sources();
     let mut store = Store::with(&extra).with_exports(&sources);
     let all = ListParams::default;
     let listing = async {
@@ -249,8 +250,8 @@ pub(super) async fn registry(
     namespace: &str,
 ) -> anyhow::Result<(Registry, String)> {
     let groups = config.groups_here().0.into_iter().map(|group| group.path);
-    let (roots, own) =
-        (config.roots()?.0.into_values().chain(groups).chain(config.export_sources().staging), config.own()?);
+    let roots = config.roots()?.0.into_values().chain(groups).chain(config.export_sources().staging);
+    let own = config.own()?;
     let session = session(config).await?;
     let installation = Installation::find(config, client, namespace, &session).await?;
     let ours = installation.sessions(config, client, &session).await?;

@@ -30,13 +30,15 @@ impl Relay {
         let asked_for = Duration::from_millis(u64::from(number.max(1)));
         let mut accepting = JoinSet::new();
         accepting.spawn(async move {
-            let (mut connections, mut index) = (JoinSet::new(), 0);
+            let mut connections = JoinSet::new();
+            let mut index = 0;
             while let Ok((client, _)) = listener.accept().await {
                 if connections.len() == MAX_CONNECTIONS {
                     connections.join_next().await;
                 }
                 // Each connection starts with the next server, since the previous one may have failed.
-                let (ensemble, mut connector) = (ensemble.clone(), ensemble.connector(index));
+                let mut connector = ensemble.connector(index);
+                let ensemble = ensemble.clone();
                 index += 1;
                 connections.spawn(async move {
                     let relayed = ensemble.relay(&mut connector, client, asked_for, proofs).await;

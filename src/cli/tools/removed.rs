@@ -51,7 +51,8 @@ impl Removed {
     /// The result in ZooKeeper. `changed` has the znodes that stayed because another client changed them meanwhile.
     pub(super) fn new(own: &Own, left: &Leftovers, changed: &BTreeMap<ZnodePath, Kept>, done: bool) -> Self {
         let is_removed = |path: &&ZnodePath| !changed.contains_key(*path);
-        let (mut znodes, mut items) = (Vec::new(), Vec::new());
+        let mut znodes = Vec::new();
+        let mut items = Vec::new();
         for What { path, items: some, .. } in left.made.iter().filter(|what| is_removed(&&what.path)) {
             match some {
                 None => znodes.push(path.to_string()),

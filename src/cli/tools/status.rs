@@ -55,8 +55,8 @@ struct BindingState {
 
 impl BindingState {
     fn new(bound: Bound) -> Self {
-        let (different, refused) =
-            (bound.different().count(), bound.refusals.iter().map(|it| it.reason).collect());
+        let different = bound.different().count();
+        let refused = bound.refusals.iter().map(|it| it.reason).collect();
         BindingState { name: bound.name, revision: bound.revision, different, refused }
     }
 
@@ -245,7 +245,8 @@ async fn counts(config: &Config, client: &Client, namespace: &str) -> anyhow::Re
     let observed = ObservedState::read(config, client, namespace).await?;
     let held = observed.tree.leaves(&observed.ours);
     let of_session = |id: SessionId| held.values().filter(|owned| owned.session == id).count();
-    let (mut services, mut self_registered) = (0, 0);
+    let mut services = 0;
+    let mut self_registered = 0;
     for key in observed.store.keys() {
         let desired = observed.dry_run.desired(&observed.store, &key);
         services += usize::from(!desired.leaves.is_empty());

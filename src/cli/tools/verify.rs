@@ -201,7 +201,8 @@ async fn verify(
                 let addresses_of = |instances: Vec<(String, registry_reader::Instance)>| -> BTreeSet<String> {
                     instances.into_iter().map(|(_, instance)| canonical(&instance.address)).collect()
                 };
-                let (ours, theirs) = (addresses_of(ours), addresses_of(theirs));
+                let ours = addresses_of(ours);
+                let theirs = addresses_of(theirs);
                 of.seen = addresses.iter().filter(|it| ours.contains(*it) || theirs.contains(*it)).count();
                 of.missing = addresses
                     .iter()

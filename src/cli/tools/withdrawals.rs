@@ -25,7 +25,8 @@ type Row = [String; 3];
 /// Exit code 3 if anything would be withdrawn.
 pub(in crate::cli) async fn run(candidate: &Config) -> anyhow::Result<ExitCode> {
     let (client, namespace) = kubernetes().await?;
-    let (mut rows, each) = (Vec::new(), candidate.each());
+    let mut rows = Vec::new();
+    let each = candidate.each();
     for config in &each {
         let found = super::terminal::with_progress(withdrawals(config, &client, &namespace)).await;
         let mut found = found.with_context(|| format!("cannot compare with ensemble {}", config.ensemble))?;
@@ -138,7 +139,8 @@ async fn of_bindings(
 
 /// The znodes that would be deleted although their endpoints are ready, unless they are only renamed.
 fn of_publications(config: &Config, observed: &ObservedState) -> anyhow::Result<Vec<Row>> {
-    let (roots, store) = (config.roots()?, &observed.store);
+    let roots = config.roots()?;
+    let store = &observed.store;
     let mut services = HashMap::<Host, &ServiceKey>::new();
     for service in store.services() {
         for host in ready_hosts(service, store.slices_of(&service.key).map(|(slice, _)| slice), store.nodes())

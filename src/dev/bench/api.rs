@@ -16,7 +16,8 @@ pub(super) struct Args {
 pub(super) async fn run(Args { directory }: Args) -> anyhow::Result<()> {
     let api = KubeDev::start(Options { workloads: false, ..Options::default() }).await?;
     // The benchmark must not read a partially written file.
-    let (half, whole) = (directory.join("kubeconfig.new"), directory.join("kubeconfig"));
+    let half = directory.join("kubeconfig.new");
+    let whole = directory.join("kubeconfig");
     std::fs::write(&half, api.kubeconfig()).with_context(|| half.display().to_string())?;
     std::fs::rename(half, whole)?;
     crate::cli::asked_to_stop().await?;

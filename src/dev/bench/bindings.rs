@@ -59,7 +59,8 @@ struct Application {
 
 impl Application {
     fn new(index: u32) -> Application {
-        let (name, is_dubbo) = (format!("app-{index}"), index % 2 == 1);
+        let name = format!("app-{index}");
+        let is_dubbo = index % 2 == 1;
         let (path, key) = match is_dubbo {
             true => (SHARED.to_owned(), format!("{name}.configurators")),
             false => (format!("/config/{name}"), "service.limit".to_owned()),
@@ -95,8 +96,9 @@ impl Application {
 
     /// Changes the key, in ZooKeeper for half of the Dubbo rules, and returns when the other side has the value.
     async fn change(&self, change: u32, api: &Api<ConfigMap>, session: &Session) -> anyhow::Result<Duration> {
-        let (value, began, is_from_zookeeper) =
-            (self.value(change), Instant::now(), self.is_dubbo && change % 4 == 1);
+        let value = self.value(change);
+        let began = Instant::now();
+        let is_from_zookeeper = self.is_dubbo && change % 4 == 1;
         if is_from_zookeeper {
             session.set(&self.znode(), value.clone(), -1).await?;
         } else {
@@ -140,13 +142,15 @@ async fn measure(args: &Args, stage: &Stage) -> anyhow::Result<Figures> {
         "bindByLabel: true\nrules: [{{formats: [], bindings: {{paths: ['/config/{{name}}']}}}}, \
          {{formats: [], bindings: {{paths: [{SHARED}], keys: ['{{name}}.*']}}}}]"
     ))?;
-    let (began, bridge) = (Instant::now(), stage.bridge()?);
+    let began = Instant::now();
+    let bridge = stage.bridge()?;
     let measuring = async {
         for application in &applications {
             let exists = async || session.exists(&application.znode()).await.is_ok_and(|stat| stat.is_some());
             bridge.until(READY, exists).await?;
         }
-        let (first_sync, began) = (began.elapsed(), tokio::time::Instant::now());
+        let first_sync = began.elapsed();
+        let began = tokio::time::Instant::now();
         // No ConfigMap has two changes in flight.
         let changes =
             futures::stream::iter((1..=args.rate * args.seconds).zip(applications.iter().cycle().skip(1)));

@@ -134,7 +134,8 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
 }
 
 async fn start(stage: &Stage) -> anyhow::Result<(Child, Startup)> {
-    let (began, others) = (Instant::now(), stage.cpu()?);
+    let began = Instant::now();
+    let others = stage.cpu()?;
     let bridge = stage.bridge()?;
     bridge.until_ready(stage.port, READY).await?;
     let [wall, cpu, others_cpu] =
@@ -172,7 +173,9 @@ async fn measure(args: &Args, stage: &Stage) -> anyhow::Result<Figures> {
 
     let rest = Duration::from_secs(args.seconds);
     tokio::time::sleep(SETTLE).await;
-    let (writes, cpu, began) = (second.writes(port).await?, second.cpu()?, Instant::now());
+    let writes = second.writes(port).await?;
+    let cpu = second.cpu()?;
+    let began = Instant::now();
     tokio::time::sleep(rest).await;
     let steady_cpu = (second.cpu()? - cpu).as_secs_f64() / began.elapsed().as_secs_f64();
     let steady_writes = second.writes(port).await? - writes;
@@ -230,7 +233,9 @@ async fn delays(
     pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Burst);
     let total = u64::from(args.rate) * args.seconds;
     let mut observations = HashMap::<Arc<str>, Observation>::new();
-    let (mut delays, mut sent, mut done) = (Delays::default(), 0, 0);
+    let mut delays = Delays::default();
+    let mut sent = 0;
+    let mut done = 0;
     let has_consumer = consumer.is_some();
     let address_of = |path: &str| address_in(path).map(Arc::<str>::from);
     let mut last = Instant::now();
@@ -259,7 +264,8 @@ async fn delays(
                     continue;
                 }
                 let observation = observations.entry(Arc::clone(&address)).or_default();
-                (observation.znode, observation.is_consumed) = (Some(at), has_consumer && event.path.starts_with(ROOT));
+                observation.znode = Some(at);
+                observation.is_consumed = has_consumer && event.path.starts_with(ROOT);
                 address
             }
             () = tokio::time::sleep_until((last + VISIBLE).into()) => {

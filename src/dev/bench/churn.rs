@@ -80,7 +80,8 @@ async fn roll(
     mut events: Events,
 ) -> anyhow::Result<Duration> {
     session.add_watch(&providers(0), AddWatchMode::PersistentRecursive).await?;
-    let (began, changes) = (Instant::now(), 2 * args.pods);
+    let began = Instant::now();
+    let changes = 2 * args.pods;
     let due = |change: u32| began + Duration::from_secs(args.seconds) * change / changes;
     let changed = |change: u32| address(if change.is_multiple_of(2) { 100 } else { 10 }, change / 2);
     let mut unseen: HashMap<_, _> = (0..changes).map(|change| (changed(change), due(change))).collect();

@@ -57,7 +57,8 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
             "{keys}\nsessions: {{limit: 500}}\nrules: [{{formats: [dubbo], names: ['*']}}]"
         ))?;
         let (session, _events) = stage.session().await?;
-        let (began, bridge) = (Instant::now(), stage.bridge()?);
+        let began = Instant::now();
+        let bridge = stage.bridge()?;
         // Each interface has two directories.
         let znodes = (args.applications * args.interfaces * (2 + args.pods)) as usize;
         bridge.until_ready(stage.port, READY).await?;
@@ -82,7 +83,8 @@ impl Args {
 
     /// Creates the Service, the pods and the slice of an application.
     async fn create(&self, client: &Client, application: u32, source: &str) -> anyhow::Result<()> {
-        let (name, post) = (name(application as usize), PostParams::default());
+        let name = name(application as usize);
+        let post = PostParams::default();
         let entries: Vec<_> =
             self.interfaces(application).map(|it| format!("{it}:1.0.0?{PARAMETERS}")).collect();
         let listed = |here: &str| {

@@ -105,7 +105,8 @@ async fn consume(
             send(&mut stream, |out| Request::Ping.encode(PING_XID, out)).await?;
             continue;
         }
-        let (length, mut header) = (u64::from(stream.read_u32().await?), [0; HEADER_BYTES]);
+        let length = u64::from(stream.read_u32().await?);
+        let mut header = [0; HEADER_BYTES];
         stream.read_exact(&mut header).await?;
         skip(&mut stream, length.saturating_sub(HEADER_BYTES as u64)).await?;
         received.bytes.fetch_add(4 + length, Relaxed);

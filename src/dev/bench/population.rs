@@ -42,10 +42,11 @@ impl Population {
         let addresses: Vec<Vec<String>> = (0..services)
             .map(|service| (0..each).map(|endpoint| address(10, service * each + endpoint)).collect())
             .collect();
-        let (services, slices): (Api<Service>, Api<EndpointSlice>) =
-            (Api::default_namespaced(client.clone()), Api::default_namespaced(client));
+        let services: Api<Service> = Api::default_namespaced(client.clone());
+        let slices: Api<EndpointSlice> = Api::default_namespaced(client);
         let creates = addresses.iter().enumerate().map(|(number, addresses)| {
-            let (services, slices) = (services.clone(), slices.clone());
+            let services = services.clone();
+            let slices = slices.clone();
             async move {
                 let name = name(number);
                 let annotations = match is_dubbo(number, dubbo_percent) {
@@ -83,7 +84,8 @@ impl Population {
 
     /// Replaces the first endpoint of the next Service by a new one at the end. Works in the background.
     pub(super) fn replace_one(&mut self) {
-        let (number, new) = (self.replaced as usize % self.addresses.len(), address(100, self.replaced));
+        let number = self.replaced as usize % self.addresses.len();
+        let new = address(100, self.replaced);
         self.replaced += 1;
         self.change(number, |addresses| {
             addresses.remove(0);
@@ -126,7 +128,8 @@ pub(super) fn providers(number: usize) -> String {
 /// The name of a provider that registers itself, with the parameters that the bridge would write.
 pub(super) fn provider_name(number: usize, address: &str) -> String {
     const FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-');
-    let (application, interface) = (name(number), interface(number));
+    let application = name(number);
+    let interface = interface(number);
     let url = format!(
         "dubbo://{address}:{PORT}/{interface}?anyhost=true&application={application}&deprecated=false&dubbo=2.0.2&\
          dynamic=true&generic=false&interface={interface}&{PARAMETERS}&side=provider&timestamp=1700000000000&\

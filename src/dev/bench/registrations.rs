@@ -63,10 +63,11 @@ impl Registrations {
         for some in directories.chunks(CREATES) {
             first.multi(some.to_vec()).await?;
         }
-        let (mut all, mut held) =
-            (vec![VecDeque::new(); services as usize], vec![Vec::new(); sessions.len()]);
+        let mut all = vec![VecDeque::new(); services as usize];
+        let mut held = vec![Vec::new(); sessions.len()];
         for number in 0..services * each {
-            let (service, session) = ((number / each) as usize, number as usize / HELD);
+            let service = (number / each) as usize;
+            let session = number as usize / HELD;
             let address = address(10, number);
             held[session].push(instance(service, &address));
             all[service].push_back((address, session));
@@ -87,8 +88,8 @@ impl Registrations {
     /// Registers an instance of the next service, or deregisters its oldest one. Half of the services grow in one round
     /// and shrink in the next one. Works in the background.
     pub(super) fn change_one(&mut self) -> Change {
-        let (round, service) =
-            (self.changes as usize / self.instances.len(), self.changes as usize % self.instances.len());
+        let round = self.changes as usize / self.instances.len();
+        let service = self.changes as usize % self.instances.len();
         let grows = (round + service).is_multiple_of(2);
         self.changes += 1;
         let instances = &mut self.instances[service];
@@ -100,7 +101,8 @@ impl Registrations {
             new
         });
         let session = Arc::clone(&self.sessions[session]);
-        let (path, data) = (path(service, &address), data(service, &address));
+        let path = path(service, &address);
+        let data = data(service, &address);
         self.requests.spawn(async move {
             match is_there {
                 true => session.create(&path, data, Acl::open(), CreateMode::Ephemeral).await.map(drop),

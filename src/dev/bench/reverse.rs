@@ -100,7 +100,8 @@ async fn measure(args: &Args, stage: &Stage) -> anyhow::Result<Figures> {
     let mut peak = first.peak_bytes()?;
     first.stop().await?;
 
-    let (before, began) = (cluster.writes.load(Ordering::Relaxed), Instant::now());
+    let before = cluster.writes.load(Ordering::Relaxed);
+    let began = Instant::now();
     let second = stage.bridge()?;
     second.until_imported(stage.port, READY).await?;
     let restart = began.elapsed();
@@ -161,7 +162,9 @@ impl Cluster {
     ) -> anyhow::Result<Latencies> {
         let mut pace = tokio::time::interval(Duration::from_secs(1) / rate);
         pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Burst);
-        let (mut sent, mut due, mut delays) = (0, HashMap::new(), Latencies::default());
+        let mut sent = 0;
+        let mut due = HashMap::new();
+        let mut delays = Latencies::default();
         while sent < changes || !due.is_empty() {
             tokio::select! {
                 _ = pace.tick(), if sent < changes => {

@@ -79,7 +79,8 @@ impl Setting {
                 (address, Some(server))
             }
         };
-        let (binary, port) = (self.binary.clone().unwrap_or(this), free_port()?);
+        let binary = self.binary.clone().unwrap_or(this);
+        let port = free_port()?;
         Ok(Stage { api, server, kubeconfig, zookeeper, binary, port, dir })
     }
 

@@ -44,7 +44,8 @@ pub(super) async fn check(local: &Local, duration: Duration, self_test: bool) ->
         screen.show(table(elapsed, &witnesses, local))?;
         let now = ready_sets(&witnesses);
         if now != before || !workload.is_cancelled() {
-            (before, quiet_since) = (now, Instant::now());
+            before = now;
+            quiet_since = Instant::now();
         }
         if elapsed + QUIET >= duration {
             workload.cancel();
@@ -122,7 +123,8 @@ async fn delete_one(local: &Local, witnesses: &[Witness]) -> anyhow::Result<()> 
 /// Prints the results. Fails if a read was wrong or there were too few reads.
 fn verdict(witnesses: Vec<Witness>, elapsed: Duration) -> anyhow::Result<()> {
     let mut out = std::io::stdout();
-    let (mut reads, mut faults) = (0, 0);
+    let mut reads = 0;
+    let mut faults = 0;
     for witness in witnesses {
         let path = witness.subject().directory.path().to_owned();
         let (judge, unreadable) = witness.verdict();

@@ -58,7 +58,8 @@ async fn a_recreated_replaced_or_older_configmap_deletes_and_overwrites_nothing(
 #[tokio::test]
 async fn a_mass_deletion_is_held_across_a_failover_until_it_is_reverted_or_confirmed() {
     let mut bound = Bound::new("direction: both").await;
-    let (files, all) = (bound.files("direction: both"), numbered(20));
+    let files = bound.files("direction: both");
+    let all = numbered(20);
     bound.create(json!(all)).await;
     eventually(async || bound.znodes().await == all).await;
     let deletes = all
@@ -201,7 +202,8 @@ async fn a_damaged_history_stops_no_binding() {
     bound.create(json!({"a": "1"})).await;
     bound.until(&[("a", "1")]).await;
     bound.until_closed().await;
-    let (bridge, texts) = (bound.session_as("bridge:secret").await, "/zoobridge/test/bindings/orders/texts");
+    let bridge = bound.session_as("bridge:secret").await;
+    let texts = "/zoobridge/test/bindings/orders/texts";
     let names = bridge.children(texts).await.unwrap().unwrap().0;
     let paths = names.iter().map(|name| format!("{texts}/{name}")).chain([texts.to_owned()]);
     bridge

@@ -118,7 +118,8 @@ async fn a_history_that_cannot_be_written_is_reported() {
     let bound = Bound::new("direction: to-zookeeper").await;
     bound.create(json!({"a": "1"})).await;
     bound.until(&[("a", "1")]).await;
-    let (bridge, texts) = (bound.session_as("bridge:secret").await, "/zoobridge/test/bindings/orders/texts");
+    let bridge = bound.session_as("bridge:secret").await;
+    let texts = "/zoobridge/test/bindings/orders/texts";
     set_acl(&bridge, texts, "auth::ra").await;
     bound.patch(json!({"a": "2"})).await;
     assert!(bound.event("Failing").await.contains("NoAuth"));
@@ -138,7 +139,8 @@ async fn the_maximum_number_of_keys_is_bound_and_more_have_one_event() {
     bound.set("first", "1").await;
     bound.until(&[("first", "1")]).await;
     let create = |(key, value): (String, String)| {
-        let (path, data) = (format!("{ROOT}/{key}"), Some(value.into()));
+        let path = format!("{ROOT}/{key}");
+        let data = Some(value.into());
         WriteOp::Create2(CreateRequest { path, data, acl: Acl::open(), mode: CreateMode::Persistent })
     };
     bound.eye.multi(numbered(9_999).into_iter().map(create).collect()).await.unwrap();

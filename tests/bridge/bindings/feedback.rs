@@ -29,7 +29,8 @@ async fn a_change_or_the_end_of_a_problem_has_an_event_but_a_restart_has_none() 
 #[tokio::test]
 async fn a_manifest_can_be_applied_after_a_write_and_after_a_deletion() {
     let mut bound = Bound::without_bridge("direction: both").await;
-    let (maps, labels) = (bound.maps(), json!({"team": "shop"}));
+    let maps = bound.maps();
+    let labels = json!({"team": "shop"});
     let annotations = json!({"meta.helm.sh/release-name": "app", "long": "x".repeat(5_000)});
     let metadata = json!({"name": "orders", "labels": labels, "annotations": annotations});
     let manifest = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a": "1"}});

@@ -24,7 +24,8 @@ async fn a_new_password_takes_over_all_znodes_and_the_old_one_loses_them() {
         until(&bound.eye, DIRECTORY, &["10.0.0.0:8080", &format!("10.0.0.{step}:8080")]).await;
         bound.kill().await;
     }
-    let (old, new) = (bound.session_as("bridge:secret").await, bound.session_as("bridge:new").await);
+    let old = bound.session_as("bridge:secret").await;
+    let new = bound.session_as("bridge:new").await;
     let mut paths = vec!["/zoobridge/test".to_owned(), DIRECTORY.to_owned(), ROOT.to_owned()];
     let mut checked = 0;
     while let Some(path) = paths.pop() {

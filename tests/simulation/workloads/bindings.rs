@@ -264,7 +264,8 @@ impl Workload for Bindings {
             return;
         }
         for binding in &mut self.0 {
-            (binding.contested, binding.is_damaged) = (KEYS.into(), true);
+            binding.contested = KEYS.into();
+            binding.is_damaged = true;
             let side = cluster.choose(BOTH).unwrap();
             let Some(from) =
                 binding.read(side, cluster).filter(|_| matches!(accident, Deleted | Recreated | KeysDeleted))

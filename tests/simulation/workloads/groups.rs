@@ -82,7 +82,8 @@ impl Groups {
             Status::Failed => Some(cluster.now + GRACE),
             Status::Gone => Some(cluster.now),
         };
-        (member.status, member.since) = (status, cluster.now);
+        member.status = status;
+        member.since = cluster.now;
         member.removable = member.removable.into_iter().chain(removable).min();
         cluster.note(&format!("{path} is {status:?}"));
         self.write(path, cluster);
@@ -90,7 +91,8 @@ impl Groups {
 
     /// Writes the Node or the Lease of a member.
     fn write(&mut self, path: &str, cluster: &mut Cluster) {
-        let ((directory, name), status) = (path.rsplit_once('/').unwrap(), self.members[path].status);
+        let (directory, name) = path.rsplit_once('/').unwrap();
+        let status = self.members[path].status;
         if directory == HOLDERS {
             if status == Status::Alive {
                 self.renewed = cluster.now;
@@ -134,7 +136,8 @@ impl Groups {
             let status = if cluster.one_in(2) { Status::Failed } else { Status::Gone };
             self.set(&path, status, cluster);
         } else if holder.status != Status::Failed || cluster.one_in(3) {
-            (holder.status, holder.since) = (Status::Gone, cluster.now);
+            holder.status = Status::Gone;
+            holder.since = cluster.now;
             self.join(HOLDERS, cluster);
         }
     }
@@ -226,7 +229,8 @@ impl Workload for Groups {
 
     fn converged(&self, cluster: &Cluster) -> Checked {
         for (path, Member { status, since, .. }) in &self.members {
-            let (znode, is_node) = (cluster.tree.get(path), path.starts_with(NODES));
+            let znode = cluster.tree.get(path);
+            let is_node = path.starts_with(NODES);
             let is_late = |delay: Duration| cluster.is_overdue(*since, delay + PROMPT);
             let first_renewal = if is_node || cluster.skew_ms == 0 { Duration::ZERO } else { HEARTBEAT };
             let is_wrong = match (status, znode) {

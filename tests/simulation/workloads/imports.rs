@@ -161,8 +161,8 @@ impl Imports {
 
     fn start(&mut self, service: &'static str, lifetime: Duration, cluster: &mut Cluster) {
         // All hosts have three digits, so that addresses sort by age.
-        let (network, number) =
-            (if service == NOT_ALLOWED { "192.168" } else { "10.200" }, self.instances.len());
+        let network = if service == NOT_ALLOWED { "192.168" } else { "10.200" };
+        let number = self.instances.len();
         let address = format!("{network}.{}.{}", number / 100, 100 + number % 100);
         let root = if service == ELECTION { "/leaders" } else { "/legacy" };
         let instance =
@@ -298,7 +298,8 @@ impl Workload for Imports {
     }
 
     fn written(&mut self, write: &Write, cluster: &Cluster) -> Checked {
-        let (object, name) = (write.object(), write.name());
+        let object = write.object();
+        let name = write.name();
         let Some(by) = write.by.filter(|_| object["metadata"]["namespace"] == "legacy") else {
             return Ok(());
         };

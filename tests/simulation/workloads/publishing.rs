@@ -135,8 +135,8 @@ impl Publishing {
     fn write_slice(&self, service: &str, cluster: &mut Cluster) {
         let uid = |name: &str| cluster.kubernetes.get("Pod", name).map(|pod| pod["metadata"]["uid"].clone());
         let endpoint = |Pod { address, phase, .. }: &Pod| {
-            let (ready, terminating) =
-                (*phase == Phase::Ready && self.kubelets_report, *phase == Phase::Terminating);
+            let ready = *phase == Phase::Ready && self.kubelets_report;
+            let terminating = *phase == Phase::Terminating;
             let conditions =
                 json!({"ready": ready, "serving": ready || terminating, "terminating": terminating});
             let target = json!({"kind": "Pod", "namespace": "default", "name": address, "uid": uid(address)});
@@ -178,7 +178,8 @@ impl Publishing {
             if pod.phase != Phase::Terminating || service == DRAINING {
                 pod.since = cluster.now;
             }
-            (pod.phase, is_first) = (next, false);
+            pod.phase = next;
+            is_first = false;
             pod.was_ready |= next == Phase::Ready;
             cluster.note(&format!("{} of {service} is {next:?}", pod.address));
             if next == Phase::Gone {

@@ -73,7 +73,8 @@ impl World {
 
     /// Pauses a replica at the worst moment: right after it has taken over.
     pub(super) fn after_takeover(&mut self) {
-        let (now, leader) = (self.cluster.now, self.leadership.leader().unwrap_or(0));
+        let now = self.cluster.now;
+        let leader = self.leadership.leader().unwrap_or(0);
         let scripted =
             self.faults.active.iter().position(|(_, fault, _)| matches!(fault, Fault::PauseNextLeader));
         if let Some(index) = scripted {
@@ -130,7 +131,8 @@ impl World {
     }
 
     fn begin(&mut self, fault: Fault, replica: usize, duration: Duration) {
-        let (cluster, all) = (&mut self.cluster, 0..self.processes.len());
+        let cluster = &mut self.cluster;
+        let all = 0..self.processes.len();
         let process = &mut self.processes[replica];
         self.faults.count += 1;
         cluster.note(&format!("FAULT {fault:?} at replica {replica}, for {duration:.1?}"));
@@ -139,7 +141,8 @@ impl World {
             Fault::Pause => process.is_paused = true,
             Fault::PauseNextLeader => {}
             Fault::Kill => {
-                (process.replica, process.paused) = (None, Duration::ZERO);
+                process.replica = None;
+                process.paused = Duration::ZERO;
                 process.absent_until = cluster.now + duration;
             }
             Fault::Stop => process.replica.iter().for_each(|it| it.ask_to_stop()),
@@ -164,7 +167,8 @@ impl World {
     }
 
     fn end(&mut self, fault: Fault, replica: usize) {
-        let (cluster, all) = (&mut self.cluster, 0..self.processes.len());
+        let cluster = &mut self.cluster;
+        let all = 0..self.processes.len();
         match fault {
             Fault::Partition(_) => cluster.zookeeper.set_link(replica, OPEN),
             Fault::Pause => self.processes[replica].is_paused = false,

@@ -111,8 +111,10 @@ impl BindingState {
         shared: &Arc<SharedState>,
         current: watch::Receiver<Option<Arc<Spec>>>,
     ) -> Self {
-        let (SharedState { binder, pool, .. }, binding) = (&**shared, &spec.binding);
-        let (events, metrics) = (binder.events.clone(), binder.metrics.bindings.clone());
+        let SharedState { binder, pool, .. } = &**shared;
+        let binding = &spec.binding;
+        let events = binder.events.clone();
+        let metrics = binder.metrics.bindings.clone();
         let mut reporter = BindingReporter::new(binding.clone(), pool.clone(), events, metrics);
         // `kubectl describe` finds Events by the uid, and a refused binding never reads its object.
         if let Some(request) = &spec.request {
@@ -299,7 +301,8 @@ impl BindingState {
         written: Written,
     ) -> Result<Option<(Subject, String)>, RoundError> {
         let Some(last) = &history.last else { return Ok(None) };
-        let (mut checkpoint, mut problem) = (last.checkpoint.clone(), None);
+        let mut checkpoint = last.checkpoint.clone();
+        let mut problem = None;
         if let Some((number, earlier)) = checkpoint.unreported.take() {
             let (recorded, written) = match number == last.number {
                 true => (Some(last.clone()), written),
@@ -323,7 +326,8 @@ impl BindingState {
         history: &mut History,
         session: &Session,
     ) -> Result<RoundOutcome, RoundError> {
-        let (there, metadata) = (sides.object.as_ref(), checkpoint.metadata.clone());
+        let there = sides.object.as_ref();
+        let metadata = checkpoint.metadata.clone();
         let Plan { znodes: writes, object, revision: Some(revision), texts, .. } = plan else {
             return Ok(RoundOutcome::Again);
         };
@@ -369,7 +373,8 @@ impl BindingState {
         {
             self.shared.pool.make_directory(&parent, self.shared.pool.shared_acl()).await?;
         }
-        let (number, revision) = (history.next(), Revision { by: self.shared.binder.by.clone(), ..revision });
+        let number = history.next();
+        let revision = Revision { by: self.shared.binder.by.clone(), ..revision };
         let unreported =
             revision.losses().next().map(|_| (number, Written::Unknown)).or(checkpoint.unreported);
         let checkpoint = Checkpoint { unreported, ..checkpoint };
@@ -426,7 +431,8 @@ impl BindingState {
                     .wrote(Wrote::Kubernetes, write.set.len() + write.remove.len()),
                 Err(KubernetesError::Changed) => (written, next) = (Written::No, changed()),
                 Err(KubernetesError::Refused(answer)) => {
-                    (written, next) = (Written::No, self.object_refused(answer, only_removes));
+                    written = Written::No;
+                    next = self.object_refused(answer, only_removes);
                 }
                 // In the next round the mark shows whether the write took effect.
                 Err(error) => {
@@ -488,6 +494,7 @@ impl BindingState {
 
 fn log(number: u64, revision: &Revision) {
     let of = |side| revision.changes.iter().filter(|change| change.from == Some(side)).count();
-    let (to_zookeeper, to_kubernetes) = (of(Side::Kubernetes), of(Side::Zookeeper));
+    let to_zookeeper = of(Side::Kubernetes);
+    let to_kubernetes = of(Side::Zookeeper);
     tracing::info!(revision = number, to_zookeeper, to_kubernetes, "writing changes");
 }

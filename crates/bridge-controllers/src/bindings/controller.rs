@@ -190,7 +190,8 @@ impl Controller {
         pool: Pool,
         driver: &mut Driver<'_, Event>,
     ) -> Self {
-        let ((sender, receiver), (session, attached)) = (mpsc::channel(CHANGES), watch::channel(None));
+        let (sender, receiver) = mpsc::channel(CHANGES);
+        let (session, attached) = watch::channel(None);
         let slots = Slots::default();
         let holds = Holds::new(HoldKind::Binding, &pool, &binder.events);
         let znodes = watch_znodes(binder.ensemble.clone(), place.is_some(), slots.paths(), session, sender);

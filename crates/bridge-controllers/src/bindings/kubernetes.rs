@@ -135,7 +135,8 @@ pub(super) async fn write(
     mark: Option<&str>,
     dry_run: bool,
 ) -> Result<(), KubernetesError> {
-    let (name, body) = (binding.object_name(), body(binding, there, write, mark));
+    let name = binding.object_name();
+    let body = body(binding, there, write, mark);
     let field_manager = Some(FIELD_MANAGER.to_owned());
     let patch = PatchParams { field_manager: field_manager.clone(), dry_run, ..PatchParams::default() };
     let writing = async {
@@ -225,7 +226,8 @@ pub(super) fn body(
     write: &ObjectWrite,
     mark: Option<&str>,
 ) -> Value {
-    let (mut data, mut binary_data) = (Map::new(), Map::new());
+    let mut data = Map::new();
+    let mut binary_data = Map::new();
     let is_binary =
         |key: &String| binding.is_secret() || there.is_some_and(|there| there.binary.contains(key));
     let is_there = |key: &String| there.is_some_and(|there| there.values.contains_key(key));

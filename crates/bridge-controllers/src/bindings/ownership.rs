@@ -54,7 +54,8 @@ pub(super) fn mark_annotation() -> String {
 
 /// The shortest labels and annotations that fit into [`MAX_BYTES`]. Helm's come first.
 fn metadata(object: &ObjectMeta) -> Metadata {
-    let (mut kept, mark) = (Metadata::default(), mark_annotation());
+    let mut kept = Metadata::default();
+    let mark = mark_annotation();
     let labels = object.labels.iter().flatten().map(|entry| (true, entry));
     let annotations = object.annotations.iter().flatten();
     let annotations = annotations.filter(|(name, _)| **name != mark && !PRUNED.contains(&name.as_str()));

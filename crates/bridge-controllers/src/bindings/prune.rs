@@ -64,7 +64,9 @@ pub(super) async fn prune(
         Ok::<_, RequestError>((digest, bytes))
     });
     let sizes: BTreeMap<_, _> = futures::stream::iter(sizes).buffer_unordered(READS).try_collect().await?;
-    let (mut kept, mut used, mut bytes) = (BTreeSet::new(), BTreeSet::new(), 0);
+    let mut kept = BTreeSet::new();
+    let mut used = BTreeSet::new();
+    let mut bytes = 0;
     for &number in required.iter().chain(&optional) {
         let recorded = match history.revision(session, number).await {
             Ok(Some(recorded)) => recorded,

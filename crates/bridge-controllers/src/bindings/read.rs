@@ -76,7 +76,8 @@ pub(super) async fn read(
     readers: Option<&Readers>,
     max_bytes: usize,
 ) -> Result<Option<Tree>, ReadError> {
-    let (binding, root) = (&spec.binding, &spec.binding.path);
+    let binding = &spec.binding;
+    let root = &spec.binding.path;
     session.sync(root.as_str()).await?;
     let Some(stat) = session.exists(root.as_str()).await? else { return Ok(None) };
     let limit = if spec.keys.is_all() { MAX_KEYS } else { MAX_SHARED };
@@ -85,16 +86,20 @@ pub(super) async fn read(
         blocking(|| names.retain(|name| spec.keys.has(name)));
     }
     read_acl(session, binding, root.as_str()).await?;
-    let (mut znodes, mut exposed) = (BTreeMap::new(), BTreeMap::new());
-    let (mut count, mut bytes, mut path_bytes) =
-        (names.len(), 0, names.iter().map(String::len).sum::<usize>());
+    let mut znodes = BTreeMap::new();
+    let mut exposed = BTreeMap::new();
+    let mut count = names.len();
+    let mut bytes = 0;
+    let mut path_bytes = names.iter().map(String::len).sum::<usize>();
     let mut czxids = BTreeMap::new();
-    let (mut level, mut depth) = (names, 1);
+    let mut level = names;
+    let mut depth = 1;
     while !level.is_empty() {
         let descends = spec.depth().is_none_or(|max_depth| depth < max_depth);
         let reads = level.into_iter().map(|path| read_one(session, binding, path, descends));
         let mut reads = futures::stream::iter(reads).buffer_unordered(READS);
-        (level, depth) = (Vec::new(), depth + 1);
+        level = Vec::new();
+        depth = depth + 1;
         while let Some(found) = reads.try_next().await? {
             let Some(Found { path, znode, czxid, children, acl }) = found else { continue };
             count += children.len();

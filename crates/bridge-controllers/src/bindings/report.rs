@@ -138,7 +138,8 @@ impl BindingReporter {
     /// writer of the object.
     pub(super) fn undone(&self, number: u64, undoing: &[Change], manager: Option<&str>) {
         let Some(Change { key, from, .. }) = undoing.first() else { return };
-        let (object, path) = (self.binding.object(), &self.binding.path);
+        let object = self.binding.object();
+        let path = &self.binding.path;
         let what = match from {
             Some(Side::Kubernetes) => {
                 let manager = manager.map(|name| format!(" by field manager {name}")).unwrap_or_default();

@@ -117,7 +117,8 @@ impl History {
             let unreported = revision.losses().next().filter(|_| open).map(|_| (number, Written::Unknown));
             Checkpoint { unreported, ..Checkpoint::default() }
         });
-        let (time_ms, czxid) = (stat.ctime, stat.czxid.0);
+        let time_ms = stat.ctime;
+        let czxid = stat.czxid.0;
         Ok(Some(Recorded { number, is_open: open, time_ms, revision, text, czxid, checkpoint }))
     }
 
@@ -177,7 +178,8 @@ impl History {
         let mut texts = texts.into_iter().map(|(digest, text)| (self.text_path(digest), text)).peekable();
         let size = |(path, text): &(String, Bytes)| OPERATION + path.len() + text.len();
         while texts.peek().is_some() {
-            let (mut batch, mut bytes) = (Vec::new(), 0);
+            let mut batch = Vec::new();
+            let mut bytes = 0;
             while let Some(next) = texts.next_if(|next| bytes == 0 || bytes + size(next) <= BATCH_BYTES) {
                 bytes += size(&next);
                 batch.push(create(next.0, next.1, &acl));
@@ -185,8 +187,8 @@ impl History {
             growth.bytes += bytes;
             pool.commit(batch).await?;
         }
-        let (number, is_open) =
-            (self.next(), revision.writes_kubernetes() || revision.losses().next().is_some());
+        let number = self.next();
+        let is_open = revision.writes_kubernetes() || revision.losses().next().is_some();
         let op = create(self.path(number), entry(text, is_open, &checkpoint), &acl);
         // The next read fills in the time and the czxid.
         Ok((op, Recorded { number, is_open, time_ms: 0, revision, text, czxid: 0, checkpoint }))
@@ -216,7 +218,8 @@ impl History {
         if (is_open, &checkpoint) != (last.is_open, &last.checkpoint) {
             let data = Some(entry(last.text, is_open, &checkpoint));
             pool.commit(vec![WriteOp::SetData(SetDataRequest { path, data, version: -1 })]).await?;
-            (last.is_open, last.checkpoint) = (is_open, checkpoint);
+            last.is_open = is_open;
+            last.checkpoint = checkpoint;
         }
         Ok(())
     }

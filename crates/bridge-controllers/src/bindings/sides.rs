@@ -301,7 +301,8 @@ impl Sides {
         if binding.direction == Direction::ToKubernetes {
             return self.restore_znodes(session, agreed.clone(), wanted, shared).await;
         }
-        let (deleted, there) = (self.deleted_znodes(agreed, &wanted), self.kubernetes());
+        let deleted = self.deleted_znodes(agreed, &wanted);
+        let there = self.kubernetes();
         let remove = agreed.keys().filter(|key| there.contains_key(*key) && !wanted.contains_key(*key));
         let remove: BTreeSet<_> = remove.cloned().collect();
         wanted.retain(|key, value| there.get(key) != Some(value));
@@ -335,9 +336,10 @@ impl Sides {
         let Sides { spec, terms, mut znodes, .. } = self;
         let binding =
             Binding { direction: Direction::ToZookeeper, wins: Some(Wins::Kubernetes), ..terms.binding };
-        let (terms, object) =
-            (Terms { binding, policy: Policy::Sync, ..terms }, Object { values, ..Object::default() });
-        let (binding, acl) = (&terms.binding, znodes::acl(&terms.binding, shared));
+        let terms = Terms { binding, policy: Policy::Sync, ..terms };
+        let object = Object { values, ..Object::default() };
+        let binding = &terms.binding;
+        let acl = znodes::acl(&terms.binding, shared);
         for _ in 0..MAX_TRANSACTIONS {
             let plan = spec.plan(&terms, &agreed, &object, znodes.as_ref());
             let Some(revision) = plan.revision else { return Ok(()) };

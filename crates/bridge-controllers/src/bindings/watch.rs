@@ -52,7 +52,8 @@ async fn follow(
     attached: &watch::Sender<Option<Arc<Session>>>,
     sender: &mpsc::Sender<Event>,
 ) -> Result<Infallible, WatchError> {
-    let (mut watch, mut watched) = (watcher.connect().await?, BTreeSet::new());
+    let mut watch = watcher.connect().await?;
+    let mut watched = BTreeSet::new();
     update_watches(&watch.session, &mut watched, paths).await?;
     attached.send_replace(Some(Arc::clone(&watch.session)));
     let _ = sender.send(Event::Connected).await;
@@ -101,7 +102,8 @@ async fn update_watches(
 /// Yields the name of a binding whenever its object may have changed. Each watch logs in the span of its binding.
 pub(super) fn watch_objects(client: &Client, bindings: &[Binding]) -> impl Stream<Item = String> + use<> {
     select_all(bindings.iter().map(|binding| {
-        let (name, span) = (binding.name.clone(), tracing::info_span!("binding", name = %binding.name));
+        let span = tracing::info_span!("binding", name = %binding.name);
+        let name = binding.name.clone();
         let mut changes = changes(client, binding).map(move |()| name.clone());
         poll_fn(move |context| span.in_scope(|| changes.poll_next_unpin(context)))
     }))
@@ -122,7 +124,8 @@ fn versions<K>(api: Api<K>, one: watcher::Config) -> BoxStream<'static, ()>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    let (mut seen, mut listed) = (None, None);
+    let mut seen = None;
+    let mut listed = None;
     let version = |object: K| Some((object.meta().uid.clone(), object.meta().resource_version.clone()));
     let changes = watch_with_relists(api, one, RELIST_INTERVAL).filter_map(move |event| {
         let now = match event {

@@ -150,7 +150,8 @@ impl World {
                     let data = if import.format == Format::Dubbo { "" } else { &data };
                     (name.clone(), Leaf::read(import, service, &name, &stat, data.as_bytes()))
                 });
-                let (service, overrides) = (service.clone(), Overrides::default());
+                let service = service.clone();
+                let overrides = Overrides::default();
                 Some((place.directory, Directory { service, leaves: leaves.collect(), overrides }))
             };
             let directories = self.registered.iter().filter_map(read).collect();
@@ -493,7 +494,8 @@ fn a_service_of_release_0_1_keeps_following_providers_with_a_default_version_or_
         ("version=1", "version=1&default.group=g", "a.B:1", "a.B:1:g"),
     ] {
         for is_of_0_1 in [true, false] {
-            let (old, new) = (service_name(old), service_name(new));
+            let old = service_name(old);
+            let new = service_name(new);
             let mut world = World::new(json!({"format": "dubbo"}));
             world.set("a.B", &[&provider("10.0.0.1", formerly)]);
             if is_of_0_1 {

@@ -102,7 +102,8 @@ impl Importer {
         pool: watch::Receiver<Option<Pool>>,
         stop: CancellationToken,
     ) -> Result<(), ImportError> {
-        let (mut controller, mut driver) = (Controller::new(self), Driver::new());
+        let mut controller = Controller::new(self);
+        let mut driver = Driver::new();
         driver.spawn(leading(pool).map(Event::Leading));
         if controller.is_active {
             controller.list(&mut driver);
@@ -315,7 +316,8 @@ impl Controller {
         let Importer { importing, client, .. } = &self.importer;
         match timer {
             Timer::Leftovers => {
-                let (client, owner) = (client.clone(), importing.owner.clone());
+                let client = client.clone();
+                let owner = importing.owner.clone();
                 driver.spawn(async move { Event::Leftovers(Imported::find(&client, &owner).await) });
             }
             Timer::Relist => {

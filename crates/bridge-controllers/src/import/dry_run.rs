@@ -222,12 +222,14 @@ impl ImportDryRun {
                     import.ports = released.ports;
                 }
                 Some(ServiceThere::Ours(ours) | ServiceThere::Elsewhere(ours)) => {
-                    (import.import, import.source, import.ports) =
-                        (Some(ours.import), ours.source, ours.ports);
+                    import.import = Some(ours.import);
+                    import.source = ours.source;
+                    import.ports = ours.ports;
                 }
                 Some(ServiceThere::Foreign(_)) | None => {
                     if let Some((name, source)) = self.planner.claimed(key) {
-                        (import.import, import.source) = (Some(name), Some(source));
+                        import.import = Some(name);
+                        import.source = Some(source);
                     }
                 }
             }

@@ -210,7 +210,8 @@ mod tests {
             feed(&mut cluster, Observation::Service(event));
             ["10.96.0.1", "10.96.0.2", "fd00::1"].map(|ip| cluster.is_virtual(ip.parse().unwrap()))
         };
-        let (a, b) = (service("a", json!(["10.96.0.1", "fd00::1"])), service("b", json!(["10.96.0.2"])));
+        let a = service("a", json!(["10.96.0.1", "fd00::1"]));
+        let b = service("b", json!(["10.96.0.2"]));
         assert_eq!(observe(watcher::Event::Apply(a.clone())), [true, false, true]);
         assert_eq!(observe(watcher::Event::Apply(service("headless", json!(["None"])))), [true, false, true]);
         assert_eq!(observe(watcher::Event::Apply(b.clone())), [true, true, true]);

@@ -192,15 +192,19 @@ impl World {
     }
 
     fn notify(&mut self, import: usize) {
-        let (before, now) = (&self.notified[import], &self.registered[import]);
-        let (mut directories, mut leaves) = (BTreeMap::new(), BTreeMap::new());
+        let before = &self.notified[import];
+        let now = &self.registered[import];
+        let mut directories = BTreeMap::new();
+        let mut leaves = BTreeMap::new();
         for name in NAMES {
-            let (old, new) = (before.get(name), now.get(name));
+            let old = before.get(name);
+            let new = now.get(name);
             let path = self.path(import, name);
             if old.is_some() != new.is_some() {
                 directories.insert(path.clone(), new.map(|_| name.to_owned()));
             }
-            let (old, new) = (old.cloned().unwrap_or_default(), new.cloned().unwrap_or_default());
+            let old = old.cloned().unwrap_or_default();
+            let new = new.cloned().unwrap_or_default();
             for leaf in old.keys().chain(new.keys()).filter(|leaf| old.get(*leaf) != new.get(*leaf)) {
                 leaves.insert(path.child(leaf).unwrap(), new.get(leaf).cloned());
             }
@@ -265,7 +269,8 @@ impl World {
     fn write(&mut self, fault: Fault) -> bool {
         self.planner.advance_to(self.now);
         let Some((key, changes)) = self.planner.next_write() else { return false };
-        let (mut answers, mut failed) = (Vec::new(), None);
+        let mut answers = Vec::new();
+        let mut failed = None;
         for change in &changes {
             match fault {
                 Fault::None => match self.execute(&key, change) {
@@ -461,7 +466,9 @@ impl World {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let (import, name, host) = (0..2usize, 0..NAMES.len(), 1..5u8);
+    let import = 0..2usize;
+    let name = 0..NAMES.len();
+    let host = 1..5u8;
     let fault = prop_oneof![
         4 => Just(Fault::None), 1 => Just(Fault::Refused), 1 => Just(Fault::NoAnswer), 1 => Just(Fault::Late)
     ];

@@ -96,7 +96,8 @@ pub(super) async fn read_all(
         Ok(None) | Err(RequestError::Refused(ErrorCode::NoAuth)) => return Ok(None),
         Err(error) => return Err(error),
     };
-    let (mut directories, mut unreadable) = (BTreeMap::new(), BTreeSet::new());
+    let mut directories = BTreeMap::new();
+    let mut unreadable = BTreeSet::new();
     let mut next: Vec<Place> = children.iter().filter_map(|child| import.child(child)).collect();
     while !next.is_empty() {
         let reads: Vec<_> =
@@ -112,7 +113,8 @@ pub(super) async fn read_all(
                 }
                 There::Nothing => {}
                 There::Hidden => {
-                    let (import, path) = (&import.name, place.directory);
+                    let import = &import.name;
+                    let path = place.directory;
                     tracing::warn!(import, %path, "the bridge may not read this directory; Services imported from it are left unchanged");
                     unreadable.insert(path);
                 }

@@ -170,7 +170,8 @@ impl DnsClient {
                 self.query(name.clone(), RecordType::AAAA, deadline)
             );
             let mut answers = Answers::default();
-            (answers.lookup.knows_ipv4, answers.lookup.knows_ipv6) = (ipv4.is_ok(), ipv6.is_ok());
+            answers.lookup.knows_ipv4 = ipv4.is_ok();
+            answers.lookup.knows_ipv6 = ipv6.is_ok();
             for answer in [ipv4, ipv6] {
                 match answer {
                     Ok(records) => {
@@ -242,14 +243,16 @@ mod tests {
 
     /// A name server. Names that begin with `s` have a TTL of a second, and others one of 200.
     async fn serve(socket: UdpSocket, zone: Zone) {
-        let (mut buffer, mut counts) = ([0; 512], BTreeMap::<(String, bool), u8>::new());
+        let mut buffer = [0; 512];
+        let mut counts = BTreeMap::<(String, bool), u8>::new();
         while let Ok((_, from)) = socket.recv_from(&mut buffer).await {
             let end = 12 + buffer[12..].iter().position(|byte| *byte == 0).unwrap() + 5;
             let mut answer = buffer[..end].to_vec();
             answer[2..12].copy_from_slice(&[0x85, 0x80, 0, 1, 0, 0, 0, 0, 0, 0]);
             let name =
                 buffer[13..end - 5].iter().map(|&byte| if byte < b' ' { '.' } else { char::from(byte) });
-            let (name, kind): (String, _) = (name.collect(), buffer[end - 3]);
+            let name: String = name.collect();
+            let kind = buffer[end - 3];
             let count = counts.entry((name.clone(), kind == 1)).or_default();
             *count = count.saturating_add(1);
             match zone(&name, kind == 1, *count) {
@@ -295,7 +298,8 @@ mod tests {
         let client = DnsClient::with(config, ResolverOpts::default()).into();
         let mut resolver = Resolver { client, ..Resolver::default() };
         resolver.set_names(wanted.iter().map(|(name, _)| HostName::new(name).unwrap()).collect());
-        let (mut answers, mut now) = (BTreeMap::<String, Vec<String>>::new(), Duration::ZERO);
+        let mut answers = BTreeMap::<String, Vec<String>>::new();
+        let mut now = Duration::ZERO;
         while wanted.iter().any(|(name, count)| answers.get(*name).map_or(0, Vec::len) < *count) {
             let Some(lookup) = resolver.next(now) else {
                 now = resolver.deadline().unwrap();

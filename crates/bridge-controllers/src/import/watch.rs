@@ -182,7 +182,8 @@ impl Reader<'_> {
                 self.rootless.remove(&index);
                 found.push((index, finding));
             } else if self.rootless.insert(index) {
-                let (import, root) = (&import.name, &import.root);
+                let root = &import.root;
+                let import = &import.name;
                 tracing::warn!(import, %root, "the import's root does not exist; imported Services are left unchanged until it does");
             }
         }

@@ -53,7 +53,8 @@ pub(super) async fn write(
     changes: Vec<Change>,
     note: Option<Note>,
 ) -> WriteOutcome {
-    let (mut answers, mut failed) = (Vec::new(), None);
+    let mut answers = Vec::new();
+    let mut failed = None;
     for change in &changes {
         // The fence does not protect Kubernetes, so first make sure that we lead. Each write also names the
         // version that it replaces.

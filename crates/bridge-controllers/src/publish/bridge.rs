@@ -168,9 +168,11 @@ impl Bridge {
         relist(&mut driver, &observe);
         let mut standby =
             Standby::new(observe, extra, sources.clone(), pool.leadership.clone(), instruments.clone());
-        let (ensemble, audit_interval) = (pool.config.ensemble.clone(), audit.every);
+        let ensemble = pool.config.ensemble.clone();
+        let audit_interval = audit.every;
         let (stage, stages) = watch::channel(Stage::default());
-        let (metrics, stop_election) = (instruments.sessions.clone(), stop.clone());
+        let metrics = instruments.sessions.clone();
+        let stop_election = stop.clone();
         let election = async move { Pool::take_over(pool, metrics, &stage, stop_election).await };
         driver.watch("stage", changes(stages).map(Event::Stage));
         driver.watch("pool", once(election).map(Event::Started));
@@ -186,7 +188,8 @@ impl Bridge {
         // Detaches the sessions, however this function ends.
         let _detach = pool.drop_guard();
         started.send_replace(Some(pool.clone()));
-        let (current, began_ms) = (rules.borrow_and_update().of(&instruments.ensemble), now_ms());
+        let current = rules.borrow_and_update().of(&instruments.ensemble);
+        let began_ms = now_ms();
         let records = pool.state().records();
         let guard = Guard::new(current.hold_for(), began_ms, &records, pool.holds().all());
         let exports = Exports::new(sources.clone(), &records, REPORT_AFTER);

@@ -131,7 +131,8 @@ impl World {
     /// The leaves in a directory, by their address.
     fn leaves(&self, directory: &str) -> BTreeMap<String, ZnodePath> {
         let paths = self.tree.ephemerals().into_iter().flat_map(|(_, paths)| paths).map(|path| path.expand());
-        let (paths, roots) = (paths.filter(|path| path.as_str().starts_with(directory)), roots());
+        let paths = paths.filter(|path| path.as_str().starts_with(directory));
+        let roots = roots();
         paths.map(|path| (roots.endpoint_of(&path).unwrap().1.to_string(), path)).collect()
     }
 

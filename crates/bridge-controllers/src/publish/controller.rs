@@ -376,7 +376,8 @@ impl<O> Leader<O> {
         let Some(mut change) = change else {
             return self.reporter.planned(&owner, true, &mut self.planner, &self.store);
         };
-        let (changes, roots) = (&change.changes, &self.planner.roots);
+        let changes = &change.changes;
+        let roots = &self.planner.roots;
         let lost = std::mem::take(&mut change.lost);
         let notes = self.pool.keeps_records().then(|| {
             let service = owner.service().and_then(|key| self.store.service(key));
@@ -392,7 +393,8 @@ impl<O> Leader<O> {
             deletes = changes.gone.len() + changes.replaced.len(), "writing"
         );
         self.writes.insert(owner.clone(), received);
-        let (pool, timer) = (self.pool.clone(), self.instruments.apply.write_seconds.start_timer());
+        let pool = self.pool.clone();
+        let timer = self.instruments.apply.write_seconds.start_timer();
         driver.spawn(async move {
             let outcome = write(pool, change, notes).await;
             timer.observe_duration();

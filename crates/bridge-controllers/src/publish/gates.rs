@@ -72,7 +72,8 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_sec
 
 impl Gates {
     pub(super) fn new(client: Client, ensemble: EnsembleName, registered: Registered) -> Self {
-        let (written, retries) = (HashMap::new(), Deadlines::default());
+        let written = HashMap::new();
+        let retries = Deadlines::default();
         Gates { client, ensemble, registered, written, in_flight: 0, retries, failures: 0, refused: None }
     }
 
@@ -101,7 +102,8 @@ impl Gates {
                 continue;
             };
             self.written.insert(id, condition.clone());
-            let (client, pod) = (self.client.clone(), GatedPod::clone(pod));
+            let client = self.client.clone();
+            let pod = GatedPod::clone(pod);
             let delay = BACKOFF.delay(self.failures.saturating_add(1));
             self.in_flight += 1;
             writes.push(async move {

@@ -304,7 +304,8 @@ impl Guard {
         (rules, previous): (&Rules, Option<&Rules>),
         now: Duration,
     ) -> Resolution {
-        let (overlay, last_good) = (&Overlay::None, &self.last_good(&service.key));
+        let overlay = &Overlay::None;
+        let last_good = &self.last_good(&service.key);
         let partition =
             exports.partition(store, (service, slices), (rules, Source::of(service, rules, last_good)), now);
         let resolver =

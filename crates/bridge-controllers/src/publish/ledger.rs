@@ -423,7 +423,8 @@ impl Ledger {
         }
         for path in orphaned {
             let Some(leaf) = self.leaves.get(&path) else { continue };
-            let (holder, writing) = (leaf.holder.as_deref().cloned(), leaf.writing);
+            let holder = leaf.holder.as_deref().cloned();
+            let writing = leaf.writing;
             if !writing {
                 self.settle(&path);
             }
@@ -452,7 +453,8 @@ impl Ledger {
         // The leaves are sorted too, so one pass finds all differences.
         let mut unmatched: BTreeMap<_, _> =
             lists.iter().map(|(session, paths)| (*session, &paths[..])).collect();
-        let (mut missing, mut unknown) = (Vec::new(), Vec::new());
+        let mut missing = Vec::new();
+        let mut unknown = Vec::new();
         for (path, leaf) in &self.leaves {
             let Cached::Ours(Owned { session, .. }) = leaf.there else { continue };
             let Some(rest) = unmatched.get_mut(&session) else { continue };

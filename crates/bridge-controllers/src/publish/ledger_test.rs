@@ -405,7 +405,8 @@ fn a_policy_without_deletes_keeps_unwanted_leaves() {
 /// If another writer changes a shared znode's data, it is rewritten. A directory's data does not matter.
 #[test]
 fn a_changed_shared_znode_is_rewritten() {
-    let (list, directory) = (ZnodePath::new("/list").unwrap(), ZnodePath::new("/services/orders").unwrap());
+    let list = ZnodePath::new("/list").unwrap();
+    let directory = ZnodePath::new("/services/orders").unwrap();
     let holds = Holds::Item { item: "orders".to_owned(), leaves: directory.clone() };
     let item = SharedZnode { path: list.clone(), holds };
     let mut wanted = desired(&[1]);
@@ -492,7 +493,8 @@ fn providers_of_a_service_share_their_url_in_every_state() {
     let missing = stored(&ledger);
     let change = ledger.plan(&key("a"), providers(&wanted)).unwrap();
     carried_out(&mut ledger, &change);
-    let (published, whole) = (stored(&ledger), wanted.len() * provider(1, 1).as_str().len());
+    let published = stored(&ledger);
+    let whole = wanted.len() * provider(1, 1).as_str().len();
     assert!(missing.min(published) > 0 && missing.max(published) < whole / 4, "{missing}, {published}");
     assert_eq!(ledger.plan(&key("b"), providers(&wanted)), None);
     assert_eq!((ledger.waiting.len(), stored(&ledger)), (100, published));

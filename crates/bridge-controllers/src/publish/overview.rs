@@ -116,7 +116,9 @@ impl Instruments {
 impl LeaderView<'_> {
     /// Everything but the Services' details, the number of those without endpoints, and those whose details to query.
     fn overview(&self, sought: &str) -> (Overview, usize, Vec<ServiceKey>) {
-        let (mut refusals, mut found, mut without_endpoints) = (BTreeMap::new(), 0, 0);
+        let mut refusals = BTreeMap::new();
+        let mut found = 0;
+        let mut without_endpoints = 0;
         let mut by_trouble: [Vec<&ServiceKey>; 4] = Default::default();
         for state in self.planner.ledger.service_states() {
             let reasons: BTreeSet<_> = state.refusals.iter().map(|refusal| refusal.event_reason()).collect();
@@ -175,7 +177,9 @@ impl LeaderView<'_> {
             |path: &&ZnodePath| directory.as_ref().is_some_and(|directory| path.is_below(directory));
         let host = |path: &ZnodePath| Some(self.planner.roots.endpoint_of(path)?.1);
         let published: BTreeSet<_> = leaves.iter().filter(is_here).filter_map(host).collect();
-        let (mut ready, mut self_registered, mut because) = (0, 0, BTreeSet::new());
+        let mut ready = 0;
+        let mut self_registered = 0;
+        let mut because = BTreeSet::new();
         for (host, fate) in endpoints {
             self_registered += usize::from(matches!(fate, Fate::Theirs(_)));
             // An address of the Service itself is in no slice, and always ready.

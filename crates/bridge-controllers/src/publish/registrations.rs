@@ -68,7 +68,8 @@ async fn follow(
 ) -> Result<Infallible, WatchError> {
     // The receiver is dropped together with this future.
     let send = |event| async { drop(sender.send(event).await) };
-    let (session, mut event) = (watch.session.clone(), TreeEvent::Gap);
+    let session = watch.session.clone();
+    let mut event = TreeEvent::Gap;
     loop {
         if let TreeEvent::Changed(paths, _) = event {
             let paths: Vec<_> = paths.iter().filter_map(|path| ZnodePath::new(path).ok()).collect();

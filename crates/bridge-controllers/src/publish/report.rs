@@ -34,7 +34,8 @@ impl Reporter {
     pub(super) fn new(events: Events, pool: Pool, namespace: &str) -> Self {
         let name = std::env::var("POD_NAME").unwrap_or_else(|_| "zoobridge".to_owned());
         let holds = [HoldKind::Rules, HoldKind::Endpoints].map(|kind| Holds::new(kind, &pool, &events));
-        let (refused, failing) = (Problems::new(&events), Problems::new(&events));
+        let refused = Problems::new(&events);
+        let failing = Problems::new(&events);
         let own_pod = ServiceKey::new(namespace, &name);
         Reporter { events, pool, holds, own_pod, refused, failing, missing: BTreeSet::new() }
     }
@@ -86,7 +87,8 @@ impl Reporter {
 
     /// Warns about each new refusal of a group.
     fn group(&mut self, source: &MemberSource, before: &BTreeSet<Refusal>, now: &BTreeSet<Refusal>) {
-        let (members, warning) = (source.key(), |refusal| groups::warning(source, refusal));
+        let members = source.key();
+        let warning = |refusal| groups::warning(source, refusal);
         let new: Vec<_> = now.difference(before).map(warning).collect();
         new.iter().for_each(|Problem { reason, message, .. }| tracing::warn!(%members, reason, "{message}"));
         self.refused.set(Owner::Group(source.clone()), new, now.iter().map(warning).collect());

@@ -18,7 +18,8 @@ pub(super) fn warnings(service: &Service, refusals: Vec<&Refusal>) -> Vec<Proble
 }
 
 fn of_reason(service: &Service, refusals: &[&Refusal]) -> Vec<Problem> {
-    let (mut notes, mut by_directory) = (Vec::new(), BTreeMap::<ZnodePath, Vec<&Refusal>>::new());
+    let mut notes = Vec::new();
+    let mut by_directory = BTreeMap::<ZnodePath, Vec<&Refusal>>::new();
     for &refusal in refusals {
         match refusal.path().filter(|_| refusal.annotation().is_none()).and_then(ZnodePath::parent) {
             Some(directory) => by_directory.entry(directory).or_default().push(refusal),
@@ -27,7 +28,8 @@ fn of_reason(service: &Service, refusals: &[&Refusal]) -> Vec<Problem> {
     }
     notes.extend(by_directory.iter().map(|(directory, all)| (all[0], Some((directory, all.len() - 1)))));
     if notes.len() > MAX_PER_REASON {
-        let (first, more) = (refusals[0], refusals.len() - 1);
+        let first = refusals[0];
+        let more = refusals.len() - 1;
         let message = format!(
             "at least {more} more refusals have this reason (see `zoobridge explain`); the first: {first}"
         );

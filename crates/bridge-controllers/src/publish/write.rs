@@ -225,7 +225,8 @@ impl<S: Sessions> Writer<S> {
                 Some(session)
             }
             Err(error) => {
-                let (path, reason) = (path.clone(), error.to_string());
+                let path = path.clone();
+                let reason = error.to_string();
                 self.outcome.refusals.insert(Refusal::OverBudget { path, reason });
                 self.is_complete = false;
                 self.outcome.end = End::Again;
@@ -432,7 +433,8 @@ fn stop(error: &WriteError) -> Stop {
 
 /// Splits ops into multis.
 fn batches(ops: Vec<Placed>) -> Vec<Vec<Placed>> {
-    let (mut batches, mut bytes) = (vec![Vec::new()], 0);
+    let mut batches = vec![Vec::new()];
+    let mut bytes = 0;
     for placed in ops {
         let more = placed.op.bytes();
         let last = batches.last().map_or(0, Vec::len);

@@ -153,7 +153,8 @@ impl Events {
             Err(kube::Error::Api(status)) if status.code == 409 => {}
             created => return created.map(drop),
         }
-        let (name, params) = (event.name_any(), PatchParams::default());
+        let name = event.name_any();
+        let params = PatchParams::default();
         // The bridge has no permission to get Events. An empty patch returns one, and changes nothing.
         let series = api.patch(&name, &params, &Patch::Merge(json!({}))).await?.series;
         let count = series.map_or(1, |series| series.count).saturating_add(1);

@@ -56,7 +56,8 @@ impl Holds {
             reason: "DeletionsHeld",
             message: hold.note(),
         };
-        let (all, mut problems) = (Vec::from_iter(objects.into_iter().map(warning)), self.problems());
+        let all = Vec::from_iter(objects.into_iter().map(warning));
+        let mut problems = self.problems();
         // The Events of an inherited hold may be about to expire.
         let is_new = self.pool.holds().set(hold.clone()) || !problems.contains(&hold.subject);
         problems.set(hold.subject.clone(), if is_new { all.clone() } else { Vec::new() }, all);

@@ -59,7 +59,8 @@ impl<K: Ord> Problems<K> {
             return new.into_iter().for_each(|problem| self.events.warn(problem, || {}));
         }
         let subject = self.subjects.entry(key).or_insert_with(|| {
-            let ((all, receiver), failed) = (watch::channel(Vec::new()), Arc::default());
+            let (all, receiver) = watch::channel(Vec::new());
+            let failed = Arc::default();
             let task = keep_alive(self.events.clone(), receiver, Arc::clone(&failed)).in_current_span();
             Subject { all, failed, _task: AbortOnDropHandle::new(tokio::spawn(task)) }
         });
@@ -96,7 +97,8 @@ async fn keep_alive(events: Events, all: watch::Receiver<Vec<Problem>>, failed: 
         if failures > 0 {
             tokio::time::sleep(with_jitter(BACKOFF.delay(failures))).await;
         }
-        let (problems, mut is_written) = (all.borrow().clone(), true);
+        let problems = all.borrow().clone();
+        let mut is_written = true;
         for problem in &problems {
             if let Err(answer) = events.write(problem).await {
                 tracing::debug!("cannot write an Event, retrying: {answer}");

@@ -127,7 +127,8 @@ fn listed(exports: &[&Export]) -> Result<Annotations, String> {
         return Err("they have several Dubbo applications".to_owned());
     }
     let sets = sets(exports);
-    let (mut all, mut views) = (Annotations::new(), 0);
+    let mut all = Annotations::new();
+    let mut views = 0;
     for (format, set) in &sets {
         // The unnamed view has defaults for the others, so several names of one format each get a named view.
         let needs_view = sets.iter().filter(|(other, _)| other == format).count() > 1;
@@ -157,7 +158,8 @@ fn sets(exports: &[&Export]) -> Vec<(Format, Annotations)> {
 
 /// What rules must grant for an export. The error says why the bridge would refuse it from this source.
 fn claims(export: &Export, source: Source) -> Result<Grants, String> {
-    let (mut service, mut grants) = (Service::named(ServiceKey::new("namespace", "name")), Grants::default());
+    let mut service = Service::named(ServiceKey::new("namespace", "name"));
+    let mut grants = Grants::default();
     service.annotations = sets(&[export]).into_iter().flat_map(|(_, set)| set).collect();
     if source == Source::Registration {
         service.annotations.remove("dubbo3-application");

@@ -53,7 +53,8 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec
             by_host.entry(host).or_default().push((index, pod));
         }
     }
-    let (mut providers, mut skipped) = (BTreeMap::new(), BTreeMap::<_, BTreeSet<_>>::new());
+    let mut providers = BTreeMap::new();
+    let mut skipped = BTreeMap::<_, BTreeSet<_>>::new();
     for (&path, &(data, is_ephemeral)) in &live.znodes {
         let Some((root, service)) = roots.locate(path) else { continue };
         let metadata = roots.metadata_of(path, data);

@@ -39,7 +39,8 @@ impl Accident {
 
     /// Describes the accident and its effect.
     pub fn describe(self, Terms { binding, .. }: &Terms) -> String {
-        let (object, path) = (binding.object(), &binding.path);
+        let object = binding.object();
+        let path = &binding.path;
         let what = match self {
             Accident::ObjectRecreated => format!("the {object} was deleted or re-created"),
             Accident::ObjectRestored => format!("the {object} was restored from a backup"),

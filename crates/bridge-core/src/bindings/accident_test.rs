@@ -124,7 +124,8 @@ impl World {
             |(key, data): (&String, &Bytes)| (key.clone(), Znode { data: data.clone(), ..Znode::default() });
         let znodes: Option<Znodes> =
             self.zookeeper.path.as_ref().map(|(_, values)| values.iter().map(znode).collect());
-        let (number, object) = (self.zookeeper.history.len() as u64, self.object.as_ref());
+        let number = self.zookeeper.history.len() as u64;
+        let object = self.object.as_ref();
         let last = self.zookeeper.history.last().map(|Stored { revision, is_open, czxid, checkpoint }| {
             let written = if *is_open {
                 revision.written(&revision.new_mark("orders", number), object)
@@ -150,7 +151,8 @@ impl World {
             now_ms: self.now_ms,
         };
         let decision = reconcile(observed, &mut self.memory);
-        let (plan, checkpoint) = (&decision.plan, decision.checkpoint.clone());
+        let plan = &decision.plan;
+        let checkpoint = decision.checkpoint.clone();
         let Some(revision) = plan.revision.clone() else {
             self.zookeeper
                 .history
@@ -244,7 +246,8 @@ fn strike(world: &mut World, rng: &mut Rng, backup: &(Option<Object>, Zookeeper)
             // `kubectl replace` with a manifest, or with an old export.
             let old_mark = old_object.and_then(|it| it.mark).filter(|_| rng.bool());
             let object = world.object.as_mut()?;
-            (object.values, object.mark) = (old_values, old_mark.clone());
+            object.values = old_values;
+            object.mark = old_mark.clone();
             world.touch();
             return (old_mark != mark).then_some(Side::Zookeeper);
         }
@@ -260,7 +263,8 @@ fn strike(world: &mut World, rng: &mut Rng, backup: &(Option<Object>, Zookeeper)
                     mark?;
                 }
                 _ => {
-                    (world.object, world.zookeeper) = (old_object, old_zookeeper);
+                    world.object = old_object;
+                    world.zookeeper = old_zookeeper;
                     return None;
                 }
             }
@@ -289,7 +293,8 @@ fn simulate(seed: u64, reported: &mut BTreeSet<Accident>) {
     };
     for phase in 0..5 {
         for edit in 0..rng.usize(1..6) {
-            let (side, key) = (source(&mut rng), format!("k{}", rng.usize(0..7)));
+            let side = source(&mut rng);
+            let key = format!("k{}", rng.usize(0..7));
             match rng.u8(0..4) {
                 0 => world.delete(side, &key),
                 _ => world.set(side, &key, &format!("{phase}.{edit}")),
@@ -323,7 +328,8 @@ fn simulate(seed: u64, reported: &mut BTreeSet<Accident>) {
         }
         // Every remaining difference is reported, and an operator can resolve it.
         let decision = world.confirm();
-        let (from, is_missing) = (source(&mut rng), reasons(&decision) == ["Missing"]);
+        let from = source(&mut rng);
+        let is_missing = reasons(&decision) == ["Missing"];
         match (is_missing, from) {
             (true, Side::Kubernetes) => world.create_object(numbered(2)),
             (true, Side::Zookeeper) => world.create_path(numbered(2)),
@@ -337,7 +343,8 @@ fn simulate(seed: u64, reported: &mut BTreeSet<Accident>) {
             });
         }
         assert_eq!(reasons(&world.confirm()), [""; 0], "{context}");
-        let (of_source, of_target) = (world.values(from), world.values(other(from)));
+        let of_source = world.values(from);
+        let of_target = world.values(other(from));
         assert!(of_source.iter().all(|(key, value)| of_target.get(key) == Some(value)), "{context}");
         assert!(direction != Direction::Both || of_source == of_target, "{context}");
         // Both sides exist again before the next accident.
@@ -392,7 +399,8 @@ fn after_an_accident_missing_keys_are_copied_and_differing_keys_stay_regardless_
             world.settle();
             world.fail_over();
             assert_eq!((reasons(&world.settle()), &world.reported[..]), (vec!["Undecided"], &[accident][..]));
-            let (struck, intact) = (world.values(side), world.values(other(side)));
+            let struck = world.values(side);
+            let intact = world.values(other(side));
             assert_eq!(
                 [&struck["k0"], &struck["rule"], &intact["k0"], &intact["rule"]],
                 ["v0", "new", "raised", "new"]
@@ -649,7 +657,8 @@ fn the_bridge_stops_writing_a_key_that_another_writer_keeps_reverting() {
 
 #[test]
 fn a_change_that_undoes_the_other_sides_last_change_is_detected() {
-    let (k, z) = (Side::Kubernetes, Side::Zookeeper);
+    let k = Side::Kubernetes;
+    let z = Side::Zookeeper;
     let mut world = World::new(Direction::Both, Wins::Kubernetes, numbered(2));
     world.round(false);
     for (step, (side, key, value, undoes)) in [

@@ -88,9 +88,11 @@ pub(super) struct Debounce {
 
 impl Pending {
     pub(super) fn find(terms: &Terms, agreed: &Agreed, object: &Object, keys: &Keys<'_>) -> Pending {
-        let (binding, mut pending) = (&terms.binding, Pending::default());
+        let binding = &terms.binding;
+        let mut pending = Pending::default();
         for (key, was) in agreed.iter().filter(|(key, _)| keys.is_bindable(key)) {
-            let (value, znode) = (object.values.get(key), keys.values.get(key));
+            let value = object.values.get(key);
+            let znode = keys.values.get(key);
             if value.is_some() == znode.is_some() {
                 pending.gone += usize::from(value.is_none());
                 continue;
@@ -204,7 +206,8 @@ impl Held {
     /// The hold for these deletions. It never expires.
     pub fn hold(&self, binding: &Binding) -> Hold {
         let Held { keys, gone, of, side, fingerprint } = self;
-        let (name, count) = (&binding.name, keys + gone);
+        let name = &binding.name;
+        let count = keys + gone;
         let from = match side {
             Side::Zookeeper => binding.path.to_string(),
             Side::Kubernetes => format!("the {}", binding.object()),

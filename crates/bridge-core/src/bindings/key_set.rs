@@ -40,7 +40,8 @@ impl KeySet {
 
     fn meets(&self, other: &KeySet) -> bool {
         let meet = |ours: &[Pattern], theirs| ours.iter().any(|one| intersects_any(one, theirs));
-        let (ours, theirs) = ([&self.asked, &self.granted], [&other.asked, &other.granted]);
+        let ours = [&self.asked, &self.granted];
+        let theirs = [&other.asked, &other.granted];
         ours.into_iter().flatten().all(|ours| theirs.into_iter().flatten().all(|theirs| meet(ours, theirs)))
     }
 

@@ -94,9 +94,12 @@ mod tests {
         };
         // The agreed value, Kubernetes, ZooKeeper; then the result for the directions both, to ZooKeeper, to
         // Kubernetes.
-        let (k, z) = (take(Kubernetes, false), take(Zookeeper, false));
-        let (kk, zz) = (take(Kubernetes, true), take(Zookeeper, true));
-        let (same, foreign) = (Merged::Same, Merged::Foreign);
+        let k = take(Kubernetes, false);
+        let z = take(Zookeeper, false);
+        let kk = take(Kubernetes, true);
+        let zz = take(Zookeeper, true);
+        let same = Merged::Same;
+        let foreign = Merged::Foreign;
         for (state, both, to_zookeeper, to_kubernetes) in [
             ("-a-", k, k, foreign),
             ("--a", z, foreign, z),

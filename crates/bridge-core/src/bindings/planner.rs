@@ -95,7 +95,8 @@ pub(super) fn plan_within(
     limits: Limits<'_>,
 ) -> Plan {
     let binding = &terms.binding;
-    let (name, path) = (binding.object(), &binding.path);
+    let name = binding.object();
+    let path = &binding.path;
     let missing = match (object, znodes) {
         (None, _) if !binding.creates_object() => {
             Some(format!("there is no {name}; the znodes below {path} stay until you create it"))
@@ -292,8 +293,8 @@ impl<'a> Planner<'a> {
         if from.is_none() && now == was {
             return;
         }
-        let (lost, at) =
-            (other.map(|value| Lost { value }), znode.map(|(path, it)| (path.to_owned(), it.version)));
+        let lost = other.map(|value| Lost { value });
+        let at = znode.map(|(path, it)| (path.to_owned(), it.version));
         let change = Change { key: key.to_owned(), from, was, now, lost, znode: at };
         let added = if was.is_none() { KEY_BYTES + key.len() } else { 0 };
         let bytes = added + serde_json::to_vec(&change).map_or(0, |json| json.len() + 1);
@@ -312,7 +313,8 @@ impl<'a> Planner<'a> {
 
     /// Whether the limits keep a key from being copied. `now` is the value to copy.
     fn is_blocked(&mut self, compared: &Compared<'a>, now: Option<Digest>, replaces: bool) -> bool {
-        let (key, limits) = (compared.key, self.limits);
+        let key = compared.key;
+        let limits = self.limits;
         if compared.comes_from(Side::Zookeeper) {
             // A directory whose children were deleted looks like a new key with an empty value.
             let is_remnant =
@@ -356,7 +358,8 @@ impl<'a> Planner<'a> {
 
     /// Reports a key that differs since an accident.
     fn report_disputed(&mut self, &Compared { key, kubernetes, zookeeper, .. }: &Compared<'a>) {
-        let (Binding { name, path, .. }, kind) = (self.binding, self.binding.kind());
+        let Binding { name, path, .. } = self.binding;
+        let kind = self.binding.kind();
         if zookeeper.is_none() {
             let why = format!(
                 "the {kind} has it and {path} does not, since ZooKeeper was restored or wiped; create the znode, or \

@@ -94,7 +94,8 @@ impl Memory {
 
     /// Lets the next decision retry the refused writes.
     pub fn retry(&mut self) {
-        (self.refusals, self.are_removals_refused) = (Refusals::default(), false);
+        self.refusals = Refusals::default();
+        self.are_removals_refused = false;
     }
 }
 
@@ -182,7 +183,8 @@ impl Observed<'_> {
 /// Decides what to write, to hold and to store.
 pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     let Observed { terms, object, znodes, now_ms, .. } = observed;
-    let (accidents, agreed) = (observed.accidents(), observed.agreed());
+    let accidents = observed.accidents();
+    let agreed = observed.agreed();
     let stored = observed.last.map(|last| last.checkpoint.clone()).unwrap_or_default();
     if let Some(problem) = observed.invalid() {
         let plan = Plan { problems: [problem].into(), ..Plan::default() };

@@ -132,7 +132,8 @@ fn of_overlapping_bindings_the_file_and_then_the_oldest_runs() {
 
 #[test]
 fn a_binding_keeps_its_znodes_through_typos_and_a_replacement() {
-    let (live, other) = ("path=/open/live", "path=/open/other");
+    let live = "path=/open/live";
+    let other = "path=/open/other";
     let mut leader = Leader::new("[]");
     for (second, older, newer, expected) in [
         (0, other, Some(live), &["", ""][..]),

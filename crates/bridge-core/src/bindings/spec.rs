@@ -101,7 +101,8 @@ impl From<Entry> for Spec {
     fn from(entry: Entry) -> Spec {
         let Entry { name, ensemble, namespace, config_map, secret, hash_key_file, acl, path, .. } = entry;
         let form = if entry.form == Layout::Properties { Form::Properties } else { Form::Documents };
-        let (direction, wins) = (entry.direction, entry.wins);
+        let direction = entry.direction;
+        let wins = entry.wins;
         let binding = Binding {
             name,
             ensemble,
@@ -224,7 +225,8 @@ impl Spec {
     /// Whether some znode may be a key of both bindings.
     pub fn shares_znodes(&self, other: &Spec) -> bool {
         let reaches = |outer: &Spec, inner: &Spec| {
-            let (root, path) = (&outer.binding.path, &inner.binding.path);
+            let root = &outer.binding.path;
+            let path = &inner.binding.path;
             let child = path.as_str().get(root.as_str().len() + 1..).unwrap_or_default();
             path.is_below(root) && outer.depth().is_none() && outer.keys.has(child)
         };

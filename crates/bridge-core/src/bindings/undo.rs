@@ -21,7 +21,8 @@ const MAX_EDITS: usize = 64;
 
 /// Adds the changes of a revision to the edits, which are oldest first. Returns the changes that undo one.
 pub(super) fn record(edits: &mut Vec<RecentEdit>, revision: &Revision) -> Vec<Change> {
-    let (mut undoing, mut new) = (Vec::new(), Vec::new());
+    let mut undoing = Vec::new();
+    let mut new = Vec::new();
     for change @ Change { key, from, was, now, lost, .. } in &revision.changes {
         let last = edits.iter().position(|edit| edit.key == *key).map(|at| edits.remove(at));
         let Some(from) = *from else { continue };

@@ -84,7 +84,8 @@ impl Spec {
                 format!("{why}; add a pattern, or delete the key"),
             );
         }
-        let (path, granted) = (&self.binding.path, list(&self.keys.granted));
+        let path = &self.binding.path;
+        let granted = list(&self.keys.granted);
         let why = format!(
             "key {key}: the rules grant only {granted} in {path}; ask for a grant, or delete the key"
         );

@@ -133,7 +133,8 @@ impl Comparison {
         let addresses = desired.theirs.keys().filter_map(|path| roots.endpoint_of(path)?.1.ip()).collect();
         let ours = exports_at(&addresses, alone, roots);
         let exports = ours.values().flatten().map(|it| (it.format, it.name.clone(), it.port)).collect();
-        let (listed, mut others) = (Listed { addresses, exports }, BTreeSet::new());
+        let listed = Listed { addresses, exports };
+        let mut others = BTreeSet::new();
         if self.services.get(key) != Some(&listed) {
             others = self.forget(key);
             others.extend(listed.addresses.iter().flat_map(|ip| self.services_at(*ip)).cloned());
@@ -191,7 +192,8 @@ impl Comparison {
 
 /// The exports in the leaves at these addresses.
 fn exports_at(addresses: &BTreeSet<IpAddr>, plan: &Desired, roots: &Roots) -> BTreeMap<IpAddr, Vec<Export>> {
-    let (readable, mut all) = (RegistrationRoots::real(roots), BTreeMap::<_, Vec<_>>::new());
+    let readable = RegistrationRoots::real(roots);
+    let mut all = BTreeMap::<_, Vec<_>>::new();
     let contents = plan.companions.iter().filter_map(|it| match &it.holds {
         Holds::Content { data, .. } => Some((&it.path, &data[..])),
         _ => None,
@@ -237,7 +239,8 @@ fn changes_between(theirs: &Export, ours: &Export) -> Vec<(Change, String)> {
     if theirs == ours {
         return Vec::new();
     }
-    let (theirs, ours) = (behavior(theirs), behavior(ours));
+    let theirs = behavior(theirs);
+    let ours = behavior(ours);
     let change = |name: &String| match (theirs.get(name), ours.get(name)) {
         (theirs, ours) if theirs == ours => None,
         // These have a default.
@@ -252,7 +255,8 @@ fn changes_between(theirs: &Export, ours: &Export) -> Vec<(Change, String)> {
 fn message(differences: &Differences<'_>) -> Option<String> {
     let mut parts = Vec::new();
     for ((change, what), names) in differences.iter().take(NAMED) {
-        let (what, first) = (shortened(what), shortened(names.first()?));
+        let what = shortened(what);
+        let first = shortened(names.first()?);
         let names = if names.len() > 1 { format!("{first} and {} more", names.len() - 1) } else { first };
         parts.push(match change {
             Change::Unlisted => format!("{names} ({what}) would not be published"),

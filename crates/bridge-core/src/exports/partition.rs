@@ -130,7 +130,8 @@ impl Partition {
 
     /// Cohorts by the annotations of pods. `annotations` returns `None` for a pod that is not known.
     pub fn of_pods(slices: &[PodSlice<'_>], annotations: impl Fn(PodId) -> Option<Arc<Annotations>>) -> Self {
-        let (mut cohorts, mut unknown) = (BTreeMap::<_, Members>::new(), Members::new());
+        let mut cohorts = BTreeMap::<_, Members>::new();
+        let mut unknown = Members::new();
         for member in members(slices) {
             let place = member.at(member.endpoint.ip);
             match member.pod.map_or_else(|| Some(Arc::default()), &annotations) {

@@ -63,7 +63,9 @@ impl Resolution {
         resolver: Resolver<'_>,
         Partition { source, cohorts, unknown, withheld, problems }: Partition,
     ) -> Self {
-        let (last_good, published, withdrawn) = (LastGood::default(), 0, 0);
+        let last_good = LastGood::default();
+        let published = 0;
+        let withdrawn = 0;
         let mut all = Resolution {
             source,
             cohorts: Vec::new(),
@@ -98,7 +100,8 @@ impl Resolution {
             }
             all.last_good.merge(last_good);
             all.kept.extend(kept);
-            (all.published, all.withdrawn) = (all.published + published, all.withdrawn + withdrawn);
+            all.published = all.published + published;
+            all.withdrawn = all.withdrawn + withdrawn;
             all.cohorts.push(cohort);
         }
         if source != Source::Service && !has_pods {
@@ -222,7 +225,8 @@ impl Resolution {
         mut share: Share,
     ) -> Desired {
         let shares_addresses = self.at_shared_addresses().next().is_some();
-        let (mut all, mut places) = (Desired::default(), HashSet::new());
+        let mut all = Desired::default();
+        let mut places = HashSet::new();
         // Each cohort would otherwise read the names of all leaves in each directory.
         let cache = RefCell::new(HashMap::<ZnodePath, FirstReady>::new());
         for Cohort { members, asked, is_fallback, .. } in self.cohorts {
@@ -273,7 +277,8 @@ impl Resolution {
         context: &PlanContext<'_>,
         desired: &Desired,
     ) -> Vec<Explained> {
-        let (mut all, mut indices) = (Vec::<Explained>::new(), BTreeMap::new());
+        let mut all = Vec::<Explained>::new();
+        let mut indices = BTreeMap::new();
         for Cohort { overlay, members, asked, .. } in &self.cohorts {
             let service = overlay.apply(service, context.rules);
             let explained = with_slices(slices, members.as_ref(), |slices| {

@@ -150,7 +150,8 @@ impl Shop {
             Source::Pod => Partition::of_pods(&slices, |pod| self.annotations.get(&pod).cloned()),
             Source::Registration => Partition::of_registrations(service, rules, &slices, tracker),
         };
-        let (overlay, previous) = (&Overlay::None, previous.as_ref());
+        let overlay = &Overlay::None;
+        let previous = previous.as_ref();
         let resolver =
             Resolver { service, overlay, slices: &[&slice], nodes: None, rules, previous, last_good };
         let resolution = Resolution::new(resolver, partition());

@@ -90,7 +90,8 @@ impl Tracker {
             tracked.sets.insert(name.to_owned());
         }
         for (&id, PodRecord { set, sessions, node }) in &tracked.index {
-            let (pod, exports) = (PodId::from_bits(id), sets.get(&**set).cloned().unwrap_or_default());
+            let pod = PodId::from_bits(id);
+            let exports = sets.get(&**set).cloned().unwrap_or_default();
             tracked.pods.insert(pod, Pod::restored(&exports, *node));
             for &(ip, session) in sessions {
                 self.owners.insert((ip, SessionId(session)), Ownership { pod, contested: None });
@@ -294,7 +295,8 @@ impl Tracked {
             let data = serde_json::to_vec(&index).ok().filter(|_| !index.is_empty());
             changes.push((String::new(), data.map(Bytes::from)));
         }
-        (self.sets, self.index) = (sets.into_keys().collect(), index);
+        self.sets = sets.into_keys().collect();
+        self.index = index;
         changes
     }
 }

@@ -330,7 +330,8 @@ impl Target for Dubbo3 {
 
     fn leaf(&self, instance: &Instance<'_>) -> Result<Leaf, NoIpv6> {
         let endpoint = instance.endpoint;
-        let (id, name) = (&curator::id(endpoint), &self.application);
+        let id = &curator::id(endpoint);
+        let name = &self.application;
         let metadata = Metadata {
             endpoints: self.endpoints(endpoint.port),
             revision: &self.revision(endpoint.port),
@@ -398,8 +399,11 @@ fn path(provider: &Provider) -> &str {
 }
 
 fn service_info(provider: &Provider, port: u16) -> ServiceInfo<'_> {
-    let (name, path, protocol) = (&*provider.interface, path(provider), &*provider.location.protocol);
-    let (group, version) = (provider.parameter("group"), provider.parameter("version"));
+    let name = &*provider.interface;
+    let path = path(provider);
+    let protocol = &*provider.location.protocol;
+    let group = provider.parameter("group");
+    let version = provider.parameter("version");
     ServiceInfo { group, name, params: parameters(provider).collect(), path, port, protocol, version }
 }
 

@@ -193,14 +193,14 @@ mod tests {
 
     #[test]
     fn most_specific_override_wins() {
-        let (all, one) =
-            ("override://0.0.0.0/a.B?disabled=true", "override://10.1.2.3:20880/a.B?disabled=false");
+        let all = "override://0.0.0.0/a.B?disabled=true";
+        let one = "override://10.1.2.3:20880/a.B?disabled=false";
         assert!(ready("x=y", &[all, one]) && ready("x=y", &[one, all]));
         assert!(ready("disabled=true", &[one]), "an override can also enable a provider");
         assert!(!ready("disabled=true", &["absent://0.0.0.0/a.B?disabled=false"]));
         assert!(!ready("x=y", &["absent://0.0.0.0/a.B?disabled=true"]));
-        let (low, high) =
-            ("override://0.0.0.0/a.B?weight=0&priority=1", "override://0.0.0.0/a.B?weight=9&priority=2");
+        let low = "override://0.0.0.0/a.B?weight=0&priority=1";
+        let high = "override://0.0.0.0/a.B?weight=9&priority=2";
         assert!(ready("x=y", &[high, low]));
     }
 

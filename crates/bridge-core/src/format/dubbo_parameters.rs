@@ -97,7 +97,8 @@ impl Parameters {
         if let Some(methods) = methods.filter(|methods| methods.len() > MAX_URL_BYTES) {
             return Err(DubboError::TooLong(methods.len()));
         }
-        let (mut to_be_granted, mut left_out) = (BTreeSet::new(), Vec::new());
+        let mut to_be_granted = BTreeSet::new();
+        let mut left_out = Vec::new();
         for (index, &(name, value)) in parameters.iter().enumerate() {
             let (name, value) = read_parameter(index, name, value)?;
             if breaks_calls(name, value, methods) {

@@ -129,7 +129,8 @@ impl Export {
         let metadata: Value = serde_json::from_slice(metadata).unwrap_or_default();
         let ports = Format::Dubbo3.protocols("", instance);
         let read = |service: &Value| {
-            let (interface, protocol) = (service["name"].as_str()?, service["protocol"].as_str()?);
+            let interface = service["name"].as_str()?;
+            let protocol = service["protocol"].as_str()?;
             let parameters = service["params"].as_object().into_iter().flatten();
             let parameters = parameters.filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)));
             let key =
@@ -191,7 +192,8 @@ impl Export {
     }
 
     fn read_instance(&mut self, data: &[u8]) -> Result<BTreeMap<String, String>, Unreadable> {
-        let (mut record, mut settings) = (json(data)?, BTreeMap::new());
+        let mut record = json(data)?;
+        let mut settings = BTreeMap::new();
         self.ssl_port = member_port(record.get("sslPort")).ok();
         let payload = record.remove("payload").unwrap_or_default();
         match payload["@class"].as_str() {
@@ -276,7 +278,8 @@ pub fn annotations_of<'e>(
     exports: impl IntoIterator<Item = &'e Export>,
     service_port: impl Fn(u16) -> Option<u16>,
 ) -> Vec<(Format, BTreeMap<String, String>)> {
-    let (mut sets, mut interfaces) = (Vec::new(), Vec::new());
+    let mut sets = Vec::new();
+    let mut interfaces = Vec::new();
     for export in exports.into_iter().filter(|export| !export.is_disabled) {
         let format = export.format;
         let (Some(port), ssl_port) = (service_port(export.port), export.ssl_port.map(&service_port)) else {

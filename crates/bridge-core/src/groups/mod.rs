@@ -162,7 +162,8 @@ impl Groups {
         members: Members<'_>,
         context: &GroupsContext<'_>,
     ) -> (Desired, Signs) {
-        let (mut desired, mut signs) = (Desired::default(), Signs::new());
+        let mut desired = Desired::default();
+        let mut signs = Signs::new();
         let groups: Vec<_> = self.0.iter().filter(|group| group.source() == *source).collect();
         let directories = || groups.iter().map(|group| group.path.clone());
         desired.companions.extend(directories().map(SharedZnode::directory));

@@ -58,7 +58,8 @@ fn lease(holder: &str, renewed: i64) -> Lease {
 #[test]
 fn a_node_that_is_not_ready_stays_for_a_while() {
     let mut world = World::new(NODES);
-    let (up, down) = (nodes(&[("n", true)]), nodes(&[("n", false)]));
+    let up = nodes(&[("n", true)]);
+    let down = nodes(&[("n", false)]);
     let facts = |ready| format!("/a/n {{\"ready\":{ready},\"addresses\":[\"10.0.0.1\"],\"zone\":\"z\"}}");
     let party = "/b/__party__-n n".to_owned();
     assert_eq!(world.at(0, Members::Nodes(&up)), (vec![facts(true), party.clone()], None));

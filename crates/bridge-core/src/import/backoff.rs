@@ -167,8 +167,8 @@ impl WriteBackoff {
         for Write { object, verb, content, .. } in sent.by_ref().take(done) {
             history.failures.remove(&(object.clone(), verb));
             let before = history.written.get(&object).filter(|before| before.content == content);
-            let (count, is_deletion) =
-                (before.map_or(1, |it| it.count.saturating_add(1)), verb == Verb::Delete);
+            let count = before.map_or(1, |it| it.count.saturating_add(1));
+            let is_deletion = verb == Verb::Delete;
             if is_deletion && count == 1 {
                 history.failures.values_mut().for_each(|it| it.retry = it.retry.min(now + AFTER_DELETION));
             }
@@ -359,7 +359,8 @@ fn removal(change: &Change, state: &State, wanted: &BTreeMap<SocketAddr, bool>) 
     match change {
         Change::Slice { slice: SliceWanted { name, .. }, .. } | Change::DeleteSlice { name, .. } => {
             let there = state.slices.get(name)?;
-            let (port, members) = (there.port?, there.members.as_ref()?);
+            let port = there.port?;
+            let members = there.members.as_ref()?;
             let stays = |(ip, ready): (&IpAddr, &bool)| {
                 Some((*ip, *wanted.get(&SocketAddr::new(*ip, port))? && *ready))
             };

@@ -276,7 +276,8 @@ impl ImportedIndex {
             }
             _ => None,
         };
-        let (before, now) = (ours(before), ours(now));
+        let before = ours(before);
+        let now = ours(now);
         if before == now {
             return;
         }

@@ -472,7 +472,8 @@ mod tests {
         assert_eq!(never().count(), NEVER.len());
         assert_eq!(import("").useless().count(), 0);
         for range in ["127.0.0.0/8", "127.0.0.1", "224.1.0.0/16", "::ffff:10.0.0.0/104", "fe80::/64"] {
-            let (good, range) = ("10.0.0.0/8".parse().unwrap(), range.parse().unwrap());
+            let good = "10.0.0.0/8".parse().unwrap();
+            let range = range.parse().unwrap();
             let import = Import { addresses: vec![good, range], ..import("") };
             assert_eq!(import.useless().collect::<Vec<_>>(), [(1, range)]);
         }

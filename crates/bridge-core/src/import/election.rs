@@ -111,7 +111,8 @@ pub(super) fn slices(
             return changes;
         }
     };
-    let (import, service_uid) = (None, Arc::clone(uid));
+    let import = None;
+    let service_uid = Arc::clone(uid);
     let slice = SliceWanted { name: name.clone(), import, family, port, names, members, service_uid };
     match there {
         // The address family of a slice cannot be changed. The next plan creates another one.

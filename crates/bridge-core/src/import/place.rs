@@ -116,8 +116,9 @@ mod tests {
 
     #[test]
     fn each_znode_has_its_place() {
-        let (nerve, dubbo, dubbo3) =
-            (import("nerve", "['*']"), import("dubbo", "['*']"), import("dubbo3", "['*']"));
+        let nerve = import("nerve", "['*']");
+        let dubbo = import("dubbo", "['*']");
+        let dubbo3 = import("dubbo3", "['*']");
         for (import, path, expected) in [
             (&nerve, "/r/prod", Some("prod in /r/prod")),
             (&nerve, "/r/prod/search", Some("leaf of prod in /r/prod, or prod/search in /r/prod/search")),

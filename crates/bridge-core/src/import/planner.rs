@@ -133,8 +133,8 @@ impl ImportPlanner {
                 drop(self.apply_finding(index, finding, event_time))
             }
             RegistryEvent::Audited(index, finding, notified) => {
-                let (was_known, import) =
-                    (self.registries[index].is_known(), self.registries[index].import().name.clone());
+                let was_known = self.registries[index].is_known();
+                let import = self.registries[index].import().name.clone();
                 for directory in self.apply_finding(index, finding, None) {
                     let below = format!("{directory}/");
                     let was_notified = notified.contains(directory.as_str())
@@ -499,8 +499,8 @@ impl ImportPlanner {
                 self.refusals.log(self.registries[index].import());
                 self.push_all(refused);
             }
-            let (is_ours, is_gone) =
-                (self.cluster.import_of(&key).is_some(), !self.cluster.has_service(&key));
+            let is_ours = self.cluster.import_of(&key).is_some();
+            let is_gone = !self.cluster.has_service(&key);
             self.has_freed_address |= is_gone;
             if !is_ours {
                 self.idle.mark_changed();

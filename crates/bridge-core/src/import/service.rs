@@ -111,7 +111,8 @@ impl Plan {
             let port = port.unwrap_or_default();
             members.keys().map(|ip| SocketAddr::new(*ip, port)).collect::<Vec<_>>()
         };
-        let (mut before, mut after) = (BTreeSet::new(), BTreeSet::new());
+        let mut before = BTreeSet::new();
+        let mut after = BTreeSet::new();
         let mut changed = BTreeSet::new();
         for change in &self.changes {
             match change {
@@ -156,7 +157,8 @@ impl<'a> Planning<'a> {
                 .changes
                 .push(Change::Service { was: None, service: wanted(import, claim, layout.ports, None) });
         } else {
-            let (what, limit) = (claim.source.clone(), import.max_services);
+            let what = claim.source.clone();
+            let limit = import.max_services;
             self.plan.refused.insert(Refused::TooManyServices { what, limit });
         }
     }
@@ -185,7 +187,8 @@ impl<'a> Planning<'a> {
             if import.join && self.import(other.import).join {
                 add_missing(sharing.entry(other.import).or_default(), backends);
             } else {
-                let (what, by) = (other.source.clone(), claim.source.clone());
+                let what = other.source.clone();
+                let by = claim.source.clone();
                 self.plan.refused.insert(Refused::Taken { what, by });
             }
         }
@@ -255,7 +258,8 @@ impl<'a> Planning<'a> {
             if joins && self.import(claim.import).join {
                 add_missing(sharing.entry(claim.import).or_default(), backends);
             } else {
-                let (what, import) = (claim.source.clone(), other.import.clone());
+                let what = claim.source.clone();
+                let import = other.import.clone();
                 self.plan.refused.insert(Refused::Elsewhere { what, import });
             }
         }

@@ -62,7 +62,8 @@ pub(super) fn slices(
     }
     let prefix =
         if writer.is_owner { key.name.to_string() } else { format!("{}.{}", key.name, writer.import) };
-    let (mut changes, mut wanted) = (Vec::new(), BTreeSet::new());
+    let mut changes = Vec::new();
+    let mut wanted = BTreeSet::new();
     let mut keep = writer.keeps_empty_slice && backends.is_empty();
     for ((family, port, protocol), SliceGroup { there, members }) in groups {
         let names = (0..).map(|number| names::slice_name(&prefix, family, port, number));

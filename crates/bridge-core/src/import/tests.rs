@@ -568,7 +568,8 @@ fn elects(addresses: &[&str]) -> Registry {
 
 #[test]
 fn an_ephemeral_without_a_sequence_number_is_refused_in_an_election() {
-    let (registry, stat) = (elects(&[]), Stat { ephemeral_owner: SessionId(1), ..Stat::default() });
+    let registry = elects(&[]);
+    let stat = Stat { ephemeral_owner: SessionId(1), ..Stat::default() };
     let read = |name| Leaf::read(registry.import(), "orders", name, &stat, b"10.0.0.1:80");
     assert!(read("master").refusal().unwrap().why.contains("no sequence number"));
     assert_eq!(read("n_0000000001").refusal(), None);
@@ -593,7 +594,8 @@ fn a_service_of_an_election_never_has_two_endpoints() {
         &["10.0.0.3:80"],
     ] {
         let registry = elects(participants);
-        let (mut was_empty, mut rounds) = (last.is_none(), 0);
+        let mut was_empty = last.is_none();
+        let mut rounds = 0;
         loop {
             let changes = planned(&registry, &state).changes;
             if changes.is_empty() {

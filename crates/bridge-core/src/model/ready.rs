@@ -182,7 +182,8 @@ impl Selection {
                 || self.address == AddressKind::Pod && conditions.awaits_bridge
         };
         let mut endpoints = Endpoints::default();
-        let (mut entries, mut without_port) = (BTreeMap::<Endpoint, Entry<'s>>::new(), false);
+        let mut entries = BTreeMap::<Endpoint, Entry<'s>>::new();
+        let mut without_port = false;
         for slice in slices {
             match (service.kind_of(slice), slice.family) {
                 (_, Family::Fqdn) => drop(endpoints.ignored.insert(Ignored::Names)),

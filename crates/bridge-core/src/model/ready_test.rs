@@ -94,8 +94,8 @@ fn error(choice: PortChoice, service: &Service, slices: &[Slice]) -> ReadyError 
 /// Invariant (EndpointSlices): The slices of a Service are merged, since an endpoint can briefly be in two.
 #[test]
 fn p01_an_endpoint_in_two_slices_is_one_and_slices_change_independently() {
-    let (one, other) =
-        (slice(&HTTP, &[("10.0.0.1", YES)]), slice(&HTTP, &[("10.0.0.1", YES), ("10.0.0.2", YES)]));
+    let one = slice(&HTTP, &[("10.0.0.1", YES)]);
+    let other = slice(&HTTP, &[("10.0.0.1", YES), ("10.0.0.2", YES)]);
     assert_eq!(ready(&[one.clone(), other.clone()]), "10.0.0.1:8080 10.0.0.2:8080");
     assert_eq!(ready(&[other]), "10.0.0.1:8080 10.0.0.2:8080");
     assert_eq!(ready(&[one]), "10.0.0.1:8080");
@@ -107,7 +107,8 @@ fn p02_endpoints_are_keyed_by_address_and_port_and_the_non_terminating_one_wins(
     let two_ports =
         [slice(&HTTP, &[("10.0.0.1", YES)]), slice(&[("http", Some(9090))], &[("10.0.0.1", YES)])];
     assert_eq!(ready(&two_ports), "10.0.0.1:8080 10.0.0.1:9090");
-    let (new, old) = (endpoint("10.0.0.1", YES, YES, NO), endpoint("10.0.0.1", NO, YES, YES));
+    let new = endpoint("10.0.0.1", YES, YES, NO);
+    let old = endpoint("10.0.0.1", NO, YES, YES);
     for endpoints in [vec![new.clone(), old.clone()], vec![old.clone(), new.clone()]] {
         let slices = [with(&HTTP, endpoints)];
         assert_eq!((ready(&slices), draining(&slices)), ("10.0.0.1:8080".to_owned(), String::new()));
@@ -175,7 +176,8 @@ fn p09_each_family_has_its_own_slices_and_fqdn_slices_are_reported() {
         Slice { family: Family::Fqdn, ..slice(&HTTP, &[]) },
     ];
     assert_eq!((ready(&slices), ignored(&slices)), ("10.0.0.1:8080".to_owned(), vec![Ignored::Names]));
-    let (ipv4, ipv6) = ("10.0.0.1:8080", "[fd00::1]:8080");
+    let ipv4 = "10.0.0.1:8080";
+    let ipv6 = "[fd00::1]:8080";
     let both = format!("{ipv4} {ipv6}");
     for (has_ipv4, has_ipv6, expected) in [
         (true, false, [ipv4, ipv4, ipv4, ipv6, &both]),
@@ -201,7 +203,8 @@ fn p11_a_placeholder_slice_is_empty_and_valid() {
 /// Invariant (EndpointSlices): A slice without a port number needs the `port` annotation.
 #[test]
 fn p12_a_slice_without_ports_needs_a_number_from_the_service() {
-    let (none, all) = (slice(&[], &[("10.0.0.1", YES)]), slice(&[("http", None)], &[("10.0.0.1", YES)]));
+    let none = slice(&[], &[("10.0.0.1", YES)]);
+    let all = slice(&[("http", None)], &[("10.0.0.1", YES)]);
     let in_no_slice = ReadyError::PortInNoSlice { wanted: "http".to_owned() };
     for slices in [[none.clone()], [all]] {
         assert_eq!(error(PortChoice::Only, &http(), &slices), in_no_slice);
@@ -399,7 +402,8 @@ fn each_kind_of_address_gives_its_endpoints() {
     .collect();
     let mut pod = endpoint("10.0.0.1", YES, YES, NO);
     pod.placement.node = Some("n-2".into());
-    let (some, none) = ([with(&HTTP, vec![pod])], [with(&HTTP, vec![endpoint("10.0.0.1", NO, NO, NO)])]);
+    let some = [with(&HTTP, vec![pod])];
+    let none = [with(&HTTP, vec![endpoint("10.0.0.1", NO, NO, NO)])];
     let nodes = nodes();
     let seen = |service: &Service, families, address, slices: &[Slice]| {
         let view = Selection { address, families, ..view() };
@@ -484,8 +488,8 @@ fn each_load_balancer_address_uses_its_own_port_status() {
             .unwrap();
         (shown(seen.ready.keys()), seen.ignored)
     };
-    let (broken, host) =
-        (Ignored::Broken(Host::parse("a.lb.example").unwrap()), Ignored::Host(local.unwrap_err()));
+    let broken = Ignored::Broken(Host::parse("a.lb.example").unwrap());
+    let host = Ignored::Host(local.unwrap_err());
     assert_eq!(seen("http"), ("203.0.113.1:80 b.lb.example:80".to_owned(), [broken, host.clone()].into()));
     assert_eq!(seen("admin"), ("203.0.113.1:81 a.lb.example:81 b.lb.example:81".to_owned(), [host].into()));
     let hosts = ready_hosts(&service, &slices, None);
@@ -494,7 +498,8 @@ fn each_load_balancer_address_uses_its_own_port_status() {
 
 #[test]
 fn a_missing_address_is_an_error_that_names_its_kind() {
-    let (plain, slices) = (http(), [slice(&HTTP, &[("10.0.0.1", YES)])]);
+    let plain = http();
+    let slices = [slice(&HTTP, &[("10.0.0.1", YES)])];
     let no_address = ReadyError::NoAddress;
     let pending = Service { r#type: ServiceType::LoadBalancer, ..http() };
     // kube-proxy ignores headless Services.

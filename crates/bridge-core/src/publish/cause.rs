@@ -160,11 +160,10 @@ mod tests {
             ports: Box::default(),
             endpoints: endpoints.into(),
         };
-        let (a, b) = (
-            slice(&[endpoint(1, true, false), endpoint(2, false, false), endpoint(3, false, true)]),
-            slice(&[endpoint(2, true, false), endpoint(4, true, false), endpoint(5, true, false)]),
-        );
-        let (in_a, in_b) = (origin(Kind::EndpointSlice, "a"), origin(Kind::EndpointSlice, "b"));
+        let a = slice(&[endpoint(1, true, false), endpoint(2, false, false), endpoint(3, false, true)]);
+        let b = slice(&[endpoint(2, true, false), endpoint(4, true, false), endpoint(5, true, false)]);
+        let in_a = origin(Kind::EndpointSlice, "a");
+        let in_b = origin(Kind::EndpointSlice, "b");
         let service = Service::sample(&[], Vec::new());
         let gone_slice = origin(Kind::EndpointSlice, "c");
         let evidence = Evidence {

@@ -269,7 +269,8 @@ impl Desired {
         let place = (directory.clone(), target.service().into_owned());
         let first = places.entry(place).or_insert_with(|| viewed.clone());
         if first != viewed {
-            let (viewed, first) = (viewed.clone(), first.clone());
+            let viewed = viewed.clone();
+            let first = first.clone();
             self.refusals.insert(Refusal::Twice { viewed, first, directory });
             // The old leaves stay, unless the other publication has a leaf of the same name.
             self.keep_ready(format, service, slices, given);
@@ -284,7 +285,8 @@ impl Desired {
             }
         }
         let verdict = beside_it.verdict(grant.is_shared);
-        let (key, at) = (service.key.clone(), directory.clone());
+        let key = service.key.clone();
+        let at = directory.clone();
         let of = || viewed.clone();
         match verdict {
             Verdict::Refuse => {
@@ -322,7 +324,8 @@ impl Desired {
         }
         self.refusals.extend(ignored.into_iter().map(|what| Refusal::Ignored { viewed: of(), what }));
         self.refusals.extend(not_granted.into_iter().map(|kind| {
-            let (key, name) = (service.key.clone(), target.name().to_owned());
+            let key = service.key.clone();
+            let name = target.name().to_owned();
             Refusal::AddressNotGranted { key, viewed: of(), name, kind }
         }));
         let ports = ready.keys().map(|endpoint| endpoint.port).collect();

@@ -52,7 +52,8 @@ impl Changes {
     fn succeed(&mut self, directories: &BTreeSet<ZnodePath>) {
         for directory in directories {
             let is_here = |path: &&ZnodePath| path.parent().as_ref() == Some(directory);
-            let (new, old) = (self.creates.keys().find(is_here), self.gone.iter().find(is_here).cloned());
+            let new = self.creates.keys().find(is_here);
+            let old = self.gone.iter().find(is_here).cloned();
             if let (Some(new), Some(old)) = (new.cloned(), old) {
                 self.gone.remove(&old);
                 self.replaced.insert(old.clone());
@@ -106,7 +107,8 @@ pub fn diff<L: Held>(
         let ready = endpoints(desired.leaves.keys(), roots);
         let (replaced, gone) =
             unwanted.cloned().partition(|path| roots.endpoint_of(path).is_some_and(|it| ready.contains(&it)));
-        (changes.replaced, changes.gone) = (replaced, gone);
+        changes.replaced = replaced;
+        changes.gone = gone;
         changes.swaps = swaps(&changes.replaced, &changes.creates, roots);
     }
     changes.succeed(&desired.successions);

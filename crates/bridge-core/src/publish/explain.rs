@@ -91,7 +91,8 @@ fn of_publication(
     desired: &Desired,
     Publication { viewed, target, wishes, grant }: &Publication,
 ) -> Explained {
-    let (name, roots) = (target.name().to_owned(), given.roots);
+    let name = target.name().to_owned();
+    let roots = given.roots;
     let directory = roots.0.get(&viewed.format).and_then(|root| target.directory(root).ok());
     let granted = |kind| grant.addresses.contains(&kind);
     let endpoints = wishes.selection.of(service, slices.iter().copied(), given.nodes, granted);

@@ -57,7 +57,9 @@ impl<'a> GrantCheck<'a> {
         });
         let claimed: Vec<_> =
             target.parameters().iter().map(|name| (name.as_str(), None)).chain(own).collect();
-        let (mut names, mut parameters, mut common) = (BTreeSet::new(), BTreeSet::new(), None::<Grant>);
+        let mut names = BTreeSet::new();
+        let mut parameters = BTreeSet::new();
+        let mut common = None::<Grant>;
         for (claim, grant) in claims.iter().zip(grants) {
             let Some(grant) = grant else {
                 if names.insert(claim.name) && refusals.len() < MAX_REFUSALS {

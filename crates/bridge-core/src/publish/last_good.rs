@@ -344,7 +344,8 @@ impl Resolver<'_> {
             Err(reason) => Some(Refusal::Endpoints { viewed, reason }),
             Ok(endpoints) => {
                 let kind = *endpoints.not_granted.first()?;
-                let (key, name) = (self.service.key.clone(), target.name().to_owned());
+                let key = self.service.key.clone();
+                let name = target.name().to_owned();
                 Some(Refusal::AddressNotGranted { key, viewed, name, kind })
             }
         }

@@ -59,7 +59,8 @@ impl History {
     fn plan(&mut self, annotations: &[(&str, &str)]) -> Published {
         let sorted: BTreeMap<_, _> = annotations.iter().copied().collect();
         let service = Service::sample(&Vec::from_iter(sorted), self.ports.clone());
-        let (slice, roots) = (slice(&[(1, true)]), roots());
+        let slice = slice(&[(1, true)]);
+        let roots = roots();
         let History { last_good, rules, previous, .. } = &*self;
         let previous = previous.as_ref();
         let resolver = Resolver {

@@ -67,7 +67,10 @@ impl World {
 
     fn plan(&self) -> (Desired, Changes) {
         let ready: Vec<_> = self.ready.iter().map(|&last| (last, true)).collect();
-        let (service, slice, rules, roots) = (service(), slice(&ready), rules(self.is_shared), roots());
+        let service = service();
+        let slice = slice(&ready);
+        let rules = rules(self.is_shared);
+        let roots = roots();
         let others = directories().map(|directory| (directory.clone(), self.others(&directory)));
         let others = BTreeMap::from(others);
         let none = Drains::new();
@@ -215,7 +218,8 @@ proptest! {
         let mut world = World::default();
         for step in steps {
             world.take(step);
-            let (held, ours) = (world.held.clone(), world.ours.clone());
+            let held = world.held.clone();
+            let ours = world.ours.clone();
             let (before, after, always) = world.work();
             prop_assert_eq!(&always, &before.intersection(&world.seen()).cloned().collect(), "after {:?}", step);
             let lost: Vec<_> = before.difference(&after).collect();

@@ -78,7 +78,8 @@ pub(super) fn read(
         reading.general.refusals.extend((asks && reports_for_all).then_some(Refusal::Imported));
         return reading;
     }
-    let (own, completed) = (&service.annotations, rules.complete(service));
+    let own = &service.annotations;
+    let completed = rules.complete(service);
     let service = &*with_completed(service, &completed);
     let unknown = || service.annotations.keys().filter(|name| !is_known(name, rules));
     let meant = unknown()
@@ -227,7 +228,8 @@ fn hint(annotation: &str, rules: &Rules) -> String {
         return format!("did you mean {near}?");
     }
     let options: Vec<_> = PublishOptions::names().collect();
-    let (all, options) = (annotations_under(rules).join(", "), options.join(", "));
+    let all = annotations_under(rules).join(", ");
+    let options = options.join(", ");
     format!(
         "valid annotations: {all}; each of {options} prefixed with a format, like curator-port; and all of them \
          prefixed with the name of a view, like outside.curator"
@@ -243,7 +245,9 @@ impl Asked {
         completed: &Completed<'_>,
         viewed: &PublicationKey,
     ) -> Asked {
-        let (view, format, mut asked) = (&viewed.view, viewed.format, Asked::default());
+        let view = &viewed.view;
+        let format = viewed.format;
+        let mut asked = Asked::default();
         let Some(value) = view.own(&service.annotations, format.name()).map(|said| said.value) else {
             asked.report_options_without_format(service, rules, viewed);
             return asked;
@@ -267,7 +271,8 @@ impl Asked {
             }
         };
         let mut check = GrantCheck::new(service, rules, completed, viewed);
-        let (mut bad, mut left_out) = (Vec::new(), Vec::new());
+        let mut bad = Vec::new();
+        let mut left_out = Vec::new();
         for target in format.targets_with(&Asking { value, service, view }, registered) {
             match target {
                 Ok(target) => {
@@ -278,7 +283,8 @@ impl Asked {
                     }
                     match check.check(target, &mut asked.refusals) {
                         Ok((target, grant)) => {
-                            let (viewed, mut wishes) = (viewed.clone(), wishes.clone());
+                            let viewed = viewed.clone();
+                            let mut wishes = wishes.clone();
                             if let Some(port) = target.port() {
                                 wishes.selection.port = port.clone();
                             }
@@ -394,7 +400,8 @@ mod tests {
     #[test]
     fn a_bad_annotation_is_named_and_leaves_its_format_undetermined() {
         let rules: Rules = serde_saphyr::from_str("[{formats: [curator, dubbo], names: ['*']}]").unwrap();
-        let (long, huge) = ("x".repeat(256), format!("x={}", "y".repeat(100_000)));
+        let long = "x".repeat(256);
+        let huge = format!("x={}", "y".repeat(100_000));
         for (annotations, annotation, format, part) in [
             (vec![("curator", &*long)], "curator", Format::Curator, "255"),
             (vec![("curator", "a/b")], "curator", Format::Curator, "'/'"),

@@ -291,7 +291,8 @@ fn two_formats_of_one_root_cannot_share_a_directory() {
     assert!(matches!(data.as_slice(), [instance] if instance.contains("\"payload\":null")), "{data:?}");
     let directory = ZnodePath::new("/services/orders").unwrap();
     let of = |format| PublicationKey { view: ViewName::UNNAMED, format };
-    let (viewed, first) = (of(Format::Spring), of(Format::Curator));
+    let viewed = of(Format::Spring);
+    let first = of(Format::Curator);
     assert_eq!(desired.refusals, [Refusal::Twice { viewed, first, directory }].into());
 }
 
@@ -402,7 +403,8 @@ fn a_rule_makes_leaves_persistent_without_another_change() {
 
 /// The znodes that a Service should have at a time, after an earlier plan and with these leaves.
 fn desire_at(service: &Service, slices: &[Slice], now: u64, draining: &Drains, held: &Leaves) -> Desired {
-    let (rules, roots) = (everything(), roots());
+    let rules = everything();
+    let roots = roots();
     let given = PlanContext {
         rules: &rules,
         roots: &roots,
@@ -428,7 +430,9 @@ fn an_endpoint_keeps_its_first_ready_time_while_it_exists() {
     for (format, directory) in [("dubbo", "/dubbo/a.B/providers"), ("dubbo3", "/services/orders")] {
         let service = service(&[("port", "dubbo"), (format, "a.B")]);
         let at = |now_ms, ready: &[(u8, bool)], before: &FirstReady, there: &FirstReady| {
-            let (rules, roots, none) = (everything(), roots(), Drains::new());
+            let rules = everything();
+            let roots = roots();
+            let none = Drains::new();
             let there =
                 |path: &ZnodePath| if path.as_str() == directory { there.clone() } else { FirstReady::new() };
             let given = PlanContext {
@@ -549,7 +553,9 @@ proptest! {
         steps_of_time in prop::collection::vec(0u64..15, 8),
     ) {
         let service = draining_service();
-        let (mut leaves, mut drains, mut now) = (Leaves::new(), Drains::new(), 0);
+        let mut leaves = Leaves::new();
+        let mut drains = Drains::new();
+        let mut now = 0;
         let mut before = BTreeSet::new();
         let endpoints = |paths: &mut dyn Iterator<Item = &ZnodePath>| -> BTreeSet<_> {
             paths.filter_map(|path| roots().endpoint_of(path)).collect()
@@ -575,7 +581,8 @@ proptest! {
             let again = desire_at(&service, &[state_slice], now, &desired.draining, &leaves);
             prop_assert!(diff(&Known::Known(again.clone()), &leaves, &roots(), |_| true).is_empty());
             prop_assert_eq!(again.wake, desired.wake);
-            (before, drains) = (after, desired.draining);
+            before = after;
+            drains = desired.draining;
         }
         let desired = desire_at(&service, &[], now, &drains, &leaves);
         prop_assert_eq!(desired.wake, None);

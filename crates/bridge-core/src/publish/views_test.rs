@@ -145,7 +145,8 @@ proptest! {
         for (kind, annotations, slices) in &states {
             let service = service(kind, annotations);
             let desired = desire(&service, slices, &rules);
-            let (before, after) = (seen(leaves.keys()), seen(desired.leaves.keys()));
+            let before = seen(leaves.keys());
+            let after = seen(desired.leaves.keys());
             for op in steps(changes(&desired, &leaves)).steps.iter().flat_map(|step| &step.ops) {
                 carry_out(op, &mut leaves);
                 let now = seen(leaves.keys());
@@ -342,7 +343,8 @@ fn invalid_annotations_never_keep_leaves_without_a_grant() {
 fn a_service_gets_another_type_without_a_gap() {
     let annotations =
         annotated(&[("curator", "orders"), ("dubbo", "a.B"), ("serverset", "orders"), ("port", "http")]);
-    let (rules, mut leaves) = (rules(), Leaves::new());
+    let rules = rules();
+    let mut leaves = Leaves::new();
     let mut work = |kind: &Kind, slices: &[Slice]| -> (Vec<String>, BTreeSet<&'static str>) {
         let desired = desire(&service(kind, &annotations), slices, &rules);
         let mut done = Vec::new();
@@ -354,7 +356,8 @@ fn a_service_gets_another_type_without_a_gap() {
         (done, leaves.keys().map(|path| kind_of(&roots().endpoint_of(path).unwrap().1)).collect())
     };
     let strings = |all: &[&str]| all.iter().map(|&one| one.to_owned()).collect::<Vec<_>>();
-    let (pods, name) = (Kind::ClusterIp, Kind::External("a.ext.example"));
+    let pods = Kind::ClusterIp;
+    let name = Kind::External("a.ext.example");
     let ready = [slice(&[(1, true)])];
     assert_eq!(work(&pods, &ready), (strings(&["create"]), ["pod"].into()));
     // Kubernetes keeps the Service's slices.

@@ -25,7 +25,8 @@ impl Rules {
     pub fn replacing(mut self, running: &Rules, replaces_bindings: bool) -> Rules {
         let new = std::mem::replace(&mut self.bindings, running.bindings.clone());
         if replaces_bindings && new.specs != self.bindings.specs {
-            (self.bindings.specs, self.bindings.is_reloaded) = (new.specs, true);
+            self.bindings.specs = new.specs;
+            self.bindings.is_reloaded = true;
         }
         self
     }

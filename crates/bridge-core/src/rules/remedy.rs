@@ -43,7 +43,8 @@ impl Rules {
         };
         // A pattern has no escape for the brace that begins a placeholder.
         let pattern = glob::Pattern::escape(name).replace('{', "?");
-        let (namespace, service_name) = (quoted(&service.key.namespace), quoted(&service.key.name));
+        let namespace = quoted(&service.key.namespace);
+        let service_name = quoted(&service.key.name);
         let mut rule = format!(
             "{{namespaces: [{namespace}], services: [{service_name}], formats: [{format}], names: [{}]",
             quoted(&pattern)
@@ -146,7 +147,8 @@ mod tests {
             for annotations in requests {
                 let mut rules =
                     serde_saphyr::from_str::<Rules>(rules).unwrap().of(&ensemble.parse().unwrap());
-                let (asking, before) = (service("true", annotations), plan(&published, &rules).leaves);
+                let asking = service("true", annotations);
+                let before = plan(&published, &rules).leaves;
                 assert!(!before.is_empty() && !plan(&asking, &rules).refusals.is_empty());
                 // Parameters and addresses are checked once the name is granted.
                 for _ in 0..2 {

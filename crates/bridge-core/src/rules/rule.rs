@@ -652,9 +652,12 @@ mod tests {
              - {namespaces: [shop], formats: [dubbo3], names: [app], ensembles: [default, other]}\n",
         );
         let of = |ensemble: &str| rules.of(&ensemble.parse().unwrap());
-        let (first, legacy, other) = (rules.clone(), of("legacy"), of("other"));
-        let (shop, old, nobody) =
-            (service("shop", "a", &[]), service("old", "a", &[]), service("x", "a", &[]));
+        let first = rules.clone();
+        let legacy = of("legacy");
+        let other = of("other");
+        let shop = service("shop", "a", &[]);
+        let old = service("old", "a", &[]);
+        let nobody = service("x", "a", &[]);
         let about = |service: &Service| [&first, &legacy, &other].map(|rules| rules.are_about(service));
         assert_eq!(about(&shop), [true, true, true]);
         assert_eq!(about(&old), [false, true, false]);

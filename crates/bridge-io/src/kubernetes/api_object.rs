@@ -18,7 +18,8 @@ pub async fn delete_as_read<K>(api: &Api<K>, metadata: &ObjectMeta) -> Result<()
 where
     K: Clone + std::fmt::Debug + DeserializeOwned,
 {
-    let (uid, resource_version) = (metadata.uid.clone(), metadata.resource_version.clone());
+    let uid = metadata.uid.clone();
+    let resource_version = metadata.resource_version.clone();
     let preconditions = Some(Preconditions { uid, resource_version });
     let params = DeleteParams { preconditions, ..DeleteParams::default() };
     api.delete(metadata.name.as_deref().unwrap_or_default(), &params).await.map(drop)

@@ -245,7 +245,8 @@ fn read_node(NodeObject { metadata, spec, status }: &NodeObject) -> Read<(Arc<st
     metadata.malformed.map_or(Ok(()), Err)?;
     let name: Arc<str> = metadata.known.name.as_deref().ok_or("metadata.name")?.into();
     let label = |label| metadata.known.labels.as_ref().and_then(|labels| labels.get(label));
-    let (no_spec, no_status) = (NodeSpec::default(), NodeStatus::default());
+    let no_spec = NodeSpec::default();
+    let no_status = NodeStatus::default();
     let spec = spec.get("spec")?.unwrap_or(&no_spec);
     let status = status.get("status")?.unwrap_or(&no_status);
     let mut is_scaling_down = false;
@@ -381,7 +382,9 @@ fn read_slice(object: &SliceObject, pods: &mut Vec<Option<PodId>>) -> Read<Optio
         _ => Family::Fqdn,
     };
     let ports = ports.items("ports")?.into_iter();
-    let (mut kept, mut has_more_addresses, mut not_serving) = (Vec::new(), false, Vec::new());
+    let mut kept = Vec::new();
+    let mut has_more_addresses = false;
+    let mut not_serving = Vec::new();
     for one in endpoints.items("endpoints")? {
         let addresses = one.addresses.items("endpoints.addresses")?;
         has_more_addresses |= addresses.len() > 1;

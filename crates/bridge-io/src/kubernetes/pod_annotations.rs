@@ -64,7 +64,8 @@ impl PodAnnotations {
             }
             Event::InitDone => {
                 let Some(staged) = self.staged.take() else { return BTreeSet::new() };
-                let (before, now) = (std::mem::replace(&mut self.pods, staged), &self.pods);
+                let before = std::mem::replace(&mut self.pods, staged);
+                let now = &self.pods;
                 self.complete_once = true;
                 let all = before.keys().chain(now.keys());
                 return all.filter(|pod| before.get(pod) != now.get(pod)).copied().collect();
@@ -72,7 +73,8 @@ impl PodAnnotations {
             Event::InitApply(object) | Event::Apply(object) => (object, self.read(object)),
             Event::Delete(object) => (object, None),
         };
-        let (pod, is_staged) = (id(object), self.staged.is_some());
+        let pod = id(object);
+        let is_staged = self.staged.is_some();
         let pods = self.staged.as_mut().unwrap_or(&mut self.pods);
         let before = match annotations.clone() {
             Some(annotations) => pods.insert(pod, annotations),

@@ -59,7 +59,8 @@ fn nothing_is_known_before_both_lists_are_complete() {
 #[test]
 fn a_complete_relist_removes_the_objects_that_it_lacks() {
     let mut store = Store::default();
-    let (a, b) = (slice("a-1", "a", "10.0.0.1"), slice("b-1", "b", "10.0.0.2"));
+    let a = slice("a-1", "a", "10.0.0.1");
+    let b = slice("b-1", "b", "10.0.0.2");
     list(&mut store, &[service("a"), service("b")], &[a.clone(), b]);
     store.observe(Observation::Slice(Event::Init));
     store.observe(Observation::Slice(Event::InitApply(a.clone())));
@@ -149,7 +150,8 @@ fn restarted_list_discards_its_staged_objects() {
 #[test]
 fn events_during_a_list_are_not_lost() {
     let mut store = Store::default();
-    let (a, b) = (slice("a-1", "a", "10.0.0.1"), slice("b-1", "b", "10.0.0.2"));
+    let a = slice("a-1", "a", "10.0.0.1");
+    let b = slice("b-1", "b", "10.0.0.2");
     list(&mut store, &[service("a"), service("b")], &[a.clone(), b.clone()]);
     for event in [
         Event::Init,
@@ -189,7 +191,8 @@ fn a_slice_that_moves_to_another_service_in_a_list_leaves_the_first() {
 #[test]
 fn a_malformed_object_keeps_its_old_value_and_affects_no_other() {
     let mut store = Store::default();
-    let (a, b) = (slice("a-1", "a", "10.0.0.1"), slice("b-1", "b", "10.0.0.2"));
+    let a = slice("a-1", "a", "10.0.0.1");
+    let b = slice("b-1", "b", "10.0.0.2");
     list(&mut store, &[service("a"), service("b")], &[a, b]);
     let mut no_service = service("b");
     no_service.spec = Field::Malformed;
@@ -249,7 +252,8 @@ fn p10_a_slice_whose_name_is_used_again_is_another_one() {
 fn p26_a_slice_may_come_before_its_service_and_outlive_it() {
     let mut store = Store::default();
     list(&mut store, &[], &[]);
-    let (a, there) = (service("a"), slice("a-1", "a", "10.0.0.1"));
+    let a = service("a");
+    let there = slice("a-1", "a", "10.0.0.1");
     assert_eq!(store.observe(Observation::Slice(Event::Apply(there.clone()))), keys(&["a"]));
     let known = |store: &Store| match store.get(&ServiceKey::new("shop", "a")) {
         Known::Known((service, slices)) => (service.is_some(), slices.len()),
@@ -389,7 +393,9 @@ fn a_pod_with_an_open_gate_is_up_only_while_it_is_ready_or_about_to_be() {
         store.expire_gates(Duration::from_secs(seconds));
         store.pods().all(|pod| pod.is_up)
     };
-    let (closed, open, ready) = (("False", "False"), ("True", "False"), ("True", "True"));
+    let closed = ("False", "False");
+    let open = ("True", "False");
+    let ready = ("True", "True");
     assert!(after(&[closed], 600), "it waits for the bridge");
     assert!(after(&[closed, open, open], 29), "it waits for the kubelet");
     assert!(!after(&[closed, open], 30), "the node failed while the gate was closed");

@@ -42,8 +42,8 @@ pub fn observations_with(
     sources: &ExportSources,
 ) -> impl Stream<Item = Observation> + Send + use<> {
     let counted = |watched| Some((metrics.clone(), watched));
-    let (services, slices) =
-        (Api::<ServiceObject>::all(client.clone()), Api::<SliceObject>::all(client.clone()));
+    let services = Api::<ServiceObject>::all(client.clone());
+    let slices = Api::<SliceObject>::all(client.clone());
     let config = watcher::Config::default();
     let services = watch(services, config.clone(), counted(Watched::Service)).map(Observation::Service);
     let slices = watch(slices, config.clone(), counted(Watched::EndpointSlice)).map(Observation::Slice);
@@ -53,7 +53,8 @@ pub fn observations_with(
     });
     // An RBAC permission for individual Leases covers only requests that name them.
     let leases = extra.leases().map(|lease| {
-        let (api, lease) = (Api::<LeaseObject>::namespaced(client.clone(), &lease.namespace), lease.clone());
+        let api = Api::<LeaseObject>::namespaced(client.clone(), &lease.namespace);
+        let lease = lease.clone();
         let named = config.clone().fields(&format!("metadata.name={}", lease.name));
         watch(api, named, counted(Watched::Lease))
             .map(move |event| Observation::Lease(lease.clone(), event))

@@ -126,7 +126,8 @@ mod tests {
     #[test]
     fn placement_fills_sessions_to_the_preferred_size_then_to_the_maximum() {
         let mut used = vec![0];
-        let (mut placed, mut at_open) = (0, Vec::new());
+        let mut placed = 0;
+        let mut at_open = Vec::new();
         loop {
             match place(1_024, &rooms(&used), 2) {
                 Placement::Into(index) => used[index] += 1_024,

@@ -287,7 +287,8 @@ impl ElectionSession {
                 let is_due = self.logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL);
                 if self.failure.is_none() || is_due && self.failure.as_ref() != Some(&reason) {
                     tracing::warn!("cannot connect to ZooKeeper, retrying: {error}");
-                    (self.failure, self.logged) = (Some(reason), Some(Instant::now()));
+                    self.failure = Some(reason);
+                    self.logged = Some(Instant::now());
                 }
                 Ok(None)
             }
@@ -308,8 +309,8 @@ impl ElectionSession {
         {
             return Err(lost);
         }
-        let (before, now) =
-            (std::mem::replace(&mut self.last_zxid, Zxid::ZERO), session.credentials().last_zxid);
+        let before = std::mem::replace(&mut self.last_zxid, Zxid::ZERO);
+        let now = session.credentials().last_zxid;
         if now < before {
             self.metrics.resets.inc();
             self.metrics.last_reset.send_replace(Some(Instant::now()));

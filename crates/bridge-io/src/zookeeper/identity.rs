@@ -309,7 +309,8 @@ mod tests {
         ] {
             std::fs::write(&path, text).unwrap();
             let error = identity(files.clone()).proofs().await.unwrap_err();
-            let (shown, debugged) = (error.to_string(), format!("{error:?}"));
+            let shown = error.to_string();
+            let debugged = format!("{error:?}");
             assert!(shown.contains(part) && shown.contains("hush-file"), "{shown}");
             assert!(!shown.contains("secret") && !debugged.contains("secret"), "{shown} {debugged}");
         }

@@ -83,7 +83,8 @@ impl Shared {
         };
         let session = Arc::new(session);
         *place = Some(Arc::clone(&session));
-        let (shared, attached) = (Arc::clone(self), Arc::clone(&session));
+        let shared = Arc::clone(self);
+        let attached = Arc::clone(&session);
         self.tasks.spawn(async move {
             let ended = async { while events.recv().await.is_some() {} };
             tokio::select! {

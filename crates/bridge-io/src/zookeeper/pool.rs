@@ -412,7 +412,8 @@ impl Pool {
     /// Reserves capacity without opening a session. The session of the last leaf is preferred, so that the leaves of
     /// one change share a transaction.
     fn try_place(&self, path: &ZnodePath, limit: usize) -> Result<SessionId, Placement> {
-        let (slots, cost) = (lock(&self.0.slots), cost(path.as_str().len(), self.0.chroot()));
+        let slots = lock(&self.0.slots);
+        let cost = cost(path.as_str().len(), self.0.chroot());
         let mut index = self.0.filling.load(Ordering::Relaxed);
         if !slots.get(index).map(|slot| slot.room()).is_some_and(|room| room.attached && room.fits(cost)) {
             let rooms: Vec<_> = slots.iter().map(|slot| slot.room()).collect();
@@ -560,7 +561,8 @@ impl Pool {
         if surplus.is_empty() {
             return;
         }
-        let (own, session) = (Arc::clone(&self.0.own), Arc::clone(session));
+        let own = Arc::clone(&self.0.own);
+        let session = Arc::clone(session);
         let delete = async move { own.delete_records(&session, surplus).await };
         self.0.tasks.spawn(delete.in_current_span());
     }

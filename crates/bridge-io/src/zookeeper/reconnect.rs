@@ -144,7 +144,8 @@ impl Shared {
             let again = async {
                 self.forward(&mut events).await?;
                 let Some(session) = slot.session.send_replace(None) else { return Err(self.stopped()) };
-                let (credentials, lost) = (session.credentials(), session.lost().await);
+                let credentials = session.credentials();
+                let lost = session.lost().await;
                 drop(session);
                 self.metrics.losses.inc();
                 self.metrics.moves.inc_by(u64::from(lost == Lost::Moved));

@@ -162,7 +162,8 @@ impl Pool {
     /// Brings the ACLs of the bridge's own znodes, of those in the registries, and of these trees in line with
     /// `digestFile`. It only reads one znode unless a rotation is in progress.
     pub async fn rotate_acls(&self, trees: &[WrittenTree]) -> Result<(), RotationError> {
-        let (ensemble, record) = (&self.0.config.ensemble, &self.own().bindings);
+        let ensemble = &self.0.config.ensemble;
+        let record = &self.own().bindings;
         let lines = ensemble.identity.proofs().await.unwrap_or_default().auth;
         let users: BTreeSet<_> =
             lines.iter().map(|line| user(&String::from_utf8_lossy(&line.secret)).to_owned()).collect();
@@ -191,8 +192,8 @@ impl Pool {
         }
         // A list that is too large for the pool's session would close its connection.
         let options = Options { max_frame: FRAME, ..Options::default() };
-        let (permit, opening) =
-            (std::future::ready(Permit::grant()), Opening::New { timeout: ensemble.session_timeout });
+        let permit = std::future::ready(Permit::grant());
+        let opening = Opening::New { timeout: ensemble.session_timeout };
         let mut connector = ensemble.connector(self.0.lister.server());
         let attached = ensemble.attach(&mut connector, permit, opening, options).await;
         let (session, _events) = attached.inspect_err(|_| self.0.lister.skip_server())?;
@@ -209,7 +210,8 @@ impl Pool {
     ) -> Result<(), RotationError> {
         // The fence does not protect a change of an ACL.
         self.leads().await;
-        let (own, acls) = (self.own(), &self.0.own.acls);
+        let own = self.own();
+        let acls = &self.0.own.acls;
         let record = own.bindings.as_str();
         // Only the server knows which hash it uses. It shows the identities in the ACL that it expands `auth` to.
         self.make_directory(&own.bindings, &only_the_bridge()).await?;
@@ -274,7 +276,8 @@ async fn list(
     root: &ZnodePath,
     depth: Option<usize>,
 ) -> Result<Vec<ZnodePath>, RequestError> {
-    let (mut all, mut level) = (vec![root.clone()], vec![root.clone()]);
+    let mut all = vec![root.clone()];
+    let mut level = vec![root.clone()];
     for _ in 0..depth.unwrap_or(usize::MAX) {
         let lists = level.into_iter().map(|path| async move {
             let names = match session.children(path.as_str()).await {
@@ -321,8 +324,8 @@ mod tests {
 
     #[test]
     fn a_retired_line_is_removed_only_from_the_acls_that_the_bridge_has_made() {
-        let (last, before) =
-            (rotation(&["b:new"], &["b:old"]), acl("digest:b:old:cdrwa digest:b:new:cdrwa sasl:app:r"));
+        let last = rotation(&["b:new"], &["b:old"]);
+        let before = acl("digest:b:old:cdrwa digest:b:new:cdrwa sasl:app:r");
         let after = acl("digest:b:new:cdrwa sasl:app:r");
         assert_eq!(last.acl(&before, None), after);
         for (template, expected) in [

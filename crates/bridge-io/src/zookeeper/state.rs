@@ -159,7 +159,8 @@ impl Inner {
 
     /// Takes the next changes, without those of the records in `skipped`.
     fn take_batch(&mut self, skipped: &BTreeSet<RecordKey>) -> Vec<(RecordKey, Option<Bytes>)> {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         for key in self.dirty.difference(skipped) {
             let data = self.records.get(key).cloned();
             bytes += data.as_ref().map_or(0, Bytes::len);
@@ -210,7 +211,9 @@ impl Pool {
     /// Writes all changes. A record that ZooKeeper refuses does not delay the others.
     async fn flush(&self) -> Result<(), WriteError> {
         let state = &self.state().inner;
-        let (mut refused, mut result, mut directories) = (BTreeSet::new(), Ok(()), BTreeSet::new());
+        let mut refused = BTreeSet::new();
+        let mut result = Ok(());
+        let mut directories = BTreeSet::new();
         let mut has_conflicted = false;
         loop {
             if std::mem::take(&mut lock(state).is_stale) {
@@ -269,7 +272,8 @@ impl Pool {
         let acl = &self.0.own.record_acl;
         let mut ops = Vec::new();
         for (key, data) in batch {
-            let (path, is_stored) = (key.path(own), lock(&self.state().inner).stored.contains(key));
+            let path = key.path(own);
+            let is_stored = lock(&self.state().inner).stored.contains(key);
             ops.push(match data.clone() {
                 None => WriteOp::Delete(DeleteRequest { path, version: -1 }),
                 data if is_stored => WriteOp::SetData(SetDataRequest { path, data, version: -1 }),

@@ -82,7 +82,8 @@ impl Shared {
     /// The records that must be created or deleted together with these ops. From now on the persistent znodes
     /// that the ops create count as ours.
     pub(super) fn leaf_records(&self, ops: &[WriteOp]) -> LeafRecords {
-        let (mut created, mut deleted) = (BTreeSet::new(), BTreeSet::new());
+        let mut created = BTreeSet::new();
+        let mut deleted = BTreeSet::new();
         {
             let statics = lock(&self.statics);
             for op in ops {

@@ -173,7 +173,8 @@ impl Shared {
         session.sync("/").await?;
         let mut listed = session.ephemerals("/").await?;
         listed.sort_unstable();
-        let (tenant, mut unreserved) = (lock(&slot.tenant), BTreeSet::new());
+        let tenant = lock(&slot.tenant);
+        let mut unreserved = BTreeSet::new();
         // Skip invalid paths, which we cannot have created, and the znodes that describe the sessions.
         let mut compact = |path: &str| {
             let path = ZnodePath::new(path).ok().filter(|path| !path.is_below(&self.own.paths.root))?;

@@ -97,7 +97,8 @@ const BATCH: usize = 1_024;
 impl TreeWatcher {
     /// A watcher of these roots and everything below them. It is not connected yet.
     pub fn new(ensemble: Ensemble, roots: BTreeSet<ZnodePath>, options: WatchOptions) -> Self {
-        let (connector, last_zxid) = (ensemble.connector(0), Zxid::ZERO);
+        let connector = ensemble.connector(0);
+        let last_zxid = Zxid::ZERO;
         TreeWatcher { ensemble, connector, roots, options, credentials: None, failures: 0, last_zxid }
     }
 
@@ -183,7 +184,9 @@ impl TreeWatch<'_> {
     }
 
     fn batch(&mut self, first: Event, max_paths: usize) -> TreeEvent {
-        let (mut paths, mut has_gap, since) = (BTreeSet::new(), false, Instant::now());
+        let mut paths = BTreeSet::new();
+        let mut has_gap = false;
+        let since = Instant::now();
         let mut next = Some(first);
         while let Some(event) = next {
             match event {

@@ -48,7 +48,8 @@ pub(crate) fn apply(api: &Api, yaml: &str) -> Result<Vec<String>, ManifestError>
 
 fn apply_one(api: &Api, index: usize, mut document: Value) -> Result<String, ManifestError> {
     let text = |name: &str| document[name].as_str().unwrap_or_default().to_owned();
-    let (api_version, kind_name) = (text("apiVersion"), text("kind"));
+    let api_version = text("apiVersion");
+    let kind_name = text("kind");
     let Some(kind) = Kind::of(&api_version, &kind_name) else {
         return Err(ManifestError::Kind { index, api_version, kind: kind_name });
     };

@@ -46,7 +46,8 @@ pub(crate) fn resources(group: &str, version: &str) -> Option<Value> {
         if kind.has_scale {
             let mut scale = subresource("scale", "Scale");
             // Clients send and expect this type, which has a group of its own.
-            (scale["group"], scale["version"]) = ("autoscaling".into(), "v1".into());
+            scale["group"] = "autoscaling".into();
+            scale["version"] = "v1".into();
             resources.push(scale);
         }
     }

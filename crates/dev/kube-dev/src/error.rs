@@ -98,8 +98,8 @@ impl ApiError {
 
     /// The same for a DELETE, which has a different message.
     pub(crate) fn deletes_other(kind: &Kind, name: &str, what: &str, given: &str, found: &Value) -> Self {
-        let (short, found) =
-            (what.strip_prefix("Resource").unwrap_or(what), found.as_str().unwrap_or_default());
+        let short = what.strip_prefix("Resource").unwrap_or(what);
+        let found = found.as_str().unwrap_or_default();
         let end = if short == "UID" {
             "The object might have been deleted and then recreated"
         } else {
@@ -168,8 +168,8 @@ impl ApiError {
     }
 
     pub(crate) fn no_force() -> Self {
-        let (reason, message) =
-            ("FieldValueForbidden", "Forbidden: may not be specified for non-apply patch".to_owned());
+        let reason = "FieldValueForbidden";
+        let message = "Forbidden: may not be specified for non-apply patch".to_owned();
         Self::options("PatchOptions", FieldError { field: "force".to_owned(), reason, message })
     }
 

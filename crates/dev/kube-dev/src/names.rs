@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn names_have_their_alphabets_and_lengths() {
-        let (long, longer) = ("a".repeat(63), "a".repeat(64));
+        let long = "a".repeat(63);
+        let longer = "a".repeat(64);
         for (text, label, subdomain, qualified) in [
             ("a", true, true, true),
             ("a-1", true, true, true),

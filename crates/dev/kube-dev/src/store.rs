@@ -54,7 +54,8 @@ impl Stamp {
     }
 
     fn writer(&self) -> Option<Writer<'_>> {
-        let (time, subresource) = (&*self.time, self.subresource.as_deref());
+        let time = &*self.time;
+        let subresource = self.subresource.as_deref();
         self.manager.as_deref().map(|manager| Writer { manager, subresource, time })
     }
 }
@@ -426,7 +427,8 @@ mod tests {
     use super::*;
 
     fn stamp(n: u32) -> Stamp {
-        let (time, uid) = ("2026-01-01T00:00:00Z".to_owned(), format!("uid-{n}"));
+        let time = "2026-01-01T00:00:00Z".to_owned();
+        let uid = format!("uid-{n}");
         Stamp { time, uid, manager: Some("test".to_owned()), subresource: None }
     }
 
@@ -443,7 +445,8 @@ mod tests {
 
     #[test]
     fn writes_follow_the_rules_of_optimistic_concurrency() {
-        let (mut store, kind) = (store(), Kind::named("configmaps"));
+        let mut store = store();
+        let kind = Kind::named("configmaps");
         let created = store.create(kind, "default", config("c"), &stamp(1)).unwrap();
         assert_eq!(store.create(kind, "default", config("c"), &stamp(2)).unwrap_err().code, 409);
         assert_eq!(store.create(kind, "nowhere", config("c"), &stamp(2)).unwrap_err().code, 404);
@@ -470,7 +473,8 @@ mod tests {
 
     #[test]
     fn compacted_changes_return_410_gone() {
-        let (mut store, kind) = (store(), Kind::named("configmaps"));
+        let mut store = store();
+        let kind = Kind::named("configmaps");
         let first = store.revision();
         for n in 0..4 {
             store.create(kind, "default", config(&format!("c{n}")), &stamp(n)).unwrap();
@@ -483,7 +487,8 @@ mod tests {
 
     #[test]
     fn finalizers_delay_a_delete_and_owned_objects_are_deleted_too() {
-        let (mut store, kind) = (store(), Kind::named("configmaps"));
+        let mut store = store();
+        let kind = Kind::named("configmaps");
         let mut held = config("held");
         held["metadata"]["finalizers"] = json!(["test/x"]);
         let owner = store.create(kind, "default", held, &stamp(1)).unwrap();

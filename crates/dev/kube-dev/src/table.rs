@@ -61,8 +61,8 @@ fn columns(kind: &Kind) -> Vec<(&'static str, Cell)> {
         ],
         "deployments" | "replicasets" | "statefulsets" => vec![
             ("Ready", |deployment| {
-                let (ready, wanted) =
-                    (&deployment["status"]["readyReplicas"], &deployment["spec"]["replicas"]);
+                let ready = &deployment["status"]["readyReplicas"];
+                let wanted = &deployment["spec"]["replicas"];
                 format!("{}/{wanted}", ready.as_i64().unwrap_or(0)).into()
             }),
             ("Up-to-date", |deployment| deployment["status"]["updatedReplicas"].as_i64().unwrap_or(0).into()),

@@ -42,7 +42,8 @@ impl Clients {
     ) -> anyhow::Result<Clients> {
         let events = Events::with_capacity(1024);
         let mut clients = Clients { poll: Poll::new()?, wires: Vec::new(), events, pinged: Instant::now() };
-        let (mut servers, mut ready) = (servers.into_iter(), 0);
+        let mut servers = servers.into_iter();
+        let mut ready = 0;
         loop {
             for server in servers.by_ref().take(at_once - (clients.wires.len() - ready)) {
                 clients.wires.push(Wire::open(server, clients.poll.registry(), clients.wires.len())?);
@@ -120,7 +121,8 @@ impl Clients {
             client,
             &Request::SetData(SetDataRequest { path: path.to_owned(), data: None, version: -1 }),
         )?;
-        let (mut arrivals, mut answered) = (Vec::new(), false);
+        let mut arrivals = Vec::new();
+        let mut answered = false;
         while arrivals.len() < watchers || !answered {
             self.turn(|_, _, now, message| {
                 match message {
@@ -142,7 +144,8 @@ impl Clients {
     /// Closes all sessions, so that they do not expire during a later measurement.
     pub(super) fn close(mut self) -> anyhow::Result<()> {
         (0..self.wires.len()).try_for_each(|client| self.send(client, &Request::CloseSession))?;
-        let (mut is_closed, mut open) = (vec![false; self.wires.len()], self.wires.len());
+        let mut is_closed = vec![false; self.wires.len()];
+        let mut open = self.wires.len();
         while open > 0 {
             self.wait()?;
             for client in self.events.iter().map(|event| event.token().0) {

@@ -29,13 +29,15 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<()> {
-    let (server, watchers) = (args.target.endpoint()?, args.connections as usize);
+    let server = args.target.endpoint()?;
+    let watchers = args.connections as usize;
     // The last connection writes.
     let mut clients = Clients::open(std::iter::repeat_n(&server, watchers + 1), args.at_once as usize)?;
     clients.create(watchers, &args.path, CreateMode::Persistent)?;
     let before = args.target.used()?;
     let started = Instant::now();
-    let (mut each, mut last) = (Times::new()?, Times::new()?);
+    let mut each = Times::new()?;
+    let mut last = Times::new()?;
     let read = Request::GetData(WatchedRead { path: args.path.clone(), watch: true });
     for _ in 0..args.rounds {
         clients.ask_all(0..watchers, &read)?;
@@ -44,7 +46,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
         arrivals.iter().for_each(|at| each.add(*at - sent));
         last.add(arrivals.into_iter().max().unwrap_or(sent) - sent);
     }
-    let (elapsed, used) = (started.elapsed(), args.target.used_since(before)?);
+    let elapsed = started.elapsed();
+    let used = args.target.used_since(before)?;
     clients.delete(watchers, &args.path)?;
     let figures = Figures {
         what: format!("{watchers} connections watch one znode, set {} times", args.rounds),

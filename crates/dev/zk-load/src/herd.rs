@@ -39,7 +39,8 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(1);
 const ROUND_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) fn run(args: &Args) -> anyhow::Result<()> {
-    let (server, consumers) = (args.target.endpoint()?, usize::from(args.consumers));
+    let server = args.target.endpoint()?;
+    let consumers = usize::from(args.consumers);
     // The last connection registers the providers.
     let mut clients = Clients::open(std::iter::repeat_n(&server, consumers + 1), 50)?;
     let mut probe = Clients::open([&server], 1)?;
@@ -48,8 +49,10 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
         clients.create(consumers, &args.provider(number), CreateMode::Ephemeral)?;
     }
     clients.ask_all(0..consumers, &args.list())?;
-    let (before, started) = (args.target.used()?, Instant::now());
-    let (mut last, mut unrelated) = (Times::new()?, Times::new()?);
+    let before = args.target.used()?;
+    let started = Instant::now();
+    let mut last = Times::new()?;
+    let mut unrelated = Times::new()?;
     for number in (0..args.rounds).map(|round| u32::from(args.providers) + u32::from(round)) {
         std::thread::sleep(ROUND_INTERVAL);
         let is_over = AtomicBool::new(false);
@@ -62,7 +65,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
         last.add(herd?);
         unrelated.add(longest.map_err(|_| anyhow!("the thread of the unrelated reads has panicked"))??);
     }
-    let (elapsed, used) = (started.elapsed(), args.target.used_since(before)?);
+    let elapsed = started.elapsed();
+    let used = args.target.used_since(before)?;
     clients.close()?;
     probe.delete(0, &args.path)?;
     probe.close()?;
@@ -91,17 +95,21 @@ impl Args {
 
 /// Adds a provider, and returns the time until the last consumer has a list with it.
 fn add_provider(args: &Args, clients: &mut Clients, number: u32) -> anyhow::Result<Duration> {
-    let (consumers, list) = (usize::from(args.consumers), args.list());
-    let (started, mut listed) = (Instant::now(), 0);
+    let consumers = usize::from(args.consumers);
+    let list = args.list();
+    let started = Instant::now();
+    let mut listed = 0;
     clients.send(consumers, &clients::create(&args.provider(number), CreateMode::Ephemeral))?;
-    let (mut last, mut is_created) = (started, false);
+    let mut last = started;
+    let mut is_created = false;
     while listed < consumers || !is_created {
         clients.turn(|client, wire, now, message| {
             match message {
                 Message::Event => _ = wire.request(&list),
                 Message::Reply(ErrorCode::Ok, _) if client == consumers => is_created = true,
                 Message::Reply(ErrorCode::Ok, names) if u32::try_from(names) == Ok(number + 1) => {
-                    (listed, last) = (listed + 1, now);
+                    listed = listed + 1;
+                    last = now;
                 }
                 other => bail!("expected {} providers in {}, but got {other:?}", number + 1, args.path),
             }

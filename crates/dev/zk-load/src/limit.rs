@@ -64,11 +64,15 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
         .with_context(|| format!("cannot create {} (--txn-log)", args.txn_log.display()))?;
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, args.port));
     let mut listener = TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))?;
-    let (mut poll, mut events) = (Poll::new()?, Events::with_capacity(1024));
+    let mut poll = Poll::new()?;
+    let mut events = Events::with_capacity(1024);
     poll.registry().register(&mut listener, LISTENER, Interest::READABLE)?;
-    let (mut connections, mut last, mut offset) = (BTreeMap::new(), 0, 0);
+    let mut connections = BTreeMap::new();
+    let mut last = 0;
+    let mut offset = 0;
     let data = [&(VALUE_BYTES as u32).to_be_bytes()[..], &[0; VALUE_BYTES], &STAT].concat().into();
-    let (mut responder, mut buffer) = (Responder { data, ..Responder::default() }, vec![0; 64 << 10]);
+    let mut responder = Responder { data, ..Responder::default() };
+    let mut buffer = vec![0; 64 << 10];
     loop {
         poll.poll(&mut events, None)?;
         for Token(id) in events.iter().map(|event| event.token()) {
@@ -190,7 +194,8 @@ impl Responder {
         let mut names = self.names.0.to_vec();
         name.to_owned().write(&mut names);
         self.names = (names.into(), self.names.1 + 1);
-        let (kind, state) = (EventType::NodeChildrenChanged, KeeperState::SyncConnected);
+        let kind = EventType::NodeChildrenChanged;
+        let state = KeeperState::SyncConnected;
         let mut event = Vec::new();
         frame(&mut event, |out| WatcherEvent { kind, state, path: parent.to_owned() }.encode(Zxid(1), out));
         let event = Bytes::from(event);
@@ -199,7 +204,8 @@ impl Responder {
 }
 
 fn session() -> Bytes {
-    let (mut response, mut out) = (ConnectResponse::expired(Some(false)), Vec::new());
+    let mut response = ConnectResponse::expired(Some(false));
+    let mut out = Vec::new();
     response.body.timeout_ms = 40_000;
     frame(&mut out, |out| response.write(out));
     out.into()

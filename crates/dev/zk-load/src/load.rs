@@ -121,7 +121,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     let server = args.target.endpoint()?;
     let layout = Layout::new(args.root.clone(), args.keys, args.value_bytes as usize, args.watch);
     let measured = Measured::new(args.value_bytes as usize)?;
-    let (poll, clients) = (Poll::new()?, Vec::new());
+    let poll = Poll::new()?;
+    let clients = Vec::new();
     let mut load = Load { args, layout, rng: Rng::with_seed(args.seed), poll, clients, measured };
     load.connect(&server)?;
     let made_first: Vec<_> = load.layout.made_first(load.clients.len()).collect();
@@ -158,10 +159,12 @@ impl Load<'_> {
 
     /// Sends requests over the first connection. Other results than `allowed` are errors.
     fn execute(&mut self, requests: Vec<Request>, allowed: &[ErrorCode]) -> anyhow::Result<()> {
-        let (mut requests, mut waiting) = (requests.into_iter(), 0);
+        let mut requests = requests.into_iter();
+        let mut waiting = 0;
         let mut send = |client: &mut Client, waiting: &mut usize| {
             for request in requests.by_ref().take(SETUP_IN_FLIGHT - *waiting) {
-                let (xid, kind) = (client.wire.request(&request), Kind::Create);
+                let xid = client.wire.request(&request);
+                let kind = Kind::Create;
                 client.in_flight.push_back(Sent { xid, kind, since: Instant::now() });
             }
             *waiting = client.in_flight.len();
@@ -374,7 +377,8 @@ struct Pace {
 impl Client {
     /// Handles all messages that have arrived. Returns the number of responses.
     fn receive(&mut self, measured: &mut Measured) -> anyhow::Result<usize> {
-        let (in_flight, established) = (&mut self.in_flight, &mut self.established);
+        let in_flight = &mut self.in_flight;
+        let established = &mut self.established;
         let mut answered = 0;
         let open = self.wire.receive(|now, arrived| {
             match arrived {
@@ -405,7 +409,9 @@ impl Measured {
     fn new(value_bytes: usize) -> anyhow::Result<Measured> {
         let by_kind = KINDS.iter().map(|_| Times::new()).collect::<Result<_, _>>()?;
         let errors = BTreeMap::new();
-        let (all, late, tenths) = (Times::new()?, Times::new()?, Tenths::new()?);
+        let all = Times::new()?;
+        let late = Times::new()?;
+        let tenths = Tenths::new()?;
         Ok(Measured { from: None, all, by_kind, late, tenths, errors, events: 0, value_bytes })
     }
 

@@ -214,7 +214,8 @@ mod tests {
     #[test]
     fn requests_follow_their_weights_and_deletes_target_created_znodes() {
         let layout = Layout::new("/r".to_owned(), 250, 10, false);
-        let (mut rng, mut created) = (Rng::with_seed(7), 0..0);
+        let mut rng = Rng::with_seed(7);
+        let mut created = 0..0;
         let mix: Mix = "create=1,delete=3".parse().unwrap();
         let mut there = std::collections::BTreeSet::new();
         for _ in 0..1_000 {

@@ -57,12 +57,14 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     for path in &paths {
         clients.ask_all(0..count, &Request::GetData(WatchedRead { path: path.clone(), watch: true }))?;
     }
-    let (before, started) = (args.target.used()?, Instant::now());
+    let before = args.target.used()?;
+    let started = Instant::now();
     let status = Command::new(&args.command[0]).args(&args.command[1..]).status();
     let status = status.with_context(|| format!("cannot run {}", args.command[0]))?;
     ensure!(status.success(), "{} ended with {status}", args.command[0]);
     let restored = restore(&mut clients, &servers, &paths)?;
-    let (elapsed, used) = (started.elapsed(), args.target.used_since(before)?);
+    let elapsed = started.elapsed();
+    let used = args.target.used_since(before)?;
     let mut times = Times::new()?;
     restored.into_iter().for_each(|at| times.add(at - started));
     let events = clients.set_and_await_events(0, &paths[0], count).context("watches were lost")?.len() as u64;
@@ -83,9 +85,13 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
 /// Reconnects each client that loses its connection, until all have restored their watches. Returns when each had.
 fn restore(clients: &mut Clients, servers: &[Endpoint], paths: &[String]) -> anyhow::Result<Vec<Instant>> {
     let count = clients.wires.len();
-    let (started, mut rng, mut events) = (Instant::now(), Rng::with_seed(1), Events::with_capacity(1024));
-    let (mut attempts, mut is_waiting) = (vec![0; count], vec![false; count]);
-    let (mut due, mut restored) = (BTreeSet::<(Instant, usize)>::new(), BTreeMap::new());
+    let started = Instant::now();
+    let mut rng = Rng::with_seed(1);
+    let mut events = Events::with_capacity(1024);
+    let mut attempts = vec![0; count];
+    let mut is_waiting = vec![false; count];
+    let mut due = BTreeSet::<(Instant, usize)>::new();
+    let mut restored = BTreeMap::new();
     while restored.len() < count {
         let left = count - restored.len();
         ensure!(
@@ -99,7 +105,9 @@ fn restore(clients: &mut Clients, servers: &[Endpoint], paths: &[String]) -> any
             let is_open = clients::receive(&mut clients.wires[client], |wire, now, message| {
                 match message {
                     Message::Session => {
-                        let (data, exist, child) = (paths.to_vec(), Vec::new(), Vec::new());
+                        let data = paths.to_vec();
+                        let exist = Vec::new();
+                        let child = Vec::new();
                         wire.request(&Request::SetWatches(SetWatches {
                             relative_zxid: wire.last_zxid(),
                             data,
@@ -121,7 +129,8 @@ fn restore(clients: &mut Clients, servers: &[Endpoint], paths: &[String]) -> any
             && at <= now
         {
             due.pop_first();
-            (attempts[client], is_waiting[client]) = (attempts[client] + 1, false);
+            attempts[client] = attempts[client] + 1;
+            is_waiting[client] = false;
             let server = &servers[(client + attempts[client]) % servers.len()];
             if clients.wires[client].resume(server, clients.poll.registry(), client).is_err() {
                 lost.push(client);

@@ -128,7 +128,8 @@ impl Sessions<'_> {
 
     fn begin(&mut self, token: usize) -> anyhow::Result<()> {
         let wire = Wire::open(self.server, self.poll.registry(), token)?;
-        let (number, since) = (self.begun, Instant::now());
+        let number = self.begun;
+        let since = Instant::now();
         self.begun += 1;
         self.clients[token] = Some(Client { wire, number, since, unanswered: 0, closing: false });
         Ok(())
@@ -137,7 +138,8 @@ impl Sessions<'_> {
     fn step(&mut self, token: usize) -> anyhow::Result<()> {
         let Some(mut client) = self.clients[token].take() else { return Ok(()) };
         client.wire.flush()?;
-        let (mut established, mut answers) = (None, Vec::new());
+        let mut established = None;
+        let mut answers = Vec::new();
         let open = client.wire.receive(|now, arrived| {
             match arrived {
                 Arrived::Session => established = Some(now),

@@ -136,7 +136,8 @@ impl Wire {
                     false => {
                         let ConnectResponse { body, .. } = Reader::new(frame).read()?;
                         ensure!(body.timeout_ms > 0, "the server refused the session");
-                        (session.session_id, session.password) = (body.session_id, body.password);
+                        session.session_id = body.session_id;
+                        session.password = body.password;
                         arrived(now, Arrived::Session)
                     }
                 })?;
@@ -172,7 +173,8 @@ impl Frames {
         while !bytes.is_empty() {
             let (part, rest) = bytes.split_at(bytes.len().min(self.length() - self.arrived));
             self.start.extend_from_slice(&part[..part.len().min(KEPT_BYTES - self.start.len())]);
-            (self.arrived, bytes) = (self.arrived + part.len(), rest);
+            self.arrived = self.arrived + part.len();
+            bytes = rest;
             if self.arrived == self.length() {
                 complete(&self.start[4..])?;
                 self.start.clear();
@@ -210,7 +212,8 @@ mod tests {
         let mut stream = Vec::new();
         bodies.iter().for_each(|body| frame(&mut stream, |out| out.extend_from_slice(body)));
         for size in [1, 3, 64, stream.len()] {
-            let (mut frames, mut found) = (Frames::default(), Vec::new());
+            let mut frames = Frames::default();
+            let mut found = Vec::new();
             for part in stream.chunks(size) {
                 let keep = |start: &[u8]| {
                     found.push(start.to_vec());

@@ -125,7 +125,8 @@ impl Client {
 
     /// Handles a lost connection. The replies to in-flight requests are lost with it.
     pub fn lost(&mut self) {
-        (self.place, self.is_connected) = (None, false);
+        self.place = None;
+        self.is_connected = false;
         self.waiting.clear();
         if self.is_read_only {
             self.forget_session();
@@ -264,7 +265,9 @@ impl Client {
                 return Ok(self.expired());
             }
             self.is_read_only = read_only == Some(true);
-            (self.session, self.password, self.is_connected) = (body.session_id, body.password, true);
+            self.session = body.session_id;
+            self.password = body.password;
+            self.is_connected = true;
             return Ok(Heard::Nothing);
         }
         let header: ReplyHeader = read(&mut reader)?;
@@ -312,7 +315,8 @@ impl Client {
                 }
             }
             Kind::Exists { path } => {
-                let (exists, zxid) = (header.err == ErrorCode::Ok, header.zxid);
+                let exists = header.err == ErrorCode::Ok;
+                let zxid = header.zxid;
                 if exists != oracle.value(path, zxid).is_some() {
                     return Err(format!("Read: at {zxid} {path} exists: {exists}"));
                 }

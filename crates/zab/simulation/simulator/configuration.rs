@@ -103,11 +103,15 @@ impl Configuration {
     pub fn of(&self, me: Sid) -> ServerConfig {
         let mut config = ServerConfig::local("/nowhere".into());
         config.tick_time = TICK;
-        (config.min_session_timeout_ms, config.max_session_timeout_ms) = (400, 4_000);
-        (config.snap_count, config.server_id) = (30, me.0 as u8);
-        (config.reconfig_enabled, config.enforce_quota) = (self.is_dynamic, true);
+        config.min_session_timeout_ms = 400;
+        config.max_session_timeout_ms = 4_000;
+        config.snap_count = 30;
+        config.server_id = me.0 as u8;
+        config.reconfig_enabled = self.is_dynamic;
+        config.enforce_quota = true;
         config.sessions = self.sessions;
-        (config.reaper.interval, config.reaper.ttl_is_asked_for) = (TICK, true);
+        config.reaper.interval = TICK;
+        config.reaper.ttl_is_asked_for = true;
         // Otherwise only an administrator may change the members.
         let skip_acl = self.may_change;
         config.security.rules = Arc::new(Rules { skip_acl, ..Rules::clone(&config.security.rules) });

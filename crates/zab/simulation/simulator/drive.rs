@@ -136,7 +136,8 @@ impl Drive {
             None => self.durable = self.appended,
         }
         if let Some(Done::LogTruncated(zxid) | Done::Installed(zxid)) = self.done.last().map(|one| one.done) {
-            (self.appended, self.durable) = (zxid, zxid);
+            self.appended = zxid;
+            self.durable = zxid;
         }
         Ok(())
     }
@@ -226,7 +227,8 @@ impl Drive {
         for job in std::mem::take(jobs) {
             match job {
                 Job::Disk(Disk::Install(zxid, mut image, old)) => {
-                    let (mut bytes, mut tree) = (Vec::new(), Restoring::default());
+                    let mut bytes = Vec::new();
+                    let mut tree = Restoring::default();
                     if image.read_to_end(&mut bytes).is_err() {
                         self.done.push(Done::NotInstalled(zxid).into());
                         continue;

@@ -106,6 +106,7 @@ impl Faults {
 
     pub fn cease(&mut self) {
         self.kinds.clear();
-        (self.late, self.moves) = (0, 2);
+        self.late = 0;
+        self.moves = 2;
     }
 }

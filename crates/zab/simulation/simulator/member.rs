@@ -116,7 +116,8 @@ impl Member {
     /// Puts an empty tree on its disk whose last transaction is this one.
     pub fn fill(&mut self, last: Zxid) -> Result<(), StorageError> {
         let (storage, _) = self.disk.storage(options(), &mut Restoring::default())?;
-        (self.tail, self.durable) = (last, last);
+        self.tail = last;
+        self.durable = last;
         write_snapshot(storage.snapshot_writer(last)?, &empty_tree(last))
     }
 
@@ -151,14 +152,17 @@ impl Member {
         if let Some(life) = self.life.take() {
             self.promised = life.core.quorum().epochs();
         }
-        (self.paused_until, self.is_faulty) = (Duration::ZERO, false);
+        self.paused_until = Duration::ZERO;
+        self.is_faulty = false;
         self.disk = self.disk.copy();
         self.disk.set_capacity(None);
     }
 
     /// Replaces its disk, so that it loses its acknowledged transactions and its epochs.
     pub fn replace_disk(&mut self, disk: MemoryDisk) {
-        (self.disk, self.durable, self.promised) = (disk, Zxid::ZERO, Epochs::default());
+        self.disk = disk;
+        self.durable = Zxid::ZERO;
+        self.promised = Epochs::default();
     }
 
     /// As `server tool reset`.
@@ -209,7 +213,8 @@ impl Member {
         self.admit(me, configuration)?;
         let mut restoring = Restoring::keeping(KEPT);
         let (storage, last) = self.disk.storage(options(), &mut restoring)?;
-        let (had_snapshot, replayed) = (restoring.had_snapshot(), restoring.replayed());
+        let had_snapshot = restoring.had_snapshot();
+        let replayed = restoring.replayed();
         let recent = restoring.take_recent().map(|txn| Arc::new(Entry::new(txn))).collect();
         let (tree, mismatches) = restoring.finish();
         if !had_snapshot && replayed == 0 {

@@ -214,7 +214,8 @@ impl Oracle {
     }
 
     fn apply(&mut self, entry: &Entry) -> Result<(), Violation> {
-        let (header, zxid) = (&entry.header, entry.zxid());
+        let header = &entry.header;
+        let zxid = entry.zxid();
         self.committed.add(match entry.txn {
             Txn::Multi(_) => "writes: multi",
             Txn::SetAcl(_) => "writes: setACL",
@@ -249,7 +250,8 @@ impl Oracle {
 
     /// No foreign client closes a session that has an identity, and a session that has ended changes nothing.
     fn sessions(&mut self, entry: &Entry) -> Result<(), Violation> {
-        let (session, zxid) = (entry.header.session, entry.zxid());
+        let session = entry.header.session;
+        let zxid = entry.zxid();
         match &entry.txn {
             _ if entry.header.cxid == STRANGER => {
                 Err(format!("Reattach: {zxid} is a foreign client's request for {session}"))
@@ -268,7 +270,8 @@ impl Oracle {
 
     /// An ephemeral znode exists exactly as long as its session.
     fn ephemerals(&self, entry: &Entry, before: usize) -> Result<(), Violation> {
-        let (session, zxid) = (entry.header.session, entry.zxid());
+        let session = entry.header.session;
+        let zxid = entry.zxid();
         let owned = self.tree.ephemerals(session).count();
         if owned > 0 && !self.tree.sessions().contains_key(&session) {
             return Err(format!(
@@ -321,7 +324,8 @@ impl Oracle {
             (node.copied_data(), node.persisted(), node.children.len(), tree.acl(node.acl()))
         }
         self.tree.walk(|path, node| {
-            let (found, expected) = (tree.get(path).map(|node| seen(tree, node)), seen(&self.tree, node));
+            let found = tree.get(path).map(|node| seen(tree, node));
+            let expected = seen(&self.tree, node);
             match found {
                 Some(found) if found == expected || path == CONFIG => Ok(()),
                 found => Err(differs(format!("{path} as {found:?} instead of {expected:?}"))),
@@ -331,7 +335,8 @@ impl Oracle {
             let quotas: Vec<String> = tree.quotas().map(|(about, ..)| about.to_owned()).collect();
             (tree.len(), tree.sessions().clone(), tree.ephemeral_count(), tree.reapable(None).count(), quotas)
         };
-        let (found, expected) = (indices(tree), indices(&self.tree));
+        let found = indices(tree);
+        let expected = indices(&self.tree);
         if found == expected { Ok(()) } else { Err(differs(format!("{found:?} instead of {expected:?}"))) }
     }
 
@@ -373,7 +378,8 @@ impl Oracle {
 
 /// A new tree whose last transaction is this one.
 pub fn empty_tree(last: Zxid) -> Tree {
-    let (mut tree, txn) = (Tree::new(), Txn::Error(ErrorCode::NoNode));
+    let mut tree = Tree::new();
+    let txn = Txn::Error(ErrorCode::NoNode);
     let header = TxnHeader { session: SessionId::NONE, cxid: 0, zxid: last, time_ms: 0, op: txn.op() };
     tree.apply(&LoggedTxn { header, txn, digest: None });
     tree

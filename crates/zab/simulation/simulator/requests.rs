@@ -80,7 +80,8 @@ fn acl(chance: &mut Chance) -> Vec<Acl> {
 /// Limits `/a`, as `setquota` does.
 fn quota() -> Request {
     let create = |name: &str, data: &'static str| {
-        let (path, mode) = (format!("/zookeeper/quota/a{name}"), CreateMode::Persistent);
+        let path = format!("/zookeeper/quota/a{name}");
+        let mode = CreateMode::Persistent;
         WriteOp::Create(CreateRequest { path, data: Some(data.into()), acl: Acl::open(), mode })
     };
     Request::Multi(vec![

@@ -168,7 +168,8 @@ fn a_client_that_moves_never_gets_the_answer_to_an_earlier_write() {
 fn trees_that_differ_only_in_what_the_digest_leaves_out_are_found() {
     let configuration =
         Configuration { first_zxid: Zxid::new(1, 1), ..Configuration::choose(&mut Chance::new(0)) };
-    let (oracle, zxid) = (Oracle::new(&configuration), configuration.first_zxid);
+    let oracle = Oracle::new(&configuration);
+    let zxid = configuration.first_zxid;
     assert_eq!(oracle.same_tree(0, &empty_tree(zxid)), Ok(()));
     for path in ["/", "/zookeeper/quota"] {
         let mut tree = empty_tree(Zxid::ZERO);

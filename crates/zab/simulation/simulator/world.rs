@@ -153,7 +153,8 @@ impl World {
     }
 
     fn new(configuration: Rc<Configuration>, mut chance: Chance) -> Result<Self, Violation> {
-        let (size, clients) = (configuration.ids.len(), 2 + chance.index(4));
+        let size = configuration.ids.len();
+        let clients = 2 + chance.index(4);
         let mut world = World {
             now: Duration::ZERO,
             schedule: BinaryHeap::new(),
@@ -243,7 +244,8 @@ impl World {
 
     /// Runs until the ensemble is healthy, and this many more transactions are committed.
     fn run_until(&mut self, who: &str, transactions: usize) -> Result<(), Violation> {
-        let (began, before) = (self.now, self.oracle.len());
+        let began = self.now;
+        let before = self.oracle.len();
         while self.now < began + RECOVERY_TIMEOUT {
             self.step()?;
             if self.oracle.len() >= before + transactions && self.is_healthy() {

@@ -235,7 +235,9 @@ mod tests {
             let mut text = respond(service, challenge.as_bytes(), user, password, "C").unwrap().text;
             if let Some(id) = authorization {
                 let uri = format!("{}/{}", service.name, service.realm);
-                let (realm, nonce, client_nonce) = (service.realm, "N", "C");
+                let realm = service.realm;
+                let nonce = "N";
+                let client_nonce = "C";
                 let proof = Proof { user, realm, password, nonce, client_nonce, uri: &uri, authorization };
                 let (start, end) = text.split_once("response=").unwrap();
                 text = format!("{start}authzid=\"{}\",response={}{}", id, proof.response(), &end[32..]);

@@ -180,7 +180,8 @@ type Chars<'a> = std::iter::Peekable<std::str::Chars<'a>>;
 /// Returns the lines skipped.
 fn skip_comment(rest: &mut Chars<'_>) -> Result<usize, JaasError> {
     rest.next();
-    let (mut lines, mut last) = (0, ' ');
+    let mut lines = 0;
+    let mut last = ' ';
     for c in rest.by_ref() {
         if last == '*' && c == '/' {
             return Ok(lines);

@@ -153,7 +153,8 @@ impl Identities {
         if matches!(&acl[..], [only] if self.is_valid(&only.id)) && encoded_length(&acl) <= MAX_ACL_BYTES {
             return Ok(acl);
         }
-        let (mut fixed, mut bytes) = (Vec::with_capacity(acl.len().min(MAX_IDENTITIES)), 0);
+        let mut fixed = Vec::with_capacity(acl.len().min(MAX_IDENTITIES));
+        let mut bytes = 0;
         for (index, entry) in acl.iter().enumerate() {
             if acl[..index].contains(entry) {
                 continue;

@@ -100,7 +100,8 @@ fn v6(text: &str) -> Option<u128> {
         [front, back] => (segments_or_none(front)?, segments_or_none(back)?),
         _ => return None,
     };
-    let (given, is_whole) = (front.len() + back.len(), halves.len() == 1);
+    let given = front.len() + back.len();
+    let is_whole = halves.len() == 1;
     if (is_whole && given != 8) || (!is_whole && given >= 8) {
         return None;
     }

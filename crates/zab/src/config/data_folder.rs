@@ -68,7 +68,8 @@ mod tests {
             std::fs::create_dir_all(&folder).unwrap();
             std::fs::write(folder.join("snapshot.0"), "").unwrap();
         };
-        let (root, zoo_cfg) = (root.path().display(), root.path().join("zoo.cfg"));
+        let zoo_cfg = root.path().join("zoo.cfg");
+        let root = root.path().display();
         let refusal = |value: String| {
             let setting = Setting { place: "zoo.cfg:1".to_owned(), key: "dataDir".to_owned(), value };
             check(&setting, &zoo_cfg).err().map(|error| error.to_string())

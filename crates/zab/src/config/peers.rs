@@ -210,7 +210,8 @@ impl Peers {
         let contradiction = |names: &[&str], why: String| {
             Err(ConfigError::Contradiction { places: places(settings, names), why })
         };
-        let (server, learner) = ("quorum.auth.serverRequireSasl", "quorum.auth.learnerRequireSasl");
+        let server = "quorum.auth.serverRequireSasl";
+        let learner = "quorum.auth.learnerRequireSasl";
         if !self.sasl {
             return match self.server_requires || self.learner_requires {
                 true => contradiction(

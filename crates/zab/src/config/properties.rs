@@ -20,7 +20,8 @@ fn logical_lines(text: &str) -> impl Iterator<Item = (usize, String)> {
     let mut natural = (1..).zip(text.lines().map(|line| line.trim_start_matches(BLANK)));
     std::iter::from_fn(move || {
         let mut whole = String::new();
-        let (mut first, mut is_continued) = (0, false);
+        let mut first = 0;
+        let mut is_continued = false;
         for (number, line) in natural.by_ref() {
             // After a line with only `\`, parsing restarts as if that line were absent.
             if whole.is_empty() && (line.is_empty() || line.starts_with(['#', '!'])) {
@@ -53,7 +54,8 @@ fn pair(line: &str, place: String) -> Result<Setting, ConfigError> {
     let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANK);
     let plain = |text| unescape(text).ok_or_else(|| ConfigError::Escape { place: place.clone() });
     // `QuorumPeerConfig` trims both.
-    let (key, value) = (plain(key)?.trim().to_owned(), plain(value)?.trim().to_owned());
+    let key = plain(key)?.trim().to_owned();
+    let value = plain(value)?.trim().to_owned();
     Ok(Setting { place, key, value })
 }
 

@@ -159,8 +159,11 @@ impl ServerConfig {
         config.min_session_timeout_ms = 0;
         config.max_session_timeout_ms = 0;
         config.storage.purging_as_before = true;
-        let (mut metrics, mut ensemble) = (Metrics::default(), Ensemble::default());
-        let (mut admin, mut security, mut peers) = (Admin::default(), Security::default(), Peers::default());
+        let mut metrics = Metrics::default();
+        let mut ensemble = Ensemble::default();
+        let mut admin = Admin::default();
+        let mut security = Security::default();
+        let mut peers = Peers::default();
         for setting in settings.iter().filter(|setting| !is_unset(setting)) {
             let mut take = || {
                 Ok(judge(setting)? == Verdict::Ignore
@@ -202,7 +205,8 @@ impl ServerConfig {
             config.serve_at(client, settings)?;
         }
         config = config.with_derived_timeouts();
-        let (min, max) = (config.min_session_timeout_ms, config.max_session_timeout_ms);
+        let min = config.min_session_timeout_ms;
+        let max = config.max_session_timeout_ms;
         if min > max {
             let names = ["minSessionTimeout", "maxSessionTimeout", "tickTime"];
             let why = format!(

@@ -258,7 +258,8 @@ fn client_auth(setting: &Setting) -> Result<ClientAuth, ConfigError> {
 /// Whether TLS 1.2 and TLS 1.3 are offered. By default both are, as in Apache ZooKeeper 3.9.6: clients before 3.9
 /// support only 1.2.
 fn protocols(setting: &Setting) -> Result<(bool, bool), ConfigError> {
-    let (mut tls12, mut tls13) = (false, false);
+    let mut tls12 = false;
+    let mut tls13 = false;
     for name in setting.list() {
         match name.as_str() {
             "TLSv1.3" => tls13 = true,

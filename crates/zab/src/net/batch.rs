@@ -83,7 +83,8 @@ mod tests {
         let parts =
             [Bytes::from("head"), long.clone(), Bytes::from("a"), Bytes::from("b"), long.clone(), "z".into()];
         for step in [1, 5, COPIED_BYTES, 10 * COPIED_BYTES] {
-            let (mut batch, mut further) = (Batch::default(), Batch::default());
+            let mut batch = Batch::default();
+            let mut further = Batch::default();
             parts[..3].iter().for_each(|part| batch.add(part.clone()));
             parts[3..].iter().for_each(|part| further.add(part.clone()));
             batch.append(further);

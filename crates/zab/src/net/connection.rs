@@ -537,7 +537,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn short_replies_overtake_the_long_ones_of_other_clients() {
-        let (outstanding, long) = (outstanding(), Bytes::from(vec![7; LONG_WRITE_BYTES]));
+        let outstanding = outstanding();
+        let long = Bytes::from(vec![7; LONG_WRITE_BYTES]);
         let mut herd: Vec<_> = (0..100).map(|_| served_within(&outstanding, 1 << 20)).collect();
         let mut other = served_within(&outstanding, 64);
         herd.iter_mut().for_each(|connection| connection.answer(Outgoing::Reply(long.clone())));
@@ -551,7 +552,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn clients_that_do_not_read_do_not_delay_long_replies_to_others() {
-        let (outstanding, long) = (outstanding(), Bytes::from(vec![7; 4 * LONG_WRITE_BYTES]));
+        let outstanding = outstanding();
+        let long = Bytes::from(vec![7; 4 * LONG_WRITE_BYTES]);
         let mut all: Vec<_> = (0..100).map(|_| served_within(&outstanding, 1024)).collect();
         all.iter_mut().for_each(|connection| connection.answer(Outgoing::Reply(long.clone())));
         let mut received = vec![0; long.len()];

@@ -182,7 +182,8 @@ impl Listener {
     }
 
     fn admit(&self, socket: TcpStream, peer: SocketAddr, addresses: &Addresses) {
-        let (shared, address) = (&self.shared, peer.ip());
+        let shared = &self.shared;
+        let address = peer.ip();
         let Some(place) = Counted::enter(&shared.connections, shared.max_connections) else {
             tracing::warn!(%address, limit = shared.max_connections, "refusing a connection: the server has too many (maxCnxns)");
             shared.words.tally().rejected.fetch_add(1, Ordering::Relaxed);

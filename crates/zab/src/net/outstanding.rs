@@ -166,7 +166,8 @@ mod tests {
     #[tokio::test]
     async fn beyond_the_limit_each_connection_has_one_at_a_time() {
         let all = outstanding(2, UNIT);
-        let (a, b) = (all.share(), all.share());
+        let a = all.share();
+        let b = all.share();
         assert!(enters(&a, 1).await && enters(&a, 1).await);
         assert!(!enters(&a, 1).await);
         assert!(enters(&b, 1).await && !enters(&b, 1).await);
@@ -179,7 +180,8 @@ mod tests {
     #[tokio::test]
     async fn large_requests_share_their_bytes_and_small_ones_do_not_wait_for_them() {
         let all = outstanding(100, 10 * UNIT);
-        let (a, b) = (all.share(), all.share());
+        let a = all.share();
+        let b = all.share();
         assert!(enters(&a, 6 * UNIT).await);
         assert!(!enters(&b, 6 * UNIT).await && enters(&b, 4 * UNIT).await && enters(&b, UNIT).await);
         a.leave(1);
@@ -196,7 +198,8 @@ mod tests {
     #[tokio::test]
     async fn a_request_that_does_not_wait_begins_only_within_the_limits() {
         let all = outstanding(2, 10 * UNIT);
-        let (a, b) = (all.share(), all.share());
+        let a = all.share();
+        let b = all.share();
         assert!(!a.try_enter(2 * UNIT), "large ones wait their turn");
         assert!(a.try_enter(1) && a.try_enter(1));
         assert!(!a.try_enter(1) && !b.try_enter(1));

@@ -81,9 +81,11 @@ impl Ports {
     pub fn serve(self, tasks: &TaskTracker, shared: &Arc<Shared>, own_line: Option<watch::Receiver<Member>>) {
         let max_per_address = self.max_per_address;
         for (socket, address, encryption) in self.sockets {
-            let (tasks, shared) = (tasks.clone(), Arc::clone(shared));
+            let tasks = tasks.clone();
+            let shared = Arc::clone(shared);
             let port = ClientPort { address, max_per_address, encryption, tasks: tasks.clone(), shared };
-            let (accepting, stop) = (port.accept(socket), port.shared.stop.clone());
+            let accepting = port.accept(socket);
+            let stop = port.shared.stop.clone();
             match self.line.clone().zip(own_line.clone()) {
                 Some((line, changes)) => {
                     tasks.spawn(stop.run_until_cancelled_owned(port.follow(accepting, line, changes)));
@@ -116,7 +118,8 @@ struct ClientPort {
 impl ClientPort {
     /// Accepts clients until the guard is dropped. Their connections stay.
     fn accept(&self, socket: TcpListener) -> DropGuard {
-        let (encryption, shared) = (self.encryption.clone(), Arc::clone(&self.shared));
+        let encryption = self.encryption.clone();
+        let shared = Arc::clone(&self.shared);
         let listener = Listener { socket, max_per_address: self.max_per_address, encryption, shared };
         let stop = self.shared.stop.child_token();
         self.tasks.spawn(stop.clone().run_until_cancelled_owned(listener.run()));

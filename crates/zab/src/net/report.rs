@@ -145,7 +145,9 @@ impl Facts {
     fn metrics(&self, view: &View, uptime: Duration) -> Vec<Metric> {
         let tally = &self.tally;
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let (gauge, counter, summary) = (Metric::gauge, Metric::counter, Metric::summary);
+        let gauge = Metric::gauge;
+        let counter = Metric::counter;
+        let summary = Metric::summary;
         let (open, limit) = process::descriptors();
         let handshakes = tally.handshakes.load(Ordering::Relaxed) as u64;
         let uptime_ms = u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX);

@@ -82,8 +82,10 @@ mod tests {
 
     /// The parts of one second, in which the log grows by `logged_parts` and requests queue up in these milliseconds.
     fn parts(rate: u64, logged_parts: u64, has_queue: impl Fn(u64) -> bool) -> u64 {
-        let (began, before) = (Instant::now(), 1 << 40);
-        let (mut pace, mut parts) = (Pace::new(began, rate, before), 0);
+        let began = Instant::now();
+        let before = 1 << 40;
+        let mut pace = Pace::new(began, rate, before);
+        let mut parts = 0;
         for ms in 0..1_000 {
             let logged = before + ms * logged_parts * PART_BYTES as u64 / 1_000;
             pace.advance(

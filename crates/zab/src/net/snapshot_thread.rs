@@ -127,7 +127,8 @@ fn hand_over(sender: &mut Option<mpsc::Sender<SnapshotPart>>, core: &mut Core) -
 }
 
 fn run(sink: Box<dyn SnapshotSink>, head: &SnapshotHead, parts: mpsc::Receiver<SnapshotPart>, tally: &Tally) {
-    let (began, zxid) = (Instant::now(), head.zxid);
+    let began = Instant::now();
+    let zxid = head.zxid;
     match write_parts(sink, head, parts) {
         Ok(Some(last)) => {
             tally.snapshots.add(began.elapsed());

@@ -44,7 +44,8 @@ impl Words {
     }
 
     async fn allowed(&self, word: [u8; 4], mask: i64) -> Option<String> {
-        let (reporter, facts) = (&self.reporter, &self.reporter.facts);
+        let reporter = &self.reporter;
+        let facts = &self.reporter.facts;
         // These do not depend on the state of the server. The others are not answered without a leader.
         if !matches!(&word, b"ruok" | b"isro" | b"envi" | b"gtmk" | b"stmk") {
             reporter.ask(|core| core.serving()).await??;
@@ -116,7 +117,8 @@ impl Words {
     }
 
     fn dirs(&self) -> String {
-        let (data, log) = (self.reporter.facts.data_dir(), self.reporter.facts.log_dir());
+        let data = self.reporter.facts.data_dir();
+        let log = self.reporter.facts.log_dir();
         words::dirs(directory_bytes(&data), directory_bytes(&log))
     }
 

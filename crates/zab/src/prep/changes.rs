@@ -90,7 +90,9 @@ impl Changes {
         }
         tree.get_by_key(key).map(|node| {
             let (acl, stat) = node.acl_and_stat();
-            let (data_bytes, children, digest) = (length(node.data()), node.children.len(), node.digest());
+            let data_bytes = length(node.data());
+            let children = node.children.len();
+            let digest = node.digest();
             FutureNode { data_bytes, acl: tree.acl(acl), stat, children, digest }
         })
     }
@@ -135,7 +137,8 @@ impl Changes {
         }
         let after = node.as_ref().map_or(Digest::ZERO, |node| node.digest);
         self.digest = self.digest.minus(before).plus(after);
-        let (hash, state) = (key.hash(), State { zxid, node });
+        let hash = key.hash();
+        let state = State { zxid, node };
         let (number, replaced) = match self.find(key) {
             Some(number) => (number, Some(std::mem::replace(&mut self.records[number].state, state))),
             None => {
@@ -206,11 +209,13 @@ mod tests {
             proposals in prop::collection::vec((prop::collection::vec((0..4usize, any::<Option<usize>>()), 0..6), any::<bool>(), 0..8i64), 0..40)
         ) {
             let tree = Tree::new();
-            let (mut changes, mut expected) = (Changes::new(&tree), Vec::new());
+            let mut changes = Changes::new(&tree);
+            let mut expected = Vec::new();
             for (zxid, (writes, fails, lag)) in (1..).map(Zxid).zip(proposals) {
                 let digest = changes.digest();
                 for (index, value) in writes {
-                    let (key, children) = (tree.key(PATHS[index]), value.unwrap_or_default());
+                    let key = tree.key(PATHS[index]);
+                    let children = value.unwrap_or_default();
                     let node = FutureNode { children, ..changes.get(&tree, tree.key("/")).unwrap() };
                     match value {
                         Some(_) => changes.put(zxid, key, node, None),

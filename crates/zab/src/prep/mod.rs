@@ -102,7 +102,8 @@ impl Prep {
     /// No proposals yet.
     #[must_use]
     pub fn new(tree: &Tree, rules: Rules) -> Self {
-        let (changes, longest) = (Changes::new(tree), rules.max_txn);
+        let changes = Changes::new(tree);
+        let longest = rules.max_txn;
         Prep { changes, rules, longest, scratch: Vec::new(), excesses: Vec::new() }
     }
 
@@ -156,7 +157,9 @@ impl Prep {
         let key = tree.key(CONFIG);
         let mut node = self.changes.get(tree, key).ok_or(ErrorCode::NoNode)?;
         allow(asked.who, perms::WRITE, &node.acl)?;
-        (node.stat.version, node.stat.mzxid, node.stat.mtime) = (-1, asked.zxid, asked.time_ms);
+        node.stat.version = -1;
+        node.stat.mzxid = asked.zxid;
+        node.stat.mtime = asked.time_ms;
         self.changes.put(asked.zxid, key, node, data.as_deref());
         Ok(Txn::Reconfig(SetDataTxn { path: CONFIG.to_owned(), data, version: -1 }))
     }
@@ -225,7 +228,8 @@ impl Prep {
     /// The elements together are longer than a transaction may be. This is found before all of them are built.
     fn multi(&mut self, tree: &Tree, asked: RequestContext<'_>, ops: Vec<WriteOp>) -> Result<Txn, ErrorCode> {
         let mut txns = Vec::with_capacity(ops.len());
-        let (mut failed, mut acl_bytes) = (false, 0);
+        let mut failed = false;
+        let mut acl_bytes = 0;
         for op in ops {
             let txn = match failed {
                 true => Txn::Error(ErrorCode::RuntimeInconsistency),
@@ -442,7 +446,8 @@ impl Prep {
     pub fn close_session(&mut self, tree: &Tree, asked: RequestContext<'_>) -> LoggedTxn {
         let paths: BTreeSet<String> = self.changes.ephemerals(tree, asked.session);
         for path in &paths {
-            let (key, parent_key) = (tree.key(path), tree.key(path::parent(path).unwrap_or_default()));
+            let key = tree.key(path);
+            let parent_key = tree.key(path::parent(path).unwrap_or_default());
             if let (Some(parent), Some(node)) =
                 (self.changes.get(tree, parent_key), self.changes.get(tree, key))
             {
@@ -583,7 +588,8 @@ mod tests {
 
     #[test]
     fn the_limit_for_a_transaction_holds_to_the_byte() {
-        let (tree, who) = (Tree::new(), Identities::internal());
+        let tree = Tree::new();
+        let who = Identities::internal();
         let asked = RequestContext {
             session: SessionId(1),
             cxid: 1,
@@ -597,7 +603,8 @@ mod tests {
                 Rules { extended_types: false, enforce_quota: false, reconfig_enabled: false, max_txn };
             Prep::new(&tree, rules).write(&tree, asked, request.clone())
         };
-        let (path, data) = (format!("/{}", "a".repeat(200)), Some(Bytes::from(vec![0; 200])));
+        let path = format!("/{}", "a".repeat(200));
+        let data = Some(Bytes::from(vec![0; 200]));
         let acl = (1..=31).map(Acl::world).collect();
         for request in [
             Request::Create(CreateRequest { path, data: data.clone(), acl, mode: CreateMode::Persistent }),

@@ -447,7 +447,8 @@ impl Election {
     /// Whether a quorum follows this leader, and it reports `LEADING`. Without this check members would keep electing a
     /// crashed leader (`FastLeaderElection.checkLeader`).
     fn is_led(&self, ballots: &BTreeMap<Sid, Ballot>, by: &Ballot, tally: &Tally) -> bool {
-        let (leader, abstains) = (by.vote.leader, self.abstains(tally));
+        let leader = by.vote.leader;
+        let abstains = self.abstains(tally);
         let is_leading = match leader == self.me {
             true => by.vote.round == self.vote.round && !abstains,
             false => ballots.get(&leader).is_some_and(|ballot| ballot.state == MemberState::Leading),

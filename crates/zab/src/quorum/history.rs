@@ -53,7 +53,9 @@ impl History {
     /// A log and a tree that both end at `last`. A standalone server keeps nothing.
     #[must_use]
     pub fn new(last: Zxid, kept: usize) -> Self {
-        let (base, delivered, durable) = (last, last, last);
+        let base = last;
+        let delivered = last;
+        let durable = last;
         History {
             entries: VecDeque::new(),
             done: 0,
@@ -75,7 +77,9 @@ impl History {
         let mut recent = recent.into_iter();
         let Some(first) = recent.next() else { return history };
         let base = first.zxid();
-        (history.base, history.delivered, history.last) = (base, base, base);
+        history.base = base;
+        history.delivered = base;
+        history.last = base;
         for entry in recent {
             // Logs of Apache ZooKeeper may contain a transaction twice.
             if history.follows(entry.zxid()) {
@@ -188,7 +192,9 @@ impl History {
         };
         self.base = self.base.min(zxid);
         self.unlogged_bytes = 0;
-        (self.delivered, self.last, self.durable) = (zxid, zxid, zxid);
+        self.delivered = zxid;
+        self.last = zxid;
+        self.durable = zxid;
     }
 
     /// An old Apache ZooKeeper bug: uncommitted transactions are dropped from memory, but stay on disk.

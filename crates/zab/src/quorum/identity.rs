@@ -222,7 +222,8 @@ mod tests {
 
     #[test]
     fn an_identity_crosses_the_wire_and_only_established_ones_conflict() {
-        let (one, two) = (EnsembleId(u64::MAX), EnsembleId(2));
+        let one = EnsembleId(u64::MAX);
+        let two = EnsembleId(2);
         let all = [
             Identity::Unknown,
             Identity::Proposed(1, one),

@@ -135,7 +135,9 @@ impl Learning {
     /// Ends a backoff: another voter is `LOOKING`, so this member may be needed.
     pub(super) fn hurry(&mut self, now: Duration) {
         if self.calls_at != Duration::MAX && self.heard > now {
-            (self.heard, self.calls_at, self.found_by) = (now, now, now + LEADER_CONNECT_TIMEOUT);
+            self.heard = now;
+            self.calls_at = now;
+            self.found_by = now + LEADER_CONNECT_TIMEOUT;
         }
     }
 
@@ -175,7 +177,9 @@ impl Learning {
         if called != self.leader || self.link.is_some() {
             return false;
         }
-        (self.link, self.phase, self.heard) = (Some(link), Phase::Introduced, now);
+        self.link = Some(link);
+        self.phase = Phase::Introduced;
+        self.heard = now;
         let info = LearnerInfo {
             observes: self.observes,
             accepted_epoch: member.epochs.accepted,
@@ -207,7 +211,8 @@ impl Learning {
         if now >= self.found_by {
             return Err("the elected member is not leading");
         }
-        (self.phase, self.calls_at) = (Phase::Calling, now + RECONNECT_DELAY);
+        self.phase = Phase::Calling;
+        self.calls_at = now + RECONNECT_DELAY;
         Ok(())
     }
 
@@ -302,7 +307,8 @@ impl Learning {
         }
         match (self.phase, packet) {
             (Phase::Introduced, Packet::LeaderInfo { epoch, longest, .. }) => {
-                (self.epoch, self.leader_is_zoobridge) = (epoch, longest.is_some());
+                self.epoch = epoch;
+                self.leader_is_zoobridge = longest.is_some();
                 self.longest = longest.map_or(usize::MAX, |longest| longest as usize);
                 if epoch > member.epochs.accepted {
                     self.phase = Phase::Accepting;
@@ -357,7 +363,8 @@ impl Learning {
                 // It becomes active with `UPTODATE`, when a quorum has it.
                 if let Some(members) = members.filter(|members| members.version > 0) {
                     member.tally.agree(members.clone());
-                    (self.members, member.has_new_members) = (Some(members), true);
+                    self.members = Some(members);
+                    member.has_new_members = true;
                 }
                 if failpoints::is_active("zookeeper-4394") {
                     member.history.forget(self.committed);
@@ -615,7 +622,9 @@ impl Learning {
             Done::LogTruncated(zxid) | Done::Installed(zxid) => {
                 self.committed = zxid;
                 member.source = Some((self.leader, self.epoch));
-                (self.acknowledged, self.heard, self.held_bytes) = (zxid, now, 0);
+                self.acknowledged = zxid;
+                self.heard = now;
+                self.held_bytes = 0;
                 for packet in self.held.take().into_iter().flatten() {
                     self.take(member, packet, commands)?;
                 }
@@ -626,7 +635,9 @@ impl Learning {
                 );
                 self.hang_up(commands);
                 // The leader may need this member for its quorum, so it must not wait for the next election.
-                (self.link, self.held, self.found_by) = (None, None, now + LEADER_CONNECT_TIMEOUT);
+                self.link = None;
+                self.held = None;
+                self.found_by = now + LEADER_CONNECT_TIMEOUT;
                 self.reconnect(now)?;
             }
             Done::NotInstalled(_) => return Err("the leader's snapshot cannot be used"),

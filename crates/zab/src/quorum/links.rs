@@ -97,7 +97,9 @@ impl Links {
                 let peer = self.peers.entry(sid).or_default();
                 peer.has_address = true;
                 if tally.is_called(sid) && !peer.is_wanted {
-                    (peer.is_wanted, peer.wait, peer.call_at) = (true, FIRST_WAIT, now);
+                    peer.is_wanted = true;
+                    peer.wait = FIRST_WAIT;
+                    peer.call_at = now;
                 }
             }
         }
@@ -292,7 +294,8 @@ mod tests {
     #[test]
     fn reconnects_back_off_if_the_peer_always_closes() {
         let mut links = links(2);
-        let (mut now, mut calls) = (START, 0);
+        let mut now = START;
+        let mut calls = 0;
         while now < Duration::from_secs(20) {
             calls += orders(|orders| links.timeout(now, orders))
                 .iter()

@@ -281,7 +281,8 @@ impl Member {
 
     /// A member whose log does not keep up must not serve.
     pub(super) fn check_log(&self, now: Duration, progress: &mut Progress<Zxid>) -> Result<(), Left> {
-        let (durable, last) = (self.history.durable(), self.history.last());
+        let durable = self.history.durable();
+        let last = self.history.last();
         let waiting_bytes = self.history.unlogged_bytes();
         let is_late =
             progress.is_late(now, durable, last, self.timing.sync_limit) || waiting_bytes > MAX_BACKLOG;

@@ -126,7 +126,8 @@ impl FromStr for Member {
             let part = parts.next().filter(|part| !part.is_empty());
             part.map(|part| client_place(part).ok_or(FORM)).transpose()
         };
-        let (client, secure_client) = (place()?, place()?);
+        let client = place()?;
+        let secure_client = place()?;
         if parts.next().is_some() {
             return Err(FORM);
         }
@@ -138,7 +139,8 @@ impl FromStr for Member {
             _ => return Err(FORM),
         };
         let port = |text: &str| text.parse::<u16>().map_err(|_| FORM);
-        let (quorum_port, election_port) = (port(quorum)?, port(election)?);
+        let quorum_port = port(quorum)?;
+        let election_port = port(election)?;
         Ok(Member { host: host.to_owned(), quorum_port, election_port, kind, client, secure_client })
     }
 }
@@ -345,7 +347,8 @@ impl Members {
             return agreeing > self.voters().count() / 2;
         }
         let weight = |sid: &Sid| u64::from(self.weights.get(sid).copied().unwrap_or(0));
-        let (mut groups, mut won) = (0, 0);
+        let mut groups = 0;
+        let mut won = 0;
         for sids in self.groups.values() {
             let all: u64 = sids.iter().map(weight).sum();
             let agreeing: u64 =

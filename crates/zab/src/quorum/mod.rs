@@ -235,7 +235,8 @@ impl Quorum {
     /// The record to write before the process ends, so that the next start knows what is committed.
     #[must_use]
     pub fn final_record(&self) -> Option<Disk> {
-        let (committed, saved) = (self.member.history.delivered(), self.member.saved.as_ref()?);
+        let committed = self.member.history.delivered();
+        let saved = self.member.saved.as_ref()?;
         let is_news = self.leader().is_some() && committed.counter() > 0 && committed != saved.committed;
         is_news.then(|| Disk::Record(Box::new(Record { committed, ..saved.clone() })))
     }
@@ -558,7 +559,8 @@ impl Quorum {
             Done::LogNotTruncated(_) => member.needs_image = true,
             Done::Installed(zxid) => {
                 member.history.replace(zxid);
-                (member.needs_image, member.is_torn) = (false, true);
+                member.needs_image = false;
+                member.is_torn = true;
             }
             Done::Logged(zxid) => member.history.logged(zxid),
             Done::Recorded(identity, voters) => {
@@ -573,7 +575,8 @@ impl Quorum {
                 let votes = std::mem::take(&mut looking.votes);
                 match member.successor.take().filter(|leader| member.tally.active().may_lead(*leader)) {
                     Some(leader) => {
-                        let (last, epoch) = (member.history.last(), member.epochs.current);
+                        let last = member.history.last();
+                        let epoch = member.epochs.current;
                         self.election.follow(leader, last, epoch, &member.tally, &mut self.outcomes);
                     }
                     None => self.vote(now),
@@ -688,7 +691,8 @@ impl Quorum {
     /// the next election. Returns whether the learner is rejected for that reason, or because its vote has not arrived
     /// yet.
     fn rejects_learner(&mut self, link: LinkId, info: &LearnerInfo, commands: &mut Vec<Command>) -> bool {
-        let (member, sid) = (&self.member, Sid(info.sid));
+        let member = &self.member;
+        let sid = Sid(info.sid);
         let Role::Leading(leading) = &mut self.role else { return false };
         let epoch = leading.epoch();
         let deposes = !info.observes && member.tally.is_voter(sid) && info.accepted_epoch > epoch;

@@ -34,7 +34,8 @@ mod tests {
     #[test]
     fn a_position_is_late_if_it_stands_still_or_falls_ever_further_behind() {
         let late_at = |reached: fn(u64) -> u64| {
-            let (mut progress, limit) = (Progress::new(), Duration::from_secs(4));
+            let mut progress = Progress::new();
+            let limit = Duration::from_secs(4);
             (0..100).find(|at| progress.is_late(Duration::from_secs(*at), reached(*at), *at * 10, limit))
         };
         assert_eq!(late_at(|at| at * 10), None);

@@ -287,7 +287,8 @@ mod tests {
 
     fn record(member: i64, is_static: bool, configured: Members) -> Record {
         let ensemble = Identity::Established(EnsembleId(7));
-        let (committed, terms) = (Zxid::new(3, 9), "terms=3:200000005:7;".parse().unwrap());
+        let committed = Zxid::new(3, 9);
+        let terms = "terms=3:200000005:7;".parse().unwrap();
         Record { ensemble, committed, terms, epoch: 3, ..Record::new(Sid(member), is_static, configured) }
     }
 
@@ -317,7 +318,8 @@ mod tests {
 
     #[test]
     fn only_the_directory_of_a_sole_voter_starts_standalone() {
-        let (one, three) = (|| members(1, 0), || members(3, 0));
+        let one = || members(1, 0);
+        let three = || members(3, 0);
         for (directory, may_start) in [
             (stored(None, &[]), true),
             (stored(None, &[three()]), false),
@@ -334,7 +336,9 @@ mod tests {
 
     #[test]
     fn a_copy_is_refused_and_a_change_of_addresses_is_not() {
-        let (first, moved, other) = (at(["a", "b", "c"]), at(["d", "e", "f"]), at(["x", "y", "z"]));
+        let first = at(["a", "b", "c"]);
+        let moved = at(["d", "e", "f"]);
+        let other = at(["x", "y", "z"]);
         for record in [None, Some(record(1, false, first.clone()))] {
             let directory = stored(record, &[first.clone(), moved.clone()]);
             for configured in [&first, &moved, &at(["x", "e", "f"])] {

@@ -71,7 +71,9 @@ impl FromStr for Terms {
     fn from_str(text: &str) -> Result<Self, ()> {
         let term = |text: &str| {
             let mut numbers = text.split(':').map(|number| u64::from_str_radix(number, 16).ok());
-            let (epoch, inherited, nonce) = (numbers.next()??, numbers.next()??, numbers.next()??);
+            let epoch = numbers.next()??;
+            let inherited = numbers.next()??;
+            let nonce = numbers.next()??;
             Some(Term { epoch: epoch.try_into().ok()?, inherited: Zxid(inherited.cast_signed()), nonce })
         };
         let terms = text.strip_prefix("terms=").ok_or(())?.split_terminator(';');

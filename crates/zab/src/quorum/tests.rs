@@ -80,7 +80,8 @@ impl World {
     }
 
     fn start_with(&mut self, sid: i64, tally: Tally, saved: Saved, timing: Timing) {
-        let (Saved { epochs, last, record }, configured) = (saved, Members::clone(tally.active()));
+        let Saved { epochs, last, record } = saved;
+        let configured = Members::clone(tally.active());
         let quorum = Quorum::new(Sid(sid), tally, timing, epochs, History::new(last, 100));
         let quorum =
             quorum.with_record(record.clone(), configured, EnsembleId(self.now.as_secs() << 8 | sid as u64));
@@ -251,11 +252,13 @@ impl World {
 
     /// Asks the leader, which proposes the change.
     fn reconfigure(&mut self, joining: Option<&str>, leaving: Option<&str>) -> Result<(), ErrorCode> {
-        let (joining, leaving) = (joining.map(str::to_owned), leaving.map(str::to_owned));
+        let joining = joining.map(str::to_owned);
+        let leaving = leaving.map(str::to_owned);
         let request = ReconfigRequest { joining, leaving, new_members: None, current_config_id: -1 };
         let leader = self.leader();
         let quorum = &self.members[&leader].quorum;
-        let (zxid, members) = (quorum.next_zxid(), quorum.reconfigured(&request, 1)?);
+        let zxid = quorum.next_zxid();
+        let members = quorum.reconfigured(&request, 1)?;
         let header = TxnHeader { session: SessionId(1), cxid: 0, zxid, time_ms: 0, op: OpCode::Reconfig };
         let data = Some(members.to_string().into());
         let txn = Txn::Reconfig(SetDataTxn { path: "/zookeeper/config".to_owned(), data, version: -1 });

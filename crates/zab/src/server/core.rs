@@ -582,7 +582,8 @@ impl Core {
     pub fn snapshot_part(&mut self, bytes: usize) -> Option<SnapshotPart> {
         let part = SnapshotPart::next(self.snapshot.as_mut()?, &self.tree, bytes);
         if part.end.is_some() {
-            (self.snapshot, self.is_snapshot_requested) = (None, false);
+            self.snapshot = None;
+            self.is_snapshot_requested = false;
         }
         Some(part)
     }
@@ -630,7 +631,8 @@ impl Core {
         is_logged: bool,
         since: Duration,
     ) {
-        let (at, zxid) = (self.now.uptime, self.tree.last_zxid());
+        let at = self.now.uptime;
+        let zxid = self.tree.last_zxid();
         let latency = at.saturating_sub(since);
         self.stats.answered(is_logged, latency);
         let latency_of_kind = if is_logged { &mut self.update_latency } else { &mut self.read_latency };

@@ -42,7 +42,8 @@ const MAX_AGE: Duration = Duration::from_secs(30);
 impl ListCache {
     /// The children of `node`, which has this `stat`. The caller checks the ACL.
     pub(super) fn get(&mut self, tree: &Tree, node: Node<'_>, stat: &Stat) -> List {
-        let (path, version) = (node.path(), (stat.czxid, stat.pzxid, stat.cversion));
+        let path = node.path();
+        let version = (stat.czxid, stat.pzxid, stat.cversion);
         match self.by_path.get(path) {
             Some((cached, list)) if *cached == version => return list.clone(),
             Some((_, outdated)) => {

@@ -79,8 +79,9 @@ impl Membership {
         let mut text =
             format!("initLimit={}\nsyncLimit={}\nelectionAlg=3\n", self.init_ticks, self.sync_ticks);
         if let Some(own) = self.members.get(self.me) {
-            let (election, quorum, kind) =
-                (own.election_port, own.quorum_port, u8::from(own.kind == Kind::Observer));
+            let election = own.election_port;
+            let quorum = own.quorum_port;
+            let kind = u8::from(own.kind == Kind::Observer);
             text += &format!("electionPort={election}\nquorumPort={quorum}\npeerType={kind}\n");
         }
         if self.leader.is_some() {

@@ -11,7 +11,9 @@ pub fn of_core(view: &View) -> Vec<Metric> {
     let size = &stats.response_size;
     // `BufferStats.INIT_VALUE`: -1 before the first response.
     let of_size = |bytes: u64| if size.count() == 0 { Number::Whole(-1) } else { Number::from(bytes) };
-    let (gauge, counter, summary) = (Metric::gauge, Metric::counter, Metric::summary);
+    let gauge = Metric::gauge;
+    let counter = Metric::counter;
+    let summary = Metric::summary;
     vec![
         gauge(
             "avg_latency",

@@ -54,7 +54,8 @@ impl Reaper {
                     self.next = next;
                     break;
                 }
-                (self.began, self.next) = (now.uptime, now.uptime);
+                self.began = now.uptime;
+                self.next = now.uptime;
             }
             self.search(now, tree);
             if self.found.is_empty() {
@@ -66,9 +67,11 @@ impl Reaper {
 
     /// Checks the next part.
     fn search(&mut self, now: Now, tree: &Tree) {
-        let (mut seen, mut last) = (0, None);
+        let mut seen = 0;
+        let mut last = None;
         for (path, node) in tree.reapable(self.place.as_deref()).take(PART) {
-            (seen, last) = (seen + 1, Some(path));
+            seen = seen + 1;
+            last = Some(path);
             if !self.config.ttl_is_asked_for
                 && matches!(Owner::of(node.persisted().ephemeral_owner), Owner::Ttl(_))
             {
@@ -123,13 +126,15 @@ mod tests {
         }
 
         fn container(&mut self, path: &str) {
-            let (path, acl) = (path.to_owned(), Acl::open());
+            let path = path.to_owned();
+            let acl = Acl::open();
             let txn = CreateContainerTxn { path, data: None, acl, parent_cversion: 1 };
             self.apply(OpCode::CreateContainer, Txn::CreateContainer(txn));
         }
 
         fn ttl(&mut self, path: &str, ttl_ms: i64) {
-            let (path, acl) = (path.to_owned(), Acl::open());
+            let path = path.to_owned();
+            let acl = Acl::open();
             let txn = CreateTtlTxn { path, data: None, acl, parent_cversion: 1, ttl_ms };
             self.apply(OpCode::CreateTtl, Txn::CreateTtl(txn));
         }

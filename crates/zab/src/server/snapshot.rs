@@ -35,7 +35,8 @@ impl SnapshotHead {
 /// The start of a snapshot for a learner: as in a file, without the file header (`LearnerHandler.run`).
 #[must_use]
 pub fn image_head(tree: &Tree) -> Vec<u8> {
-    let (head, mut out) = (SnapshotHead::of(tree), Vec::new());
+    let head = SnapshotHead::of(tree);
+    let mut out = Vec::new();
     write_head(&head.sessions, &head.acls, &mut out);
     out
 }

@@ -36,7 +36,8 @@ impl ConnectionThrottle {
         let weight = u64::from(if settings.weighted { settings.new_session } else { 1 });
         let max_tokens = weight * u64::from(settings.tokens);
         let fill_count = weight * u64::from(settings.fill_count);
-        let (filled, froze) = (now, now);
+        let filled = now;
+        let froze = now;
         ConnectionThrottle {
             settings,
             max_tokens,
@@ -54,7 +55,8 @@ impl ConnectionThrottle {
         if self.max_tokens == 0 {
             return true;
         }
-        let (settings, need) = (&self.settings, u64::from(self.cost(wanted)));
+        let settings = &self.settings;
+        let need = u64::from(self.cost(wanted));
         let fill_time = u128::from(settings.fill_time_ms);
         let elapsed = now.saturating_sub(self.filled).as_millis();
         if elapsed > fill_time {

@@ -95,7 +95,8 @@ pub fn dump(sessions: &SessionsView, connections: &[ConnectionView]) -> String {
     for (at, set) in sets {
         let _ = writeln!(text, "{} expire at {}:", set.len(), date(sessions, at));
         for one in set {
-            let (address, id) = (java_address(one.peer.address), one.session.unwrap_or(SessionId::NONE));
+            let address = java_address(one.peer.address);
+            let id = one.session.unwrap_or(SessionId::NONE);
             let _ = writeln!(text, "\tip: /{address} sessionId: {id}");
         }
     }
@@ -105,7 +106,8 @@ pub fn dump(sessions: &SessionsView, connections: &[ConnectionView]) -> String {
 /// `wchs`.
 #[must_use]
 pub fn wchs(watches: &WatchesView) -> String {
-    let (connections, paths) = (watches.by_session.len(), watches.by_path.len());
+    let connections = watches.by_session.len();
+    let paths = watches.by_path.len();
     format!("{connections} connections watching {paths} paths\nTotal watches:{}\n", watches.total())
 }
 
@@ -153,8 +155,12 @@ pub fn pairs<'a>(pairs: impl IntoIterator<Item = (&'a str, String)>) -> String {
 fn counters(view: &View) -> String {
     let View { stats, connections, outstanding, zxid, znodes, mode, .. } = view;
     let mode = mode.unwrap_or_default();
-    let (latency, received, sent) = (stats.latency, stats.received, stats.sent);
-    let (min, mean, max) = (latency.min(), java_double(latency.mean()), latency.max());
+    let latency = stats.latency;
+    let received = stats.received;
+    let sent = stats.sent;
+    let min = latency.min();
+    let mean = java_double(latency.mean());
+    let max = latency.max();
     let proposals = view.learners.map_or_else(String::new, |_| {
         let [last, min, max] = stats.proposal_sizes();
         format!("Proposal sizes last/min/max: {last}/{min}/{max}\n")
@@ -168,8 +174,10 @@ fn counters(view: &View) -> String {
 /// `ServerCnxn.dumpConnectionInfo`, and the end of the line.
 fn connection(one: &ConnectionView, brief: bool) -> String {
     let ConnectionView { peer, is_read, outstanding, stats, session, timeout_ms } = one;
-    let (address, interest) = (java_address(peer.address), interest_ops(*is_read));
-    let (received, sent) = (stats.received, stats.sent);
+    let address = java_address(peer.address);
+    let interest = interest_ops(*is_read);
+    let received = stats.received;
+    let sent = stats.sent;
     let mut line = format!(" /{address}[{interest}](queued={outstanding},recved={received},sent={sent}");
     if let Some(session) = session.filter(|_| !brief) {
         let (op, zxid, at, took) = last_answer(one);
@@ -178,7 +186,8 @@ fn connection(one: &ConnectionView, brief: bool) -> String {
             let _ = write!(line, ",lcxid=0x{xid:x}");
         }
         let _ = write!(line, ",lzxid=0x{zxid:x},lresp={at},llat={took}");
-        let (min, max) = (stats.latency.min(), stats.latency.max());
+        let min = stats.latency.min();
+        let max = stats.latency.max();
         let _ = write!(line, ",minlat={min},avglat={},maxlat={max}", mean_latency(one));
     }
     line + ")\n"
@@ -251,7 +260,8 @@ pub fn java_address(address: SocketAddr) -> String {
 
 /// `java.util.Date.toString`, in UTC.
 fn date(sessions: &SessionsView, at: Duration) -> String {
-    let (at, now) = (i64::try_from(at.as_millis()), i64::try_from(sessions.uptime.as_millis()));
+    let at = i64::try_from(at.as_millis());
+    let now = i64::try_from(sessions.uptime.as_millis());
     let ms = sessions.wall_ms.saturating_add(at.unwrap_or(i64::MAX)).saturating_sub(now.unwrap_or(0));
     Timestamp::from_millisecond(ms).unwrap_or_default().strftime("%a %b %d %H:%M:%S UTC %Y").to_string()
 }

@@ -259,7 +259,8 @@ impl Archive {
     }
 
     fn last_before(&self, time_ms: i64) -> Result<Zxid, ArchiveError> {
-        let (mut found, mut first) = (None, None);
+        let mut found = None;
+        let mut first = None;
         let limit = self.options.entry_limit();
         for log in self.directories.logs(&self.files)? {
             read_log(&self.files, &log.path, limit, &mut |record| {

@@ -118,14 +118,17 @@ impl Set {
 
     /// Moves all logs and then all snapshots into the set.
     pub(super) fn take_data(self, files: &Files, directories: &Directories) -> Result<(), StorageError> {
-        let (logs, snapshots) = (directories.logs(files)?, directories.snapshots(files)?);
+        let logs = directories.logs(files)?;
+        let snapshots = directories.snapshots(files)?;
         logs.iter().rev().chain(&snapshots).try_for_each(|file| self.take(files, &file.path))
     }
 
     /// Logs where the files are.
     pub(super) fn report(self, directories: &Directories) {
-        let (dir, log_dir) = (self.beside(&directories.snapshots), self.beside(&directories.logs));
-        let (dir, log_dir) = (dir.display(), log_dir.display());
+        let dir = self.beside(&directories.snapshots);
+        let log_dir = self.beside(&directories.logs);
+        let dir = dir.display();
+        let log_dir = log_dir.display();
         match self.kind {
             Kind::Diverged => warn!(
                 %dir, %log_dir,

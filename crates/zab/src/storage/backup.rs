@@ -249,7 +249,8 @@ impl Archive {
 
     /// The records of a log up to a transaction, if it has any.
     pub(super) fn log_until(&self, path: &Path, until: Zxid) -> Result<Option<Part>, StorageError> {
-        let (file, mut end) = (self.files.open_to_read(path)?, None);
+        let file = self.files.open_to_read(path)?;
+        let mut end = None;
         read_log(&self.files, path, self.options.entry_limit(), &mut |record| {
             if record.zxid <= until {
                 end = Some(record.end);
@@ -328,7 +329,9 @@ pub(super) fn is_data_file(name: &str) -> bool {
 /// Parses a manifest line.
 fn parse(line: &str) -> Option<BackupFile> {
     let mut words = line.splitn(3, ' ');
-    let (crc, bytes, name) = (words.next()?, words.next()?, words.next()?);
+    let crc = words.next()?;
+    let bytes = words.next()?;
+    let name = words.next()?;
     is_data_file(name).then_some(BackupFile {
         name: name.to_owned(),
         bytes: bytes.parse().ok()?,
@@ -351,7 +354,8 @@ impl Part {
 
     /// Passes the bytes to `sink`. Returns their manifest entry.
     pub(super) fn read(&self, sink: Sink<'_>) -> Result<BackupFile, BackupError> {
-        let (mut hasher, mut buffer) = (crc32fast::Hasher::new(), vec![0; CHUNK]);
+        let mut hasher = crc32fast::Hasher::new();
+        let mut buffer = vec![0; CHUNK];
         for at in (0..self.bytes).step_by(CHUNK) {
             let chunk = &mut buffer[..usize::try_from(self.bytes - at).unwrap_or(CHUNK).min(CHUNK)];
             // A member truncates its log when a new leader does not have the last records.

@@ -32,8 +32,8 @@ impl RestoreTarget<'_> {
     /// # Errors
     /// See [`BackupError`].
     pub fn restore(&self, from: &Path) -> Result<Backup, BackupError> {
-        let (backup, directories) =
-            (Archive::open(from, from), Directories::new(self.data_dir, self.log_dir));
+        let backup = Archive::open(from, from);
+        let directories = Directories::new(self.data_dir, self.log_dir);
         let files = &backup.files;
         let (logs, snapshots, recovery) = self.verified_parts(&backup)?;
         self.refuse_unless_usable()?;
@@ -102,7 +102,8 @@ impl RestoreTarget<'_> {
         }
         let until = if until < last { backup.check(self.at)?.0 } else { last };
         let is_listed = |path: &Path| listed.iter().any(|file| path.ends_with(&file.name));
-        let (mut logs, mut snapshots) = (Vec::new(), Vec::new());
+        let mut logs = Vec::new();
+        let mut snapshots = Vec::new();
         for log in backup.logs()?.iter().filter(|log| is_listed(&log.path)) {
             logs.extend(backup.log_until(&log.path, until)?);
         }

@@ -51,7 +51,8 @@ impl Directories {
         let has_logs = !self.logs(files)?.is_empty();
         let snapshots = self.snapshots(files)?;
         let Some(newest) = snapshots.first().filter(|_| !has_logs) else { return Ok(()) };
-        let (path, dir) = (newest.path.clone(), self.logs.clone());
+        let path = newest.path.clone();
+        let dir = self.logs.clone();
         if snapshots.len() > 1 {
             return Err(StorageError::NoLogs { path, dir });
         }

@@ -56,14 +56,16 @@ pub(super) fn read_log(
     }
     let input = BufReader::with_capacity(READ_AHEAD, file.stream(FileHeader::LENGTH as u64));
     let mut reader = RecordReader::new(input, limit);
-    let (mut empty, mut last) = (true, Zxid::ZERO);
+    let mut empty = true;
+    let mut last = Zxid::ZERO;
     let reason = loop {
         let offset = reader.offset();
         match reader.next_entry() {
             Ok(Some(entry)) => {
                 let zxid = zxid_of(entry).map_err(|source| unknown_txn(path, offset, source))?;
                 visit(Record { offset, end: offset + record_length(entry), zxid, entry })?;
-                (empty, last) = (false, zxid);
+                empty = false;
+                last = zxid;
             }
             Ok(None) => break None,
             Err(error) => {
@@ -80,7 +82,8 @@ pub(super) fn read_log(
 fn refuse_if_too_long(file: &NamedFile, error: &RecordError) -> Result<(), StorageError> {
     match error.kind {
         RecordErrorKind::TooLong { length, limit } if is_whole(file, error.offset)? => {
-            let (path, offset) = (file.path().to_owned(), error.offset);
+            let path = file.path().to_owned();
+            let offset = error.offset;
             Err(StorageError::LoggedEntryTooLong { path, offset, length: length as u64, limit })
         }
         _ => Ok(()),

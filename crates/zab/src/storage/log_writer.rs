@@ -60,7 +60,8 @@ impl LogWriter {
     }
 
     pub(super) fn append(&mut self, zxid: Zxid, entry: &[u8]) -> Result<(), StorageError> {
-        let (length, limit) = (entry.len(), self.options.entry_limit());
+        let length = entry.len();
+        let limit = self.options.entry_limit();
         if length > limit {
             return Err(StorageError::EntryTooLong { zxid, length, limit });
         }
@@ -158,7 +159,8 @@ impl LogWriter {
 
     fn try_roll(&mut self) -> Result<(), StorageError> {
         self.try_sync()?;
-        (self.current, self.span) = (None, None);
+        self.current = None;
+        self.span = None;
         Ok(())
     }
 

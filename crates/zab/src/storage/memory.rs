@@ -72,7 +72,8 @@ impl MemoryDisk {
         let mut state = self.state().clone();
         state.locks.clear();
         state.faults.clear();
-        (state.strike, state.struck) = (None, None);
+        state.strike = None;
+        state.struck = None;
         MemoryDisk(Arc::new(Mutex::new(state)))
     }
 
@@ -281,7 +282,8 @@ impl State {
         match &mut self.strike {
             Some((0, how)) => {
                 let how = *how;
-                (self.strike, self.struck) = (None, Some(operation));
+                self.strike = None;
+                self.struck = Some(operation);
                 Some(how)
             }
             Some((left, _)) => {

@@ -36,7 +36,9 @@ impl Proposals {
     pub fn find(&self, last: Zxid, durable: Zxid) -> Result<Option<Zxid>, StorageError> {
         let snapshot = self.directories.snapshots(&self.files)?.into_iter().next();
         let length = snapshot.map_or(Ok(0), |snapshot| self.files.open_to_read(&snapshot.path)?.len())?;
-        let (mut common, mut order, mut bytes) = (None, None, 0);
+        let mut common = None;
+        let mut order = None;
+        let mut bytes = 0;
         let read = self.visit(last, &mut |zxid, entry| {
             if zxid <= last {
                 common = Some(zxid);
@@ -63,7 +65,8 @@ impl Proposals {
         each: &mut dyn FnMut(Zxid, &[u8]) -> bool,
     ) -> Result<(), StorageError> {
         let mut order = Continuity::new(Some(from), false);
-        let (mut last, mut is_wanted) = (from, true);
+        let mut last = from;
+        let mut is_wanted = true;
         self.visit(from, &mut |zxid, entry| {
             // Apache ZooKeeper's logs may contain a transaction twice.
             if zxid <= last {

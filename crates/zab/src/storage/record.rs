@@ -18,7 +18,8 @@ pub(super) fn stored(files: &Files, directories: &Directories) -> Result<Stored,
     if !files.exists(&directories.snapshots) {
         return Ok(Stored::default());
     }
-    let (record, configurations) = (read(files, directories)?, members::all(files, directories)?);
+    let record = read(files, directories)?;
+    let configurations = members::all(files, directories)?;
     Ok(Stored { record, configurations })
 }
 

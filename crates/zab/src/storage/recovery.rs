@@ -157,8 +157,11 @@ struct Replay<'a> {
 
 impl Replay<'_> {
     fn log(&mut self, files: &Files, path: &Path) -> Result<(), StorageError> {
-        let (order, restore, repair_tail) = (&mut self.order, &mut *self.restore, &mut self.repair_tail);
-        let (limit, until) = (self.limit, self.until);
+        let order = &mut self.order;
+        let restore = &mut *self.restore;
+        let repair_tail = &mut self.repair_tail;
+        let limit = self.limit;
+        let until = self.until;
         let mut first = true;
         let end = read_log(files, path, limit, &mut |record| {
             if std::mem::take(&mut first) {

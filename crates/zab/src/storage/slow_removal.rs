@@ -80,7 +80,8 @@ mod tests {
     #[test]
     fn a_linked_file_is_not_truncated() {
         let (dir, path) = file_of(LARGE);
-        let (hard, symbolic) = (dir.path().join("hard"), dir.path().join("symbolic"));
+        let hard = dir.path().join("hard");
+        let symbolic = dir.path().join("symbolic");
         fs::hard_link(&path, &hard).unwrap();
         std::os::unix::fs::symlink(&path, &symbolic).unwrap();
         for link in [hard, symbolic] {

@@ -51,8 +51,10 @@ fn copy_tail(files: &Files, directories: &Directories, cut: &Cut<'_>, set: Set) 
     let Some((first, end)) = cut.tail else { return Ok(()) };
     let aside = Directories { logs: set.beside(&directories.logs), ..directories.clone() };
     files.create_dirs(&aside.logs, &mut |_| {})?;
-    let (from, mut to) = (files.open_to_read(&cut.log.path)?, files.create(&aside.log(first))?);
-    let (mut buffer, mut written) = (vec![0; CHUNK], 0);
+    let from = files.open_to_read(&cut.log.path)?;
+    let mut to = files.create(&aside.log(first))?;
+    let mut buffer = vec![0; CHUNK];
+    let mut written = 0;
     for (start, end) in [(0, FileHeader::LENGTH as u64), (cut.offset, end)] {
         for at in (start..end).step_by(CHUNK) {
             let wanted = usize::try_from(end - at).unwrap_or(CHUNK).min(CHUNK);

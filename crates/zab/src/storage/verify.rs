@@ -106,7 +106,8 @@ impl Archive {
     }
 
     fn verify_log(&self, file: &ArchiveFile) -> Result<Verdict, StorageError> {
-        let (mut txns, mut range) = (0, None);
+        let mut txns = 0;
+        let mut range = None;
         let end = self.read_log(&file.path, &mut |record| {
             let zxid = record.txn.header.zxid;
             txns += 1;

@@ -116,7 +116,8 @@ mod tests {
         /// Compares with a reference set, at sizes on both sides of the list/bitmap threshold.
         #[test]
         fn children_are_a_set(steps in prop::collection::vec((0..150u32, prop::bool::weighted(0.6)), 0..600)) {
-            let (mut children, mut expected) = (Children::default(), BTreeSet::new());
+            let mut children = Children::default();
+            let mut expected = BTreeSet::new();
             for (id, added) in steps {
                 if added {
                     children.insert(NodeId(id));
@@ -140,7 +141,8 @@ mod tests {
             let mut children = Children::default();
             assert!(children.is_empty() && children.behind(None).next().is_none());
             (0..many).for_each(|id| children.insert(NodeId(id)));
-            let (mut seen, mut after) = (vec![], None);
+            let mut seen = vec![];
+            let mut after = None;
             let next = |children: &Children, after| children.behind(after).next();
             while let Some(id) = next(&children, after) {
                 seen.push(id.0);

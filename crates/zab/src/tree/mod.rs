@@ -442,7 +442,8 @@ impl Tree {
         let Some(node) = self.get(path) else {
             return;
         };
-        let (acl, has_children) = (node.acl(), !node.children.is_empty());
+        let acl = node.acl();
+        let has_children = !node.children.is_empty();
         let event = self.event(EventType::NodeDeleted, path, acl, parent);
         if has_children {
             self.take_descendants(path);
@@ -542,7 +543,8 @@ impl Tree {
 
     /// Recounts the usage of `path` (`updateQuotaForPath`).
     fn count_usage(&mut self, path: &str) {
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         let mut stack: Vec<Node<'_>> = self.get(path).into_iter().collect();
         while let Some(node) = stack.pop() {
             count += 1;
@@ -731,7 +733,8 @@ mod tests {
     #[test]
     fn a_znode_that_gets_the_number_of_a_removed_one_does_not_get_its_digest() {
         let mut tree = Tree::new();
-        let (root, digest) = (tree.find(ROOT), tree.digest());
+        let root = tree.find(ROOT);
+        let digest = tree.digest();
         for path in ["/a", "/b"] {
             tree.put(tree.key(path), None, OPEN_ACL, &StatPersisted::default(), root);
             tree.set_acl(path, &Acl::open(), 1);

@@ -151,7 +151,8 @@ impl<'a> Node<'a> {
 
     /// Appends it as it is in a snapshot, where the root's path is empty.
     pub fn write(self, out: &mut Vec<u8>) {
-        let (path, (numbers, data)) = (self.packed.path(), self.packed.content());
+        let path = self.packed.path();
+        let (numbers, data) = self.packed.content();
         write_node_bytes(if path == b"/" { b"" } else { path }, data, numbers.acl, &numbers.stat, out);
     }
 }

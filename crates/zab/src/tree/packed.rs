@@ -98,7 +98,8 @@ struct Reading<'a>(&'a [u8]);
 
 impl Reading<'_> {
     fn number(&mut self) -> u64 {
-        let (mut number, mut shift) = (0, 0);
+        let mut number = 0;
+        let mut shift = 0;
         while let [byte, rest @ ..] = self.0 {
             self.0 = rest;
             number |= u64::from(byte & 0x7f) << shift;
@@ -126,7 +127,8 @@ impl Numbers {
         let Numbers { acl, stat, children } = *self;
         let StatPersisted { czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeral_owner, pzxid } =
             stat;
-        let (mut flags, mut out) = (0, Writing::new());
+        let mut flags = 0;
+        let mut out = Writing::new();
         out.number(czxid.0 as u64);
         let age = ctime.wrapping_sub(AGE_BEGINS) as u64;
         if age >> (8 * AGE_BYTES) == 0 {
@@ -176,20 +178,25 @@ impl Numbers {
         };
         let children = has(flag::CHILDREN).then(|| from.number() as u32);
         let acl = if has(flag::ACL) { unzigzag(from.number()) } else { OPEN_ACL };
-        let (mut mzxid, mut mtime, mut version) = (czxid, ctime, 0);
+        let mut mzxid = czxid;
+        let mut mtime = ctime;
+        let mut version = 0;
         if has(flag::SET) {
             mzxid = czxid.wrapping_add(unzigzag(from.number()));
             mtime = ctime.wrapping_add(unzigzag(from.number()));
             version = from.number() as u32 as i32;
         }
-        let (mut pzxid, mut cversion) = (czxid, 0);
+        let mut pzxid = czxid;
+        let mut cversion = 0;
         if has(flag::PARENT) {
             pzxid = czxid.wrapping_add(unzigzag(from.number()));
             cversion = from.number() as u32 as i32;
         }
         let aversion = if has(flag::ACL_SET) { from.number() as u32 as i32 } else { 0 };
         let ephemeral_owner = if has(flag::OWNED) { from.number() as i64 } else { 0 };
-        let (czxid, mzxid, pzxid) = (Zxid(czxid), Zxid(mzxid), Zxid(pzxid));
+        let czxid = Zxid(czxid);
+        let mzxid = Zxid(mzxid);
+        let pzxid = Zxid(pzxid);
         let stat =
             StatPersisted { czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeral_owner, pzxid };
         Numbers { acl, stat, children }
@@ -331,7 +338,9 @@ mod tests {
             [version, cversion, aversion] in prop::array::uniform3(small()),
             fresh in any::<bool>(),
         ) -> StatPersisted {
-            let (czxid, mzxid, pzxid) = (Zxid(czxid), Zxid(mzxid), Zxid(pzxid));
+            let czxid = Zxid(czxid);
+            let mzxid = Zxid(mzxid);
+            let pzxid = Zxid(pzxid);
             if fresh {
                 return StatPersisted { czxid, mzxid: czxid, pzxid: czxid, ctime, mtime: ctime, ..Default::default() };
             }
@@ -378,7 +387,8 @@ mod tests {
 
     #[test]
     fn the_numbers_of_a_new_znode_are_short() {
-        let (zxid, time) = (Zxid(0x5_0001_0000), 1_764_000_000_000);
+        let zxid = Zxid(0x5_0001_0000);
+        let time = 1_764_000_000_000;
         let stat = StatPersisted {
             czxid: zxid,
             mzxid: zxid,

@@ -130,7 +130,8 @@ impl StatsTrack {
         let text = String::from_utf8_lossy(data);
         let pairs = text.split([',', ';']).filter_map(|pair| {
             let mut parts = pair.split('=');
-            let (key, value) = (parts.next()?, parts.next()?);
+            let key = parts.next()?;
+            let value = parts.next()?;
             Some((key.to_owned(), value.parse().ok()?))
         });
         StatsTrack { values: pairs.collect() }
@@ -144,7 +145,8 @@ impl StatsTrack {
 
     /// Adds to both numbers. The arguments may be negative.
     pub fn add(&mut self, count: i64, bytes: i64) {
-        let (old_count, old_bytes) = (self.get("count"), self.get("bytes"));
+        let old_count = self.get("count");
+        let old_bytes = self.get("bytes");
         self.values.insert("count".to_owned(), old_count.saturating_add(count));
         self.values.insert("bytes".to_owned(), old_bytes.saturating_add(bytes));
     }
@@ -171,7 +173,8 @@ impl StatsTrack {
     /// usage (`ZooKeeperServer.checkQuota`).
     #[must_use]
     pub fn exceeded(&self, of: Limited, used: &StatsTrack, more: i64) -> Option<Excess> {
-        let (limit, would_be) = (self.limit(of), used.usage(of).saturating_add(more));
+        let limit = self.limit(of);
+        let would_be = used.usage(of).saturating_add(more);
         let is_hard = self.get(of.keys().1) > -1;
         (more != 0 && limit > -1 && would_be > limit).then_some(Excess { of, would_be, limit, is_hard })
     }

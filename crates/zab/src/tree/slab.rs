@@ -174,7 +174,8 @@ impl Slab {
         self.unlink(spare);
         let page = self.pages.take(spare);
         let class = &mut self.classes[usize::from(page.size) / UNIT];
-        (class.strings, class.pages) = (class.strings - u64::from(page.used), class.pages - 1);
+        class.strings = class.strings - u64::from(page.used);
+        class.pages = class.pages - 1;
         // Each step is done for all strings at once, so that the memory accesses of several overlap.
         let bytes = |slot: u16| &page.bytes[usize::from(slot) * UNIT..][..usize::from(page.size)];
         let hashes: Vec<(u16, u64)> = page.slots().map(|slot| (slot, hash(bytes(slot)))).collect();
@@ -219,7 +220,8 @@ impl Slab {
         let page = &mut self.pages[place.page];
         let was_full = page.is_full();
         page.empty(place.slot);
-        let (used, slots) = (page.used, (PAGE / usize::from(page.size)) as u64);
+        let used = page.used;
+        let slots = (PAGE / usize::from(page.size)) as u64;
         let class = &mut self.classes[usize::from(page.size) / UNIT];
         class.strings -= 1;
         let others = (class.pages - 1) * slots;
@@ -252,7 +254,8 @@ impl Slab {
         let page = &mut self.pages[number];
         let roomy = &mut self.classes[usize::from(page.size) / UNIT].roomy;
         let next = std::mem::replace(roomy, number);
-        (page.previous, page.next) = (NO_PAGE, next);
+        page.previous = NO_PAGE;
+        page.next = next;
         if next != NO_PAGE {
             self.pages[next].previous = number;
         }
@@ -292,7 +295,8 @@ impl Page {
 
     /// Adds a slot.
     fn lengthen(&mut self) -> u16 {
-        let (start, size) = (self.bytes.len(), usize::from(self.size));
+        let start = self.bytes.len();
+        let size = usize::from(self.size);
         if start + size > self.bytes.capacity() {
             self.bytes.reserve_exact(PAGE - start);
         }
@@ -409,7 +413,8 @@ mod tests {
         /// Compares with a reference map.
         #[test]
         fn slab_matches_a_reference_map(steps in steps()) {
-            let (mut slab, mut expected) = (Slab::default(), BTreeMap::<u32, Vec<u8>>::new());
+            let mut slab = Slab::default();
+            let mut expected = BTreeMap::<u32, Vec<u8>>::new();
             for step in steps {
                 match step {
                     Step::Insert(string) => {
@@ -464,8 +469,11 @@ mod tests {
             size in 100..=SHORT,
             rounds in prop::collection::vec((0..1_000usize, any::<u64>()), 1..6),
         ) {
-            let (mut slab, mut expected) = (Slab::default(), BTreeMap::new());
-            let (mut added, mut moved, mut removed) = (0_usize, 0, 0);
+            let mut slab = Slab::default();
+            let mut expected = BTreeMap::new();
+            let mut added = 0_usize;
+            let mut moved = 0;
+            let mut removed = 0;
             for (wanted, mut random) in rounds {
                 while expected.len() < wanted {
                     added += 1;
@@ -481,7 +489,8 @@ mod tests {
                     moved += slab.spare.map_or(0, |page| usize::from(slab.pages[page].used));
                     prop_assert!(moved < 2 * removed, "{moved} moved, {removed} removed");
                     compact(&mut slab, &expected);
-                    let (held, most) = (held(&slab), most(expected.len(), class(size).unwrap() * UNIT));
+                    let held = held(&slab);
+                    let most = most(expected.len(), class(size).unwrap() * UNIT);
                     prop_assert!(held <= most, "{held} of {most} for {}", expected.len());
                 }
                 for (number, added) in &expected {
@@ -496,7 +505,8 @@ mod tests {
     fn memory_is_little_more_than_the_strings_and_is_used_again() {
         const MANY: usize = 10_000;
         for length in [30, 134, 700, SHORT] {
-            let (mut slab, string) = (Slab::default(), vec![1; length]);
+            let mut slab = Slab::default();
+            let string = vec![1; length];
             let numbers: Vec<u32> = (0..MANY).map(|_| slab.insert(&[&string])).collect();
             let needed = class(length).unwrap() * UNIT * MANY;
             let full = held(&slab);

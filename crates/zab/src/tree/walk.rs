@@ -118,8 +118,10 @@ mod tests {
         for (name, growth) in growths {
             let mut tree = Tree::new();
             ["/0", "/1", "/2", "/3", "/0/old", "/3/old"].into_iter().for_each(|path| add(&mut tree, path));
-            let (at_first, mut created) = (tree.len(), 0..);
-            let (mut walk, mut seen) = (Walk::default(), Vec::new());
+            let at_first = tree.len();
+            let mut created = 0..;
+            let mut walk = Walk::default();
+            let mut seen = Vec::new();
             while let ControlFlow::Break(path) =
                 walk.resume(&tree, |node| ControlFlow::Break(node.path().to_owned()))
             {
@@ -146,7 +148,8 @@ mod tests {
             }
         }
         for step in 1..=2 * BATCH {
-            let (mut walk, mut seen) = (Walk::default(), Vec::new());
+            let mut walk = Walk::default();
+            let mut seen = Vec::new();
             let mut visit = |node: Node<'_>| {
                 seen.push(node.path().to_owned());
                 if seen.len().is_multiple_of(step) {

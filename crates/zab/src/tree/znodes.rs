@@ -141,7 +141,8 @@ impl Znodes {
             self.by_path[table] = self.larger(&self.by_path[table]);
         }
         let id = NodeId(packed::insert(&mut self.slab, key.path.as_bytes(), data, &numbers));
-        let (slab, hasher) = (&self.slab, &self.hasher);
+        let slab = &self.slab;
+        let hasher = &self.hasher;
         self.by_path[table].insert_unique(key.hash, id, |id| hasher.hash(path(slab, *id)));
         self.len += 1;
         id
@@ -156,7 +157,8 @@ impl Znodes {
         let znodes: Vec<(NodeId, Packed<'_>)> = znodes.collect();
         let paths: Vec<(NodeId, &[u8])> =
             znodes.into_iter().map(|(id, packed)| (id, packed.path())).collect();
-        let (slab, hasher) = (&self.slab, &self.hasher);
+        let slab = &self.slab;
+        let hasher = &self.hasher;
         let mut larger = HashTable::with_capacity(2 * full.len().max(2));
         for (id, found) in paths {
             larger.insert_unique(hasher.hash(found), id, |id| hasher.hash(path(slab, *id)));
@@ -169,7 +171,8 @@ impl Znodes {
         let is_it = |id: &NodeId| path(&self.slab, *id) == key.path.as_bytes();
         let (id, _) = self.by_path[table(key.hash)].find_entry(key.hash, is_it).ok()?.remove();
         let node = self.node(id)?;
-        let (seen, children) = (see(node), node.packed.children());
+        let seen = see(node);
+        let children = node.packed.children();
         if let Some(children) = children {
             self.children.take(children);
         }
@@ -229,7 +232,8 @@ impl Znodes {
     }
 
     fn compact(&mut self) {
-        let (by_path, hasher) = (&self.by_path, &self.hasher);
+        let by_path = &self.by_path;
+        let hasher = &self.hasher;
         let hash = |bytes: &[u8]| hasher.hash(Packed::path_in(bytes));
         self.slab.compact(hash, |hash, is_it| {
             by_path[table(hash)].find(hash, |id| is_it(id.0)).map(|NodeId(id)| *id)
@@ -298,7 +302,8 @@ mod tests {
         /// Compares with a reference map, over few paths, so that they are often added and removed.
         #[test]
         fn znodes_are_a_map(steps in prop::collection::vec((0..40u32, changes()), 0..300)) {
-            let (mut znodes, mut expected) = (Znodes::default(), BTreeMap::<String, Entry>::new());
+            let mut znodes = Znodes::default();
+            let mut expected = BTreeMap::<String, Entry>::new();
             for (path, change) in steps {
                 let path = format!("/{path}");
                 let Some(entry) = expected.get_mut(&path) else {
@@ -316,7 +321,8 @@ mod tests {
                     }
                     Change::Data(data, mzxid) => {
                         znodes.set_data(entry.id, data.as_deref(), |stat| stat.mzxid = Zxid(mzxid));
-                        (entry.data, entry.stat.mzxid) = (data, Zxid(mzxid));
+                        entry.data = data;
+                        entry.stat.mzxid = Zxid(mzxid);
                     }
                     Change::Acl(acl) => {
                         znodes.set_acl(entry.id, acl, |stat| stat.aversion += 1);

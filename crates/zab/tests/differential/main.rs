@@ -88,7 +88,8 @@ async fn the_same_requests_get_the_same_answers() {
     let first = number("ZOOBRIDGE_TEST_SEED").unwrap_or(1);
     let seconds = number("ZOOBRIDGE_TEST_SECONDS");
     let began = Instant::now();
-    let (mut done, mut kinds) = (0, Kinds::new());
+    let mut done = 0;
+    let mut kinds = Kinds::new();
     for seed in first.. {
         let enough = match seconds {
             Some(seconds) => began.elapsed().as_secs() >= seconds,

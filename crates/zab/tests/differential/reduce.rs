@@ -72,7 +72,8 @@ pub(crate) async fn run(round: &Round, servers: (Side, Side), kinds: &mut Kinds)
     let parent = fresh_root();
     let root = format!("{parent}/r");
     let create = |path: &String| {
-        let (path, acl) = (path.clone(), Acl::open());
+        let path = path.clone();
+        let acl = Acl::open();
         Ask::Request(Request::Create(CreateRequest { path, data: None, acl, mode: CreateMode::Persistent }))
     };
     let begin = Step { client: 0, action: Action::Ask(vec![create(&parent), create(&root)]) };
@@ -116,7 +117,9 @@ pub(crate) async fn smallest(
             let mut candidate = round.clone();
             candidate.kept.retain(|index| !part.contains(index));
             if let Some((_, found)) = run(&candidate, servers(), &mut Kinds::new()).await {
-                (round, difference, shrunk) = (candidate, found, true);
+                round = candidate;
+                difference = found;
+                shrunk = true;
             }
         }
         if chunk == 1 && !shrunk {

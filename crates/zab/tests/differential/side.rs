@@ -179,11 +179,13 @@ impl Side {
     }
 
     async fn ask(&mut self, index: usize, asks: &[Ask], mine: &mut Vec<Shape>) {
-        let (now, client) = (self.step, &mut self.clients[index]);
+        let now = self.step;
+        let client = &mut self.clients[index];
         let Some(mut connection) = client.connection.take() else {
             return;
         };
-        let (mut bytes, mut expected) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut expected = Vec::new();
         for ask in asks {
             let (op, xid, payload) = connection.payload(ask, |steps_ago| client.zxid_at(now, steps_ago));
             bytes.extend_from_slice(&u32::try_from(payload.len()).unwrap().to_be_bytes());

@@ -105,7 +105,8 @@ impl Generator {
             ask(Request::Create(CreateRequest { path, data: Some(data.into()), acl: Acl::open(), mode }))
         };
         let limits = b"count=-1,bytes=-1=;byteHardLimit=300;countHardLimit=12".to_vec();
-        let (plain, ephemeral) = (CreateMode::Persistent, CreateMode::Ephemeral);
+        let plain = CreateMode::Persistent;
+        let ephemeral = CreateMode::Ephemeral;
         let mut steps: Vec<Step> =
             paths.into_iter().map(|path| create(path, limits.clone(), plain)).collect();
         // Rare cases: too much data, a child of an ephemeral znode, no permission.
@@ -202,7 +203,8 @@ impl Generator {
         ])));
         Ask::Request(match self.random.weighted(&[8, 6, 3, 1]) {
             0 => {
-                let (acl, mode) = (Acl::open(), CreateMode::Persistent);
+                let acl = Acl::open();
+                let mode = CreateMode::Persistent;
                 Request::Create(CreateRequest { path, data, acl, mode })
             }
             1 => Request::GetData(WatchedRead { path, watch: false }),
@@ -486,12 +488,15 @@ impl Generator {
 
     fn set_watches(&mut self) -> Ask {
         let steps_ago = self.random.pick(&[0, 0, 1, 5, 20, usize::MAX]);
-        let (data, exist, child) = (self.paths(), self.paths(), self.paths());
+        let data = self.paths();
+        let exist = self.paths();
+        let child = self.paths();
         let relative_zxid = Zxid::ZERO;
         let request = if self.random.one_in(3) {
             Request::SetWatches(SetWatches { relative_zxid, data, exist, child })
         } else {
-            let (persistent, persistent_recursive) = (self.paths(), self.paths());
+            let persistent = self.paths();
+            let persistent_recursive = self.paths();
             Request::SetWatches2(SetWatches2 {
                 relative_zxid,
                 data,

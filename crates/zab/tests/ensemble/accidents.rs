@@ -113,7 +113,8 @@ async fn members_that_start_on_logs_alone_write_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_foreign_disk_stays_out_until_it_is_reset() {
-    let (old, mut ensemble) = (used("", "/old").await, used("", "/new").await);
+    let old = used("", "/old").await;
+    let mut ensemble = used("", "/new").await;
     std::fs::remove_dir_all(ensemble.members[2].data()).unwrap();
     std::fs::rename(old.members[2].data(), ensemble.members[2].data()).unwrap();
     for epoch in ["acceptedEpoch", "currentEpoch"] {
@@ -191,7 +192,8 @@ async fn a_members_directory_starts_alone_only_after_a_rescue() {
 /// Invariant (server): A member's data starts alone only after `rescue`, and as a copy only after `fork`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn copied_directories_start_only_as_a_new_ensemble() {
-    let (original, mut copies) = (used("reconfigEnabled=true", "/orders").await, Ensemble::new(3));
+    let original = used("reconfigEnabled=true", "/orders").await;
+    let mut copies = Ensemble::new(3);
     assert!(matches!(repair::fork(&original.members[0].config()), Err(repair::RepairError::NotACopy)));
     for (from, copy) in original.members.iter().zip(&mut copies.members) {
         // The tree names the original members, too.

@@ -211,7 +211,8 @@ async fn carry_out(
         }
         Mutation::Both(a, b) => {
             let op = |n: usize| {
-                let (path, data) = (path(n), Some(value.to_owned().into()));
+                let path = path(n);
+                let data = Some(value.to_owned().into());
                 if there(known, n) {
                     WriteOp::SetData(SetDataRequest { path, data, version: -1 })
                 } else {

@@ -25,7 +25,8 @@ struct Member {
 impl Member {
     async fn run(mut self, mut heard: mpsc::Receiver<Heard>) {
         let started = Instant::now();
-        let (mut orders, mut outcomes) = (Vec::new(), Vec::new());
+        let mut orders = Vec::new();
+        let mut outcomes = Vec::new();
         self.links.set_members(Duration::ZERO, &self.tally);
         // New members would wait for the third one.
         self.election.begin(Duration::ZERO, Zxid::ZERO, 1, &self.tally, &mut outcomes);
@@ -112,7 +113,8 @@ async fn elect(members: &Members, mine: Vec<(Sid, TcpListener)>) -> Vec<Sid> {
 
 #[tokio::test]
 async fn three_members_find_one_leader() {
-    let (mut text, mut sockets) = (String::new(), Vec::new());
+    let mut text = String::new();
+    let mut sockets = Vec::new();
     for sid in 1..=3 {
         let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         text += &format!("server.{sid}=127.0.0.1:1:{}\n", socket.local_addr().unwrap().port());
@@ -128,7 +130,8 @@ async fn three_members_find_one_leader() {
 async fn another_server_finds_the_same_leader() {
     let text = std::env::var("ZOOBRIDGE_TEST_ELECTION").unwrap();
     let other: i64 = std::env::var("ZOOBRIDGE_TEST_OTHER_MEMBER").unwrap().parse().unwrap();
-    let (members, me): (Members, _) = (text.parse().unwrap(), Sid(2));
+    let members: Members = text.parse().unwrap();
+    let me = Sid(2);
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, members.get(me).unwrap().election_port));
     let socket = bind_patiently(address, 3).await.unwrap();
     assert_eq!(elect(&members, vec![(me, socket)]).await, [Sid(other).max(me)]);

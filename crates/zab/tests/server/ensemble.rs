@@ -80,7 +80,8 @@ impl Member {
     }
 
     pub(crate) async fn word(&self, word: &str) -> String {
-        let (mut stream, mut answer) = (TcpStream::connect(self.address).await.unwrap(), String::new());
+        let mut stream = TcpStream::connect(self.address).await.unwrap();
+        let mut answer = String::new();
         stream.write_all(word.as_bytes()).await.unwrap();
         stream.read_to_string(&mut answer).await.unwrap();
         answer
@@ -117,7 +118,8 @@ impl Ensemble {
     /// Members that do not run yet. In `lines`, `$OWN` is the directory of a member, `$ALL` that of the ensemble, `$IP`
     /// their address, `$CLIENT` the member's client port, `$KIND` its kind, and `$STORES` the directory of the key stores.
     pub(crate) fn new(voters: &[i64], observers: &[i64], lines: &str) -> Ensemble {
-        let (dir, ip) = (tempfile::tempdir().unwrap(), own_loopback());
+        let dir = tempfile::tempdir().unwrap();
+        let ip = own_loopback();
         let kinds =
             voters.iter().map(|id| (*id, "participant")).chain(observers.iter().map(|id| (*id, "observer")));
         let ports = free_ports::<15>(ip);

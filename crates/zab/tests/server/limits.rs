@@ -75,7 +75,8 @@ async fn sessions_that_begin_too_fast_are_refused() {
 #[tokio::test]
 async fn the_watch_limit_per_connection_is_enforced() {
     let place = Place::ours("watches", |config| config.limits.watches_per_connection = 10).await;
-    let (mut greedy, mut modest) = (place.client().await, place.client().await);
+    let mut greedy = place.client().await;
+    let mut modest = place.client().await;
     for n in 0..10 {
         let watched = greedy.call(exists(&place.path(&n.to_string()), true)).await;
         assert_eq!(watched, Err(ErrorCode::NoNode));

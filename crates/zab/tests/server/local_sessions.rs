@@ -57,7 +57,8 @@ async fn a_local_session_owns_no_ephemeral() {
 #[tokio::test]
 async fn the_first_ephemeral_upgrades_a_local_session() {
     let mut place = Place::ours("upgrade", upgrading).await;
-    let (mut first, mut second) = (place.client().await, place.client().await);
+    let mut first = place.client().await;
+    let mut second = place.client().await;
     let path = first.create(&place.path("e"), CreateMode::Ephemeral).await;
     let element = WriteOp::Create(create_request(&place.path("m"), b"", CreateMode::Ephemeral));
     second.call(Request::Multi(vec![element])).await.unwrap();

@@ -45,9 +45,11 @@ async fn members_listen_on_the_ports_that_a_reconfiguration_gives_them() {
     let ip = ensemble.members[0].address.ip();
     for at in 0..4 {
         let member = &mut ensemble.members[at];
-        let (old_address, old) = (member.address, [member.address.port(), member.ports[0], member.ports[1]]);
+        let old_address = member.address;
+        let old = [member.address.port(), member.ports[0], member.ports[1]];
         let new = free_ports::<3>(ip);
-        (member.address, member.ports) = (SocketAddr::new(ip, new[0]), [new[1], new[2]]);
+        member.address = SocketAddr::new(ip, new[0]);
+        member.ports = [new[1], new[2]];
         let mut client = Client::with_session(old_address, 60_000).await;
         // A leader whose quorum port changes hands over leadership, and its clients may lose the reply.
         client.send(&joining(member.line())).await;

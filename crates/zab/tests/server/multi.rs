@@ -35,7 +35,9 @@ async fn multi(client: &mut Client, ops: Vec<WriteOp>) -> Vec<MultiResult> {
 async fn all_ops_share_one_transaction_and_each_has_its_result() {
     let place = Place::new("all").await;
     let mut client = place.client().await;
-    let (a, b, c) = (place.path("a"), place.path("b"), place.path("c"));
+    let a = place.path("a");
+    let b = place.path("b");
+    let c = place.path("c");
     let container = create_request(&c, b"", CreateMode::Container);
     let ops = vec![
         create(&a, CreateMode::Persistent),

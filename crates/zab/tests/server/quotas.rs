@@ -12,7 +12,8 @@ use crate::wire::{Client, create, create_request, delete, set};
 pub(crate) async fn set_quota(client: &mut Client, about: &str, limits: &str) {
     let quota = format!("/zookeeper/quota{about}");
     client.call(create(&quota, b"", CreateMode::Persistent)).await.unwrap();
-    let (limits_path, stats) = (format!("{quota}/zookeeper_limits"), format!("{quota}/zookeeper_stats"));
+    let limits_path = format!("{quota}/zookeeper_limits");
+    let stats = format!("{quota}/zookeeper_stats");
     client.call(create(&limits_path, limits.as_bytes(), CreateMode::Persistent)).await.unwrap();
     client.call(create(&stats, b"count=0,bytes=0", CreateMode::Persistent)).await.unwrap();
 }
@@ -58,7 +59,9 @@ async fn a_hard_limit_refuses_writes_that_would_exceed_it() {
     let place = Place::with("hard", enforced).await;
     let mut client = place.client().await;
     set_quota(&mut client, &place.root, "count=1,bytes=1=;byteHardLimit=10;countHardLimit=3").await;
-    let (a, b, c) = (place.path("a"), place.path("b"), place.path("c"));
+    let a = place.path("a");
+    let b = place.path("b");
+    let c = place.path("c");
     client.call(create(&a, b"12345", CreateMode::Persistent)).await.unwrap();
     for (request, expected) in [
         (create(&b, b"123456", CreateMode::Persistent), Err(ErrorCode::QuotaExceeded)),

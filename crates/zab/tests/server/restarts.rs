@@ -167,7 +167,8 @@ async fn large_writes_under_a_raised_limit_are_recovered_from_the_log() {
 #[tokio::test]
 async fn a_server_that_stops_closes_its_connections() {
     let mut place = Place::ours("stops", |_| {}).await;
-    let (mut client, mut silent) = (place.client().await, crate::wire::Client::dial(place.address).await);
+    let mut client = place.client().await;
+    let mut silent = crate::wire::Client::dial(place.address).await;
     client.create(&place.path("a"), CreateMode::Persistent).await;
     place.stop().await;
     client.is_closed().await;

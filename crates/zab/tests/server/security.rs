@@ -82,11 +82,13 @@ pub(crate) async fn log_in(client: &mut Client, user: &str, password: &str) -> E
 #[tokio::test]
 async fn a_sasl_user_is_an_identity_that_acls_can_name() {
     let place = with_rules("sasl", sasl_rules()).await;
-    let (mut bob, mut stranger, mut boss) =
-        (place.client().await, place.client().await, place.client().await);
+    let mut bob = place.client().await;
+    let mut stranger = place.client().await;
+    let mut boss = place.client().await;
     assert_eq!(log_in(&mut bob, "bob", "bobsecret").await, ErrorCode::Ok);
     assert_eq!(log_in(&mut boss, "boss", "bosssecret").await, ErrorCode::Ok);
-    let (mine, auth) = (place.path("mine"), place.path("auth"));
+    let mine = place.path("mine");
+    let auth = place.path("auth");
     bob.call(create_for(&mine, "sasl", "bob")).await.unwrap();
     bob.call(create_for(&auth, "auth", "")).await.unwrap();
     for path in [&mine, &auth] {
@@ -105,7 +107,8 @@ async fn a_wrong_password_closes_the_connection_and_a_challenge_is_never_the_sam
         assert_eq!(log_in(&mut client, user, password).await, ErrorCode::AuthFailed);
         client.is_closed().await;
     }
-    let (mut a, mut b) = (place.client().await, place.client().await);
+    let mut a = place.client().await;
+    let mut b = place.client().await;
     let challenges = (sasl(&mut a, b"").await.1.unwrap(), sasl(&mut b, b"").await.1.unwrap());
     assert_ne!(challenges.0, challenges.1);
     // A valid response cannot be replayed on another connection.
@@ -166,7 +169,8 @@ async fn the_super_digest_bypasses_acls() {
         ..Rules::default()
     };
     let place = with_rules("super", rules).await;
-    let (mut owner, mut root) = (place.client().await, place.client().await);
+    let mut owner = place.client().await;
+    let mut root = place.client().await;
     owner.call(auth("digest", "user:pw")).await.unwrap();
     let path = place.path("a");
     owner.call(create_for(&path, "auth", "")).await.unwrap();
@@ -180,7 +184,8 @@ async fn the_user_of_the_super_file_bypasses_acls() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("superuser");
     let place = Place::ours("super-file", |config| config.security.super_file = Some(file.clone())).await;
-    let (mut owner, mut root) = (place.client().await, place.client().await);
+    let mut owner = place.client().await;
+    let mut root = place.client().await;
     owner.call(auth("digest", "user:pw")).await.unwrap();
     let path = place.path("a");
     owner.call(create_for(&path, "auth", "")).await.unwrap();
@@ -211,10 +216,13 @@ fn add_recursive(path: &str) -> Request {
 #[tokio::test]
 async fn a_recursive_watch_sends_no_events_for_unreadable_znodes() {
     let place = Place::new("leak").await;
-    let (mut owner, mut watcher) = (place.client().await, place.client().await);
+    let mut owner = place.client().await;
+    let mut watcher = place.client().await;
     owner.call(auth("digest", "user:pw")).await.unwrap();
     watcher.call(add_recursive(&place.root)).await.unwrap();
-    let (hidden, below, open) = (place.path("hidden"), place.path("hidden/below"), place.path("open"));
+    let hidden = place.path("hidden");
+    let below = place.path("hidden/below");
+    let open = place.path("open");
     for path in [&hidden, &below] {
         owner.call(create_for(path, "auth", "")).await.unwrap();
     }
@@ -238,7 +246,8 @@ async fn a_recursive_watch_sends_no_events_for_unreadable_znodes() {
 #[tokio::test]
 async fn the_list_of_a_hidden_parents_children_is_hidden_too() {
     let place = Place::new("list").await;
-    let (mut owner, mut watcher) = (place.client().await, place.client().await);
+    let mut owner = place.client().await;
+    let mut watcher = place.client().await;
     owner.call(auth("digest", "user:pw")).await.unwrap();
     let parent = owner.create(&place.path("parent"), CreateMode::Persistent).await;
     watcher.call(crate::wire::children(&parent, true)).await.unwrap();

@@ -95,7 +95,8 @@ impl Secure {
         config.pre_alloc_bytes = 64 << 10;
         config.security.secure_address = Some("127.0.0.1:0".parse().unwrap());
         config.security.rules = Arc::new(zab::access::Rules { x509: true, ..Default::default() });
-        let (key, trust) = (dir.path().join("key.pem"), dir.path().join("trust.pem"));
+        let key = dir.path().join("key.pem");
+        let trust = dir.path().join("trust.pem");
         config.security.tls = Some(TlsSettings::pem(key, trust, client_auth));
         configure(&mut config);
         let server = Server::start(config).await.unwrap();
@@ -170,8 +171,10 @@ fn ids(ids: &[(&str, &str)]) -> Vec<(String, String)> {
 #[tokio::test]
 async fn a_certificate_is_an_identity_that_acls_can_name() {
     let secure = Secure::start(ClientAuth::Need, |_| {}).await;
-    let (bob, eve) = (secure.authority.client("bob"), secure.authority.client("eve"));
-    let (mut bob, mut eve) = (secure.client(Some(&bob)).await, secure.client(Some(&eve)).await);
+    let bob = secure.authority.client("bob");
+    let eve = secure.authority.client("eve");
+    let mut bob = secure.client(Some(&bob)).await;
+    let mut eve = secure.client(Some(&eve)).await;
     let name = "CN=bob,O=Acme\\, Inc.";
     assert_eq!(identities(&mut bob).await, ids(&[("ip", "127.0.0.1"), ("x509", name)]));
     let acl = vec![Acl { perms: perms::ALL, id: Id { scheme: "auth".to_owned(), id: String::new() } }];
@@ -413,7 +416,8 @@ async fn common_kinds_of_keys_are_accepted_by_server_and_client() {
                 let tls = config.security.tls.as_mut().unwrap();
                 tls.key_store.location = stores.join(server);
                 tls.trust_store.as_mut().unwrap().location = stores.join(trusted);
-                (tls.tls12, tls.tls13) = (tls12, tls13);
+                tls.tls12 = tls12;
+                tls.tls13 = tls13;
             })
             .await;
             let known = who(secure.address(), trusted, client).await;

@@ -50,12 +50,16 @@ impl World {
 
     fn on(tree: Tree, configure: impl FnOnce(&mut ServerConfig)) -> World {
         let mut config = ServerConfig::local("/nowhere".into());
-        (config.tick_time, config.min_session_timeout_ms, config.max_session_timeout_ms) =
-            (TICK, 4_000, 600_000);
+        config.tick_time = TICK;
+        config.min_session_timeout_ms = 4_000;
+        config.max_session_timeout_ms = 600_000;
         configure(&mut config);
         let now = Now { uptime: Duration::ZERO, wall_ms: 1_700_000_000_000 };
         let core = Core::new(config, tree, now);
-        let (in_log, history, sent, snapshots) = (vec![], vec![], vec![], vec![]);
+        let in_log = vec![];
+        let history = vec![];
+        let sent = vec![];
+        let snapshots = vec![];
         let mut world = World { core, now, in_log, history, sent, snapshots, xid: 0 };
         world.take_outputs();
         world

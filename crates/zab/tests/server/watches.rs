@@ -132,7 +132,8 @@ async fn a_deletion_fires_one_event_for_data_and_child_watches() {
 #[tokio::test]
 async fn an_event_has_its_zxid_and_precedes_reads_that_see_the_change() {
     let place = Place::new("order").await;
-    let (mut writer, mut watcher) = (place.client().await, place.client().await);
+    let mut writer = place.client().await;
+    let mut watcher = place.client().await;
     let path = writer.create(&place.path("a"), CreateMode::Persistent).await;
     for n in 0..100 {
         watcher.call(get(&path, true)).await.unwrap();
@@ -146,7 +147,8 @@ async fn an_event_has_its_zxid_and_precedes_reads_that_see_the_change() {
         }) else {
             panic!()
         };
-        let (mut seen_event, mut reads) = (false, 0);
+        let mut seen_event = false;
+        let mut reads = 0;
         while !seen_event || reads < 3 {
             match watcher.message(OpCode::GetData).await {
                 Message::Event { zxid: of, kind, path: changed } => {
@@ -184,7 +186,8 @@ async fn every_watcher_is_notified_even_if_one_has_disconnected() {
 #[tokio::test]
 async fn the_end_of_a_session_fires_for_each_of_its_ephemerals() {
     let place = Place::new("end").await;
-    let (mut owner, mut watcher) = (place.client().await, place.client().await);
+    let mut owner = place.client().await;
+    let mut watcher = place.client().await;
     let mut expected = Vec::new();
     for name in ["a", "b"] {
         let path = owner.create(&place.path(name), CreateMode::Ephemeral).await;
@@ -201,7 +204,8 @@ async fn the_end_of_a_session_fires_for_each_of_its_ephemerals() {
 async fn a_multi_fires_in_the_order_of_its_ops_and_a_failed_one_not_at_all() {
     let place = Place::new("fires").await;
     let mut client = place.client().await;
-    let (a, b) = (place.path("a"), place.path("b"));
+    let a = place.path("a");
+    let b = place.path("b");
     client.call(add_watch(&place.root, AddWatchMode::PersistentRecursive)).await.unwrap();
     let op = |path: &str| WriteOp::Create(create_request(path, b"", CreateMode::Persistent));
     let failing = Request::Multi(vec![op(&a), op(&a)]);
@@ -252,7 +256,9 @@ async fn a_persistent_watch_keeps_firing_for_data_and_children() {
 async fn a_recursive_watch_fires_for_descendants_but_not_for_child_lists() {
     let place = Place::new("recursive").await;
     let mut client = place.client().await;
-    let (a, b, sibling) = (place.path("a"), place.path("a/b"), place.path("ab"));
+    let a = place.path("a");
+    let b = place.path("a/b");
+    let sibling = place.path("ab");
     client.call(add_watch(&a, AddWatchMode::PersistentRecursive)).await.unwrap();
     let requests = vec![
         create(&a, b"", CreateMode::Persistent),
@@ -352,7 +358,8 @@ async fn set_watches_reports_missed_changes_and_registers_the_rest() {
     client.call(delete(deleted, -1)).await.unwrap();
     client.create(&place.path("parent/child"), CreateMode::Persistent).await;
     let (mut again, _) = client.resume(place.address).await;
-    let (none, appeared) = (place.path("none"), same);
+    let none = place.path("none");
+    let appeared = same;
     let request = Request::SetWatches(SetWatches {
         relative_zxid: seen,
         data: vec![changed.clone(), deleted.clone(), same.clone()],
@@ -385,7 +392,8 @@ async fn set_watches_reports_missed_changes_and_registers_the_rest() {
 async fn set_watches_2_restores_persistent_watches_without_missed_events() {
     let place = Place::new("again").await;
     let mut client = place.client().await;
-    let (a, b) = (place.path("a"), place.path("b"));
+    let a = place.path("a");
+    let b = place.path("b");
     for path in [&a, &b] {
         client.create(path, CreateMode::Persistent).await;
     }
@@ -423,7 +431,8 @@ async fn synthesised_events_carry_no_transaction() {
 #[tokio::test]
 async fn a_watcher_without_read_permission_gets_no_events() {
     let place = Place::new("hidden").await;
-    let (mut writer, mut watcher) = (place.client().await, place.client().await);
+    let mut writer = place.client().await;
+    let mut watcher = place.client().await;
     let path = writer.create(&place.path("a"), CreateMode::Persistent).await;
     watcher.call(get(&path, true)).await.unwrap();
     watcher.call(add_watch(&path, AddWatchMode::Persistent)).await.unwrap();

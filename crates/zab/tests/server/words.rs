@@ -119,7 +119,8 @@ async fn sessions_ephemerals_and_watches_are_listed() {
     let path = client.create(&place.path("e"), CreateMode::Ephemeral).await;
     client.call(exists(&path, true)).await.unwrap();
     client.call(exists(&place.path("absent"), true)).await.unwrap_err();
-    let (session, other) = (client.session, place.path("absent"));
+    let session = client.session;
+    let other = place.path("absent");
     assert_eq!(ask(&place, "wchs").await, "1 connections watching 2 paths\nTotal watches:2\n");
     assert_eq!(ask(&place, "wchp").await, format!("{other}\n\t{session}\n{path}\n\t{session}\n\n"));
     assert_eq!(ask(&place, "wchc").await, format!("{session}\n\t{other}\n\t{path}\n\n"));

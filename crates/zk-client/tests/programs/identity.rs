@@ -76,7 +76,8 @@ struct Us<'a> {
 impl Us<'_> {
     async fn attach(&self, opening: Opening) -> anyhow::Result<(Session, Events)> {
         let pem = |key: &str| self.given.get(key).map(std::fs::read).transpose();
-        let (chain, key) = (pem("cert")?, pem("key")?);
+        let chain = pem("cert")?;
+        let key = pem("key")?;
         let certificate = match (&chain, &key) {
             (Some(chain), Some(key)) => Some(Certificate { chain, key }),
             _ => None,

@@ -80,8 +80,10 @@ pub(super) fn tree(args: &TreeArgs, lines: &mut Lines) -> anyhow::Result<()> {
 /// Lists the znodes that differ.
 pub(super) fn diff(args: &DiffArgs, lines: &mut Lines) -> anyhow::Result<()> {
     let archive = args.dirs.archive()?;
-    let (earlier, later) = (tree_at(&archive, args.from)?, tree_at(&archive, args.to)?);
-    let (from, to) = (earlier.last_zxid(), later.last_zxid());
+    let earlier = tree_at(&archive, args.from)?;
+    let later = tree_at(&archive, args.to)?;
+    let from = earlier.last_zxid();
+    let to = later.last_zxid();
     anyhow::ensure!(from <= to, "{from} is after {to}: swap --from and --to");
     lines.print(&Line::of("states").with("from", from.to_string()).with("to", to.to_string()))?;
     for difference in zab::tree::diff::diff(&earlier, &later) {

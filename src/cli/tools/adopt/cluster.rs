@@ -38,7 +38,8 @@ impl Cluster {
     }
 
     fn pod(&self, key: &ServiceKey, pod: &Pod) -> Option<adopt::Pod> {
-        let (spec, status) = (pod.spec.as_ref()?, pod.status.as_ref()?);
+        let spec = pod.spec.as_ref()?;
+        let status = pod.status.as_ref()?;
         if matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")) {
             return None;
         }
@@ -115,7 +116,8 @@ where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
 {
     let apis = namespaces.iter().map(|namespace| Api::<K>::namespaced(client.clone(), namespace));
-    let (mut all, failed) = (BTreeMap::new(), || format!("cannot list {}", K::plural(&())));
+    let mut all = BTreeMap::new();
+    let failed = || format!("cannot list {}", K::plural(&()));
     for api in apis.chain(namespaces.is_empty().then(|| Api::all(client.clone()))) {
         let mut page = Some(ListParams::default().limit(PAGE));
         while let Some(params) = page {

@@ -292,7 +292,8 @@ async fn read_acls(
                 Err(RequestError::Refused(ErrorCode::NoNode)) => match path.parent() {
                     // The bridge has to create it.
                     Some(parent) => {
-                        (path, needed) = (parent, perms::CREATE);
+                        path = parent;
+                        needed = perms::CREATE;
                         continue;
                     }
                     None => None,

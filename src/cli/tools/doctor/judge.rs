@@ -125,7 +125,8 @@ pub(super) fn permissions(permissions: &Known<Vec<Granted>>) -> Vec<Check> {
         Err(why) => return vec![Check::new("rights", Verdict::CannotTell, why)],
     };
     let judged = permissions.iter().map(|Granted { right, missing }| {
-        let (name, verbs) = (format!("right to {right}"), right.verbs.join(", "));
+        let name = format!("right to {right}");
+        let verbs = right.verbs.join(", ");
         let (kind, place) = match &right.namespace {
             None => ("ClusterRole", "in the whole cluster".to_owned()),
             Some(namespace) => ("Role", format!("in namespace {namespace}")),
@@ -227,7 +228,8 @@ fn voters(voters: &Known<Voters>) -> Vec<Check> {
         Ok(voters) => voters,
         Err(why) => return vec![Check::new(check, Verdict::CannotTell, why)],
     };
-    let (serving, quorum) = (all - missing.len(), all / 2 + 1);
+    let serving = all - missing.len();
+    let quorum = all / 2 + 1;
     let named = examples(missing.iter().take(EXAMPLES).cloned().collect(), missing.len());
     let remedy = "start them, or remove those that are decommissioned with `zoobridge server members --remove`. In \
                   Kubernetes, the StatefulSet needs a pod for each voter";
@@ -349,7 +351,8 @@ fn refusals(check: &str, Refusals { objects, examples: by_reason }: &Refusals) -
 }
 
 fn timeout(Session { granted, .. }: &Session, needs: &Needs) -> Check {
-    let (asked, lease) = (needs.session_timeout, needs.lease_duration);
+    let asked = needs.session_timeout;
+    let lease = needs.lease_duration;
     let seconds = |time: Duration| time.as_secs_f64();
     if *granted == asked {
         return Check::ok("session timeout", format!("{} s", seconds(asked)));

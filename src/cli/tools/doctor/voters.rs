@@ -65,8 +65,8 @@ async fn srvr(config: &Config, servers: &[Server], voter: &Member) -> Known<Stri
     let address = |client: &Option<Place>| -> Known<ConnectString> {
         let named =
             client.as_ref().map(|it| &it.host).filter(|host| !["0.0.0.0", "::"].contains(&host.as_str()));
-        let (host, port) =
-            (named.unwrap_or(&voter.host).clone(), client.as_ref().map_or(connect_port, |it| it.port));
+        let host = named.unwrap_or(&voter.host).clone();
+        let port = client.as_ref().map_or(connect_port, |it| it.port);
         Place { host, port }.to_string().parse().map_err(|error| format!("{error}"))
     };
     within(async {
@@ -88,7 +88,8 @@ async fn srvr(config: &Config, servers: &[Server], voter: &Member) -> Known<Stri
 /// The pods behind the members' headless Service that are not members. Unknown outside Kubernetes.
 async fn other_pods(kubernetes: &Kubernetes<'_>, members: &[Member]) -> Option<Vec<String>> {
     let pods: Vec<_> = members.iter().filter_map(|member| pod(&member.host)).collect();
-    let (&(_, service, namespace), (client, _)) = (pods.first()?, kubernetes.as_ref().ok()?);
+    let &(_, service, namespace) = pods.first()?;
+    let (client, _) = kubernetes.as_ref().ok()?;
     let slices: Api<EndpointSlice> = Api::namespaced(client.clone(), namespace);
     let selector = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));
     let slices =

@@ -63,7 +63,8 @@ pub(super) async fn write_condition(
     }
     let patch = json!({"metadata": {"uid": &*pod.uid}, "status": {"conditions": [condition]}});
     let api: Api<PodObject> = Api::namespaced(client, &pod.key.namespace);
-    let (params, patch) = (PatchParams::default(), Patch::Strategic(patch));
+    let params = PatchParams::default();
+    let patch = Patch::Strategic(patch);
     let written = tokio::time::timeout(TIMEOUT, api.patch_status(&pod.key.name, &params, &patch)).await;
     written.map_err(|late| kube::Error::Service(late.into()))?.map(drop)
 }

@@ -14,7 +14,9 @@ impl Ledger {
     /// Claims the leaves that are free for this Service and makes it wait for the others. Removes from the plan the
     /// leaves that it waits for and those that are dirty.
     pub(super) fn claim(&mut self, owner: &Arc<Owner>, desired: &mut Desired) -> Vec<Refusal> {
-        let (mut conflicts, mut waits, mut claimed) = (Vec::new(), BTreeSet::new(), Vec::new());
+        let mut conflicts = Vec::new();
+        let mut waits = BTreeSet::new();
+        let mut claimed = Vec::new();
         let mut unknown = Vec::new();
         desired.leaves.retain(|whole, _| {
             // The ledger's own copy of the path is kept, since a second one would double the memory for paths.

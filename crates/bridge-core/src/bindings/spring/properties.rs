@@ -51,7 +51,8 @@ pub(super) fn garbled_line(bytes: &[u8]) -> Option<usize> {
 
 /// Resolves the escapes of a line and its continuations; `None` if one is malformed.
 fn logical_line<'t>(first: &'t str, lines: &mut impl Iterator<Item = (usize, &'t str)>) -> Option<Vec<Unit>> {
-    let (mut chars, mut units) = (first.chars(), Vec::new());
+    let mut chars = first.chars();
+    let mut units = Vec::new();
     while let Some(c) = chars.next() {
         let is_escaped = c == '\\';
         let unit = match if is_escaped { chars.next() } else { Some(c) } {
@@ -76,7 +77,8 @@ fn logical_line<'t>(first: &'t str, lines: &mut impl Iterator<Item = (usize, &'t
 /// Adds the properties of a logical line.
 fn add(units: &[Unit], line: usize, document: &mut Document, budget: &mut Budget) -> Result<(), Error> {
     let end = units.iter().position(|unit| is(unit, &['=', ':']) || is(unit, &BLANKS)).unwrap_or(units.len());
-    let (name, rest) = (text(&units[..end]), skip_blanks(&units[end..]));
+    let name = text(&units[..end]);
+    let rest = skip_blanks(&units[end..]);
     let name = name.trim_matches(|c| c <= ' ');
     let rest = &rest[usize::from(rest.first().is_some_and(|unit| is(unit, &['=', ':'])))..];
     let mut push = |name: String, value: &[Unit]| {

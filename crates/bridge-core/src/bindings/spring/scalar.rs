@@ -52,7 +52,8 @@ fn decimal(digits: &str, radix: u32) -> Option<String> {
         let mut carry = u64::from(digit.to_digit(radix)?);
         for limb in &mut limbs {
             let sum = *limb * u64::from(radix) + carry;
-            (*limb, carry) = (sum % LIMB, sum / LIMB);
+            *limb = sum % LIMB;
+            carry = sum / LIMB;
         }
         if carry > 0 || limbs.is_empty() {
             limbs.push(carry);

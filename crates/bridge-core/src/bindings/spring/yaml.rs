@@ -114,7 +114,9 @@ impl YamlReader<'_> {
     /// Builds a mapping from alternating keys and values. Its own keys take precedence over merged ones, and an earlier
     /// merge over a later one.
     fn mapping(&mut self, nodes: &[Rc<YamlNode>]) -> Result<Value, Error> {
-        let (mut entries, mut positions, mut own) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
+        let mut entries = Vec::new();
+        let mut positions = BTreeMap::new();
+        let mut own = BTreeSet::new();
         for [key, value] in nodes.as_chunks().0 {
             let mut add = |name: &Rc<str>, value: &Rc<YamlNode>, replaces: bool| {
                 let position = *positions.entry(Rc::clone(name)).or_insert(entries.len());

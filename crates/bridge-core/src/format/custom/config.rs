@@ -264,8 +264,8 @@ impl CustomFormat {
         };
         ZnodePath::new(root)
             .map_err(|reason| invalid("root", root, format!("is not a valid path: {reason}")))?;
-        let (name, data) =
-            (self.template("znode.name", &written.name)?, self.template("znode.data", &written.data)?);
+        let name = self.template("znode.name", &written.name)?;
+        let data = self.template("znode.data", &written.data)?;
         let pattern = name.to_pattern().map_err(|reason| invalid("znode.name", &written.name, reason))?;
         for key in self.parameters.keys() {
             let placeholder = Part::Variable(Variable::Parameter(key.clone()));
@@ -331,7 +331,8 @@ impl ZnodeTemplates {
     fn check_sample(&self, znode: &Znode, reader: &Reader) -> Result<(), InvalidFormat> {
         let znode = znode.bind(|variable| Ok(sample_text(&Part::Variable(variable.clone()))))?;
         znode.check_size().map_err(|reason| InvalidFormat { key: "znode", reason: reason.to_string() })?;
-        let (host, port) = (Host::Ip(Ipv4Addr::new(192, 0, 2, 1).into()), 8080);
+        let host = Host::Ip(Ipv4Addr::new(192, 0, 2, 1).into());
+        let port = 8080;
         let leaf = znode.leaf(&host, port);
         validate_component(&leaf.name).map_err(|reason| {
             let reason = format!("is not a valid znode name: {reason}; for a URL, set `formEncoded: true`");

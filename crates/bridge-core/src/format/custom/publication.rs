@@ -173,7 +173,8 @@ impl Znode {
     }
 
     pub(super) fn leaf(&self, host: &Host, port: u16) -> Leaf {
-        let (name, data) = (self.name.fill(host, port, true), self.data.fill(host, port, false));
+        let name = self.name.fill(host, port, true);
+        let data = self.data.fill(host, port, false);
         let data = match self.data_type {
             DataType::Text | DataType::Json => data.into_bytes(),
             // `check_size` limits the length.

@@ -49,7 +49,8 @@ impl Template {
     /// The error is a phrase that follows the quoted text.
     pub(super) fn parse(text: &str) -> Result<Template, String> {
         let begins = |rest: &str| rest.starts_with(|c: char| c.is_ascii_alphabetic() || c == '*');
-        let (mut parts, mut rest) = (Vec::new(), text);
+        let mut parts = Vec::new();
+        let mut rest = text;
         while let Some((at, _)) = rest.match_indices('{').find(|(at, _)| begins(&rest[at + 1..])) {
             let (inside, after) = rest[at + 1..].split_once('}').ok_or("has a '{' that is not closed")?;
             parts.extend([Part::Text(rest[..at].to_owned()), Part::parse(inside)?]);
@@ -129,7 +130,8 @@ impl Template {
     /// The host and the port in a text that matches this pattern. Each `{*}` takes as little as it can.
     pub(super) fn find_address<'t>(&self, text: &'t str) -> Option<(&'t str, &'t str)> {
         let segments: Vec<_> = self.0.split(|part| *part == Part::Any).collect();
-        let (mut rest, mut address) = (text, ("", ""));
+        let mut rest = text;
+        let mut address = ("", "");
         for (index, segment) in segments.iter().enumerate() {
             let last_start = if index == 0 { 0 } else { rest.len() };
             (rest, address) = (0..=last_start).find_map(|start| {

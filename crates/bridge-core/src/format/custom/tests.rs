@@ -60,7 +60,8 @@ proptest! {
             let url = if form_encoded { decode(&leaf.name) } else { leaf.name.clone() };
             prop_assert_eq!(url.as_bytes(), &leaf.data[..]);
             let parts: Vec<_> = url.split(['@', '?', '&', '=', '/', '#', ';', '+']).map(decode).collect();
-            let (host, parameter) = (Host::parse(host).unwrap(), parameter.replace('&', ""));
+            let host = Host::parse(host).unwrap();
+            let parameter = parameter.replace('&', "");
             let expected = [&label, &host.with_port(8080), "n", target.name(), "p", crate::model::trimmed(&parameter)];
             prop_assert_eq!(parts, expected);
             let registered = format.registered("", &leaf.name, &leaf.data).unwrap();

@@ -56,7 +56,8 @@ impl RefusedGroup {
         reason: Reason,
         others: usize,
     ) -> Problem {
-        let (RefusedGroup { first, why, .. }, path) = (self, shortened(without_query(self.first.as_str())));
+        let RefusedGroup { first, why, .. } = self;
+        let path = shortened(without_query(self.first.as_str()));
         let message = match self.more + others {
             0 => format!("{path} is not imported: {why}"),
             more => format!("{path} is not imported: {why}; there are {more} more such instances"),
@@ -148,7 +149,8 @@ impl Refusals {
     ) -> BTreeSet<ServiceKey> {
         let place = (index, directory.clone());
         let before = self.instances.remove(&place).unwrap_or_default();
-        let (mut now, mut new) = (Instances::new(), BTreeSet::new());
+        let mut now = Instances::new();
+        let mut new = BTreeSet::new();
         for (key, reason) in before.keys() {
             let groups = self.denied.entry(key.clone()).or_default();
             groups.remove(&(*reason, index, directory.clone()));
@@ -244,7 +246,8 @@ impl Refusals {
                 .chain(failure.iter().map(|failure| Obstacle::WriteFailure(failure.kind)))
                 .collect::<Vec<_>>()
         };
-        let (old, new) = (obstacles(&before, &former_failure), obstacles(&now, &failure));
+        let old = obstacles(&before, &former_failure);
+        let new = obstacles(&now, &failure);
         if new.is_empty() && !old.is_empty() {
             tracing::info!(target: LOG_TARGET, service = %key, "nothing is refused any more");
         }
@@ -302,7 +305,8 @@ fn of_plan(
     failure: Option<&WriteFailure>,
 ) -> Vec<Problem> {
     let refused = group_by_reason(now.difference(before), Refused::reason).map(|new| {
-        let (first, more) = (new[0], new.len() - 1);
+        let first = new[0];
+        let more = new.len() - 1;
         let message = match more {
             0 => first.to_string(),
             _ => format!("{first}; there are {more} more such refusals"),

@@ -190,7 +190,8 @@ impl Candidacy {
 
     /// Logs the holder of the Lease if it has changed.
     fn log_holder(&self, was_ours: bool, holder: Option<&str>) {
-        let (lease, me) = (&self.name, self.election.me());
+        let lease = &self.name;
+        let me = self.election.me();
         match holder {
             None if !was_ours => tracing::info!(lease, me, "this replica holds the Lease"),
             Some(holder) if was_ours || self.holder.as_deref() != Some(holder) => {

@@ -79,7 +79,8 @@ impl Leadership {
     /// The leadership of a replica whose claims come from this channel, which an elector usually fills.
     #[must_use]
     pub fn told(me: &str, claim: watch::Receiver<Claim>) -> Self {
-        let (lease, ensembles) = ("".into(), Arc::default());
+        let lease = "".into();
+        let ensembles = Arc::default();
         Leadership {
             me: me.into(),
             lease,

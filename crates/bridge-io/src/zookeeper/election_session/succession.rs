@@ -52,7 +52,8 @@ impl ElectionSession {
                 return Ok(fence);
             }
             let us = self.us();
-            let (has_lease, knows_cluster) = (self.leadership.has_lease(), us.is_some());
+            let has_lease = self.leadership.has_lease();
+            let knows_cluster = us.is_some();
             let now = self.started.elapsed();
             let because = standing_by.may_take_over(&listing, has_lease, knows_cluster, now, self.turn());
             let missing = match listing.fences.is_empty() {
@@ -112,7 +113,8 @@ impl ElectionSession {
         because: Option<Because>,
         us: Option<Owner>,
     ) -> Result<Option<(Whose, Owner)>, RequestError> {
-        let (knows_cluster, us) = (us.is_some(), us.unwrap_or_default());
+        let knows_cluster = us.is_some();
+        let us = us.unwrap_or_default();
         let Some(last) = listing.fences.last() else { return Ok(Some((Whose::Ours, us))) };
         let owner = match session.get(&format!("{}/{last}", self.own.fence)).await {
             Ok(Some((data, _))) => Owner::read(&data),

@@ -94,6 +94,7 @@ fn znode(SharedZnode { path, holds }: &SharedZnode) -> CreationRecord {
 /// no record.
 fn item(SharedZnode { path, holds }: &SharedZnode) -> Option<CreationRecord> {
     let Holds::Item { item, leaves } = holds else { return None };
-    let (item, leaves) = (Some(item.clone()), Some(leaves.clone()));
+    let item = Some(item.clone());
+    let leaves = Some(leaves.clone());
     Some(CreationRecord { item, leaves, ..CreationRecord::directory(path.clone()) })
 }

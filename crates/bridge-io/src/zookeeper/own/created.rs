@@ -106,7 +106,8 @@ impl CreationRecord {
             [] => None,
             data => Some(ZnodePath::new(std::str::from_utf8(data).ok()?).ok()?),
         };
-        let (path, shard) = (ZnodePath::new(&decode(path)?).ok()?, place.parent()?);
+        let path = ZnodePath::new(&decode(path)?).ok()?;
+        let shard = place.parent()?;
         let record = CreationRecord { path, item, leaves, is_leaf: has_leaves(shard.name()) };
         let created = shard.parent()?;
         (record.place(&created).as_ref() == Some(place) && record.path.as_str() != "/").then_some(record)

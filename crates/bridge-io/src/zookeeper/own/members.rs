@@ -126,8 +126,10 @@ mod tests {
     fn a_password_is_stored_only_if_others_cannot_learn_it() {
         let id = SessionId(0x1_0000_0000_0001);
         let acl = |entries: &[&str]| entries.iter().map(|entry| entry.parse().unwrap()).collect::<Vec<Acl>>();
-        let (secret, derived) = (Password::new(vec![7; 16]), Password::new(derived_password(id).to_vec()));
-        let (own, open) = (acl(&["auth::cdrwa", "world:anyone:r"]), acl(&["world:anyone:cdrwa"]));
+        let secret = Password::new(vec![7; 16]);
+        let derived = Password::new(derived_password(id).to_vec());
+        let own = acl(&["auth::cdrwa", "world:anyone:r"]);
+        let open = acl(&["world:anyone:cdrwa"]);
         assert_eq!(kept(&own, &secret, id), (acl(&["auth::cdrwa"]), secret.expose().clone()));
         assert_eq!(kept(&open, &derived, id), (open.clone(), derived.expose().clone()));
         assert_eq!(kept(&open, &secret, id), (open.clone(), Bytes::new()));

@@ -14,7 +14,8 @@ pub(super) fn fields(place: &Place, object: &Value) -> FieldSet {
         Shape::Whole => {}
         Shape::Fields => {
             for (name, value) in object.as_object().into_iter().flatten() {
-                let (element, place) = (Element::Field(name.clone()), place.field(name));
+                let element = Element::Field(name.clone());
+                let place = place.field(name);
                 let is_leaf = place.shape(value) == Shape::Whole || is_empty_object(value);
                 set.insert_both(element, is_leaf, fields(&place, value));
             }
@@ -134,7 +135,8 @@ fn parts<'v>(place: &Place, before: Option<&'v Value>, after: Option<&'v Value>)
         Shape::Whole => Vec::new(),
         Shape::Fields => {
             let map = |value: Option<&'v Value>| value.and_then(Value::as_object);
-            let (before, after) = (map(before), map(after));
+            let before = map(before);
+            let after = map(after);
             let names: BTreeSet<_> = [before, after].into_iter().flatten().flat_map(Map::keys).collect();
             let get = |map: Option<&'v Map<String, Value>>, name: &str| map.and_then(|map| map.get(name));
             names
@@ -149,7 +151,8 @@ fn parts<'v>(place: &Place, before: Option<&'v Value>, after: Option<&'v Value>)
                 let items = list.and_then(Value::as_array).into_iter().flatten();
                 items.filter_map(|item| Some((shape.element(item)?, item))).collect()
             };
-            let (before, after) = (items(before), items(after));
+            let before = items(before);
+            let after = items(after);
             let get = |list: &[(Element, &'v Value)], sought: &Element| {
                 list.iter().find(|(element, _)| element == sought).map(|(_, item)| *item)
             };
@@ -158,7 +161,8 @@ fn parts<'v>(place: &Place, before: Option<&'v Value>, after: Option<&'v Value>)
             in_order(&elements(&before), &elements(&after))
                 .into_iter()
                 .map(|element| {
-                    let (before, after) = (get(&before, &element), get(&after, &element));
+                    let before = get(&before, &element);
+                    let after = get(&after, &element);
                     (element, place.items(), before, after)
                 })
                 .collect()
@@ -171,7 +175,8 @@ fn parts<'v>(place: &Place, before: Option<&'v Value>, after: Option<&'v Value>)
 fn in_order(before: &[Element], after: &[Element]) -> Vec<Element> {
     let mut order = Vec::<Element>::new();
     let mut shared = after.iter().filter(|element| before.contains(element)).peekable();
-    let (mut before, mut rest) = (before.iter().peekable(), after.iter().peekable());
+    let mut before = before.iter().peekable();
+    let mut rest = after.iter().peekable();
     loop {
         if let (Some(left), Some(right)) = (before.peek(), rest.peek()) {
             if left == right {

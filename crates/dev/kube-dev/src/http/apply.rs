@@ -40,7 +40,8 @@ fn decode(body: &Bytes) -> Result<Value, ApiError> {
 /// Checks that the configuration belongs to this object.
 fn check(target: &Target, name: &str, config: &Value) -> Result<(), ApiError> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let (version, kind) = (text(&config["apiVersion"]), text(&config["kind"]));
+    let version = text(&config["apiVersion"]);
+    let kind = text(&config["kind"]);
     if (&*version, &*kind) != (&*target.kind.api_version(), target.kind.kind) {
         let version = if version.contains('/') { version } else { format!("/{version}") };
         return Err(ApiError::bad_request(format!("invalid object type: {version}, Kind={kind}")));
@@ -49,7 +50,8 @@ fn check(target: &Target, name: &str, config: &Value) -> Result<(), ApiError> {
     if !metadata["managedFields"].is_null() {
         return Err(ApiError::bad_request("metadata.managedFields must be nil"));
     }
-    let (given, given_namespace) = (text(&metadata["name"]), text(&metadata["namespace"]));
+    let given = text(&metadata["name"]);
+    let given_namespace = text(&metadata["namespace"]);
     if !given_namespace.is_empty() && given_namespace != target.namespace {
         return Err(ApiError::other_namespace());
     }

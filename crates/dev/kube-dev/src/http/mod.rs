@@ -121,7 +121,8 @@ fn get(api: &Api, target: &Target, name: &str, as_table: bool) -> Result<Respons
 
 /// The new object of a PUT. A different uid means that the client wants to replace another object.
 fn replace(target: &Target, name: &str, before: &Value, object: Value) -> Result<Value, ApiError> {
-    let (given, uid) = (&object["metadata"]["uid"], &before["metadata"]["uid"]);
+    let given = &object["metadata"]["uid"];
+    let uid = &before["metadata"]["uid"];
     match given.as_str() {
         Some(given) if !given.is_empty() && uid != given => {
             Err(ApiError::other_uid(target.kind, name, given, uid))
@@ -177,7 +178,8 @@ fn delete(caller: Caller<'_>, name: &str, query: &Query, body: &Bytes) -> Result
 }
 
 fn delete_collection(caller: Caller<'_>, query: &Query, body: &Bytes) -> Result<Response, ApiError> {
-    let (selector, options) = (query.selector(caller.target.kind)?, delete::options(query, body)?);
+    let selector = query.selector(caller.target.kind)?;
+    let options = delete::options(query, body)?;
     let caller = caller.with_dry_run(options.dry_run.as_ref().is_some_and(|how| !how.is_empty()));
     let Target { kind, namespace, .. } = caller.target;
     caller

@@ -115,7 +115,8 @@ impl Watching {
     /// The lines for all changes since the last call.
     fn take(&mut self) -> String {
         self.revisions.borrow_and_update();
-        let (api, since) = (Arc::clone(&self.api), self.revision);
+        let api = Arc::clone(&self.api);
+        let since = self.revision;
         api.read(|store| match store.changes_after(since) {
             Ok(changes) => {
                 let lines = changes.filter_map(|change| self.line(change)).collect();
@@ -139,7 +140,8 @@ impl Watching {
             (self.namespace.is_empty() || namespace_of(object) == self.namespace)
                 && self.selector.matches(object)
         };
-        let (before, after) = (change.before.as_ref().filter(wanted), change.after.as_ref().filter(wanted));
+        let before = change.before.as_ref().filter(wanted);
+        let after = change.after.as_ref().filter(wanted);
         let (what, object) = match (before, after) {
             (None, Some(after)) => ("ADDED", Arc::clone(after)),
             (Some(_), Some(after)) => ("MODIFIED", Arc::clone(after)),

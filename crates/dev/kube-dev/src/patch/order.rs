@@ -18,7 +18,8 @@ pub(super) fn merge(
         merged.into_iter().partition(|element| place(order, element).is_some());
     named.sort_by_key(|element| place(order, element));
     others.sort_by_key(|element| place(original, element).unwrap_or(usize::MAX));
-    let (mut named, mut others) = (named.into_iter().peekable(), others.into_iter().peekable());
+    let mut named = named.into_iter().peekable();
+    let mut others = others.into_iter().peekable();
     let mut result = Vec::new();
     while let (Some(other), Some(next)) = (others.peek(), named.peek()) {
         let is_before = match (place(original, other), place(original, next)) {

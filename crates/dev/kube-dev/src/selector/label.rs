@@ -176,7 +176,8 @@ mod tests {
 
     #[test]
     fn keywords_are_recognized_by_position() {
-        let (in_, x) = ("in".to_owned(), "x".to_owned());
+        let in_ = "in".to_owned();
+        let x = "x".to_owned();
         assert_eq!(parse("in in (in)").unwrap(), [Requirement::In(in_.clone(), vec![in_.clone()])]);
         assert_eq!(parse("notin").unwrap(), [Requirement::Exists("notin".to_owned())]);
         assert_eq!(parse("x in (,in)").unwrap(), [Requirement::In(x.clone(), vec![String::new(), in_])]);

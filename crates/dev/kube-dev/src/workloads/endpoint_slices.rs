@@ -123,7 +123,8 @@ fn ports(service: &Value, pod: &Value) -> Ports {
 }
 
 fn endpoint(service: &Value, pod: &Value) -> Value {
-    let (ready, terminating) = (is_ready(pod), is_terminating(pod));
+    let ready = is_ready(pod);
+    let terminating = is_terminating(pod);
     let not_ready_too = service["spec"]["publishNotReadyAddresses"] == true;
     let index = pod["status"]["podIP"].as_str().and_then(|ip| ip.bytes().last()).unwrap_or(0);
     json!({

@@ -18,7 +18,9 @@ impl Failures {
     /// Logs the failure of an object that did not fail before. Returns whether it logged.
     pub(super) fn record(&mut self, object: &Value, result: Result<(), ApiError>) -> bool {
         let Err(error) = result else { return false };
-        let (kind, namespace, name) = (&object["kind"], namespace_of(object), name_of(object));
+        let kind = &object["kind"];
+        let namespace = namespace_of(object);
+        let name = name_of(object);
         let place = format!("{kind} {namespace}/{name}");
         let is_new = !self.known.contains(&place) && self.now.insert(place.clone());
         self.now.insert(place);

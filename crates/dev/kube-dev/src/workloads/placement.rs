@@ -163,7 +163,8 @@ mod tests {
                     count += 1;
                     format!("s-{count}")
                 });
-                let (was, is) = (slices_by_pod(&slices), slices_by_pod(&after));
+                let was = slices_by_pod(&slices);
+                let is = slices_by_pod(&after);
                 let expected: std::collections::BTreeSet<_> = pods.iter().map(u32::to_string).collect();
                 prop_assert!(is.keys().eq(&expected));
                 for (pod, home) in &is {

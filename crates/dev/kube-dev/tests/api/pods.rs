@@ -138,7 +138,8 @@ async fn create_ignores_the_deletion_timestamp() {
 async fn deleting_a_deployment_cascades_to_its_dependents() {
     let cluster = Cluster::start(prompt()).await;
     let deployments: Api<Deployment> = cluster.api();
-    let (sets, pods): (Api<ReplicaSet>, Api<Pod>) = (cluster.api(), cluster.api());
+    let sets: Api<ReplicaSet> = cluster.api();
+    let pods: Api<Pod> = cluster.api();
     let owner = deployments.create(&PostParams::default(), &deployment("web", 2)).await.unwrap();
     running(&cluster, "web", 2).await;
     let uid = owner.uid().unwrap();
@@ -228,7 +229,8 @@ async fn deleting_a_namespace_deletes_its_objects() {
 async fn an_object_that_cannot_be_run_does_not_stop_the_others() {
     let cluster = Cluster::start(prompt()).await;
     let deployments: Api<Deployment> = cluster.api();
-    let (bad, good) = (deployment(&"a".repeat(253), 1), deployment("web", 1));
+    let bad = deployment(&"a".repeat(253), 1);
+    let good = deployment("web", 1);
     // A label of 253 letters would be refused; the name is what matters here.
     let bad = Deployment { spec: good.spec.clone(), ..bad };
     deployments.create(&PostParams::default(), &bad).await.unwrap();

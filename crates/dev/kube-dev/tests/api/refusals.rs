@@ -24,7 +24,8 @@ fn reason(code: u16) -> &'static str {
 
 fn check((code, status): (u16, Value), expected: u16, what: &str) -> String {
     let head = (code, &status["kind"], &status["status"], &status["code"], &status["reason"]);
-    let (kind, failure) = (json!("Status"), json!("Failure"));
+    let kind = json!("Status");
+    let failure = json!("Failure");
     assert_eq!(
         head,
         (expected, &kind, &failure, &json!(expected), &json!(reason(expected))),

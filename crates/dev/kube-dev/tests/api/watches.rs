@@ -176,7 +176,8 @@ async fn a_watch_ends_at_its_timeout_however_long() {
 async fn an_event_is_written_once_for_both_groups() {
     let cluster = Cluster::start(quiet()).await;
     let path = |group: &str| format!("{group}/namespaces/default/events");
-    let (new, core) = (path("/apis/events.k8s.io/v1"), path("/api/v1"));
+    let new = path("/apis/events.k8s.io/v1");
+    let core = path("/api/v1");
     let mut watches =
         [cluster.watch(&format!("{new}?watch=1")).await, cluster.watch(&format!("{core}?watch=1")).await];
     let event = json!({

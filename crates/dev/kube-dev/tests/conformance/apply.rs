@@ -45,7 +45,8 @@ async fn maps_are_owned_key_by_key() {
 #[tokio::test]
 async fn ports_are_owned_one_by_one_and_slices_as_a_whole() {
     let mut t = Transcript::begin("apply-lists").await;
-    let (path, kind) = ("/api/v1/namespaces/{ns}/services/s", ("v1", "Service"));
+    let path = "/api/v1/namespaces/{ns}/services/s";
+    let kind = ("v1", "Service");
     for (query, spec) in [
         ("one", json!({"ports": [{"port": 80, "name": "a"}, {"port": 81, "name": "b"}]})),
         (
@@ -59,10 +60,8 @@ async fn ports_are_owned_one_by_one_and_slices_as_a_whole() {
     ] {
         apply(&mut t, path, query, kind, json!({"spec": spec})).await;
     }
-    let (path, kind) = (
-        "/apis/discovery.k8s.io/v1/namespaces/{ns}/endpointslices/e",
-        ("discovery.k8s.io/v1", "EndpointSlice"),
-    );
+    let path = "/apis/discovery.k8s.io/v1/namespaces/{ns}/endpointslices/e";
+    let kind = ("discovery.k8s.io/v1", "EndpointSlice");
     let endpoints = |ip: &str| json!({"endpoints": [{"addresses": [ip]}]});
     let whole =
         json!({"addressType": "IPv4", "endpoints": [{"addresses": ["10.1.2.3"]}], "ports": [{"port": 80}]});
@@ -74,8 +73,8 @@ async fn ports_are_owned_one_by_one_and_slices_as_a_whole() {
     apply(&mut t, "/api/v1/namespaces/{ns}/endpoints/e", "one", ("v1", "Endpoints"), subsets).await;
     let data = json!({"stringData": {"a": "b"}});
     apply(&mut t, "/api/v1/namespaces/{ns}/secrets/s", "one", ("v1", "Secret"), data).await;
-    let (path, kind) =
-        ("/apis/coordination.k8s.io/v1/namespaces/{ns}/leases/l", ("coordination.k8s.io/v1", "Lease"));
+    let path = "/apis/coordination.k8s.io/v1/namespaces/{ns}/leases/l";
+    let kind = ("coordination.k8s.io/v1", "Lease");
     apply(&mut t, path, "one", kind, json!({"spec": {"holderIdentity": "me"}})).await;
     t.end().await;
 }

@@ -20,10 +20,12 @@ spec: {selector: {a: b}, ports: [{name: http, port: 80}]}
 #[ignore = "needs kubectl; `run` has it"]
 async fn kubectl_creates_applies_edits_and_deletes() {
     let mut t = Transcript::begin("kubectl").await;
-    let (manifest, changed) = (t.dir.path().join("m.yaml"), t.dir.path().join("changed.yaml"));
+    let manifest = t.dir.path().join("m.yaml");
+    let changed = t.dir.path().join("changed.yaml");
     std::fs::write(&manifest, MANIFEST).unwrap();
     std::fs::write(&changed, MANIFEST.replace("l: '1'", "k2: '2'").replace("80", "81")).unwrap();
-    let (manifest, changed) = (manifest.to_str().unwrap().to_owned(), changed.to_str().unwrap().to_owned());
+    let manifest = manifest.to_str().unwrap().to_owned();
+    let changed = changed.to_str().unwrap().to_owned();
     for line in [
         "create configmap c --from-literal=a=b",
         "create configmap c --from-literal=a=b",

@@ -72,7 +72,8 @@ impl Transcript {
 
     /// Sends a request and records it with its response. `{ns}` in path and body is the namespace.
     pub(crate) async fn send(&mut self, method: Method, path: &str, media_type: &str, body: &str) -> Value {
-        let (path, body) = (path.replace("{ns}", &self.namespace), body.replace("{ns}", &self.namespace));
+        let path = path.replace("{ns}", &self.namespace);
+        let body = body.replace("{ns}", &self.namespace);
         let (code, answer) = self.answer(&method, &path, media_type, &body).await;
         let kind = if matches!(method, Method::GET | Method::DELETE) { "" } else { media_type };
         let path = self.names.text(&path);
@@ -161,7 +162,8 @@ impl Transcript {
 
     /// Records a command and its output.
     pub(crate) fn note(&mut self, asked: &str, answered: &str) {
-        let (asked, answered) = (self.names.text(asked), self.names.text(answered));
+        let asked = self.names.text(asked);
+        let answered = self.names.text(answered);
         writeln!(self.text, "$ {asked}\n{}\n", answered.trim_end()).unwrap();
     }
 
@@ -192,11 +194,12 @@ impl Transcript {
 
 /// Each exchange that differs, and the lines that make the difference.
 fn difference(recorded: &str, found: &str) -> String {
-    let (recorded, found): (Vec<_>, Vec<_>) =
-        (recorded.split("\n\n").collect(), found.split("\n\n").collect());
+    let recorded: Vec<_> = recorded.split("\n\n").collect();
+    let found: Vec<_> = found.split("\n\n").collect();
     let mut shown = String::new();
     for n in 0..recorded.len().max(found.len()) {
-        let (left, right) = (recorded.get(n).unwrap_or(&""), found.get(n).unwrap_or(&""));
+        let left = recorded.get(n).unwrap_or(&"");
+        let right = found.get(n).unwrap_or(&"");
         if left != right {
             let asked: String =
                 left.lines().chain(right.lines()).take(2).map(|line| format!("\n  {line}")).collect();
@@ -216,10 +219,12 @@ fn lines(left: &[&str], right: &[&str], shown: &mut String) {
             false => common[l + 1][r].max(common[l][r + 1]),
         };
     }
-    let (mut l, mut r) = (0, 0);
+    let mut l = 0;
+    let mut r = 0;
     while l < left.len() || r < right.len() {
         if l < left.len() && r < right.len() && left[l] == right[r] {
-            (l, r) = (l + 1, r + 1);
+            l = l + 1;
+            r = r + 1;
         } else if r == right.len() || l < left.len() && common[l + 1][r] >= common[l][r + 1] {
             _ = writeln!(shown, "- {}", left[l]);
             l += 1;

@@ -20,7 +20,8 @@ const SLOW_PACE: u64 = 150_000;
 
 impl World {
     pub(super) fn accident(&mut self) -> Result<(), Violation> {
-        (self.fault_free_since, self.pace) = (None, SLOW_PACE);
+        self.fault_free_since = None;
+        self.pace = SLOW_PACE;
         // The members establish the id of their ensemble soon after they begin to serve.
         self.run_for(TICK)?;
         let member = self.chance.index(self.members.len());

@@ -95,7 +95,8 @@ impl World {
     /// Sends a chunk of a snapshot. The learner receives the snapshot when it is complete, or when the transfer is
     /// aborted.
     fn send_snapshot(&mut self, member: usize, link: LinkId, part: &[u8]) {
-        let (time, life) = (self.faults.latency(&mut self.chance), self.members[member].lives);
+        let time = self.faults.latency(&mut self.chance);
+        let life = self.members[member].lives;
         self.after(time, Action::Own(member, life, Event::Sent(link)));
         let breaks = self.chance.in_thousand(5);
         let Some(image) = self.network.image(link) else { return };
@@ -126,7 +127,8 @@ impl World {
 
     /// Sends a message to this end of a connection.
     fn post(&mut self, to: LinkId, letter: Letter) {
-        let (from, member) = (self.network.end(Network::other(to)).member, self.network.end(to).member);
+        let from = self.network.end(Network::other(to)).member;
+        let member = self.network.end(to).member;
         if self.network.is_blocked(from, member) {
             self.network.hold(to, letter);
         } else {
@@ -152,7 +154,8 @@ impl World {
 
     pub(super) fn arrive(&mut self, link: LinkId, letter: Letter) -> Result<(), Violation> {
         let end = self.network.end(link);
-        let (member, life) = (end.member, end.life);
+        let member = end.member;
+        let life = end.life;
         if !end.is_open || !self.is_alive(member, life) {
             return Ok(());
         }

@@ -18,7 +18,8 @@ impl World {
         self.after(time, Action::Fault);
         let Some(fault) = fault else { return Ok(()) };
         let all = 0..self.members.len();
-        let (member, now) = (self.chance.index(all.end), self.now);
+        let member = self.chance.index(all.end);
+        let now = self.now;
         let place = &mut self.members[member];
         self.counts.add(fault.name());
         match fault {

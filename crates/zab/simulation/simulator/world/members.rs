@@ -95,7 +95,8 @@ impl World {
         }
         let place = &mut self.members[member];
         let Some(next) = place.life.as_ref().map(|life| life.core.next_tick()) else { return Ok(()) };
-        let (next, lives) = (place.when(next).max(self.now + Duration::from_micros(1)), place.lives);
+        let next = place.when(next).max(self.now + Duration::from_micros(1));
+        let lives = place.lives;
         if let Some(life) = &mut place.life
             && (next < life.wakes_at || life.wakes_at <= self.now)
         {
@@ -149,7 +150,8 @@ impl World {
     fn bounded_memory(&self, member: usize) -> Result<(), Violation> {
         let Some(life) = &self.members[member].life else { return Ok(()) };
         let history = life.core.quorum().history().behind(Zxid::ZERO).count();
-        let (requests, jobs) = (life.core.backlog(), life.drive.waiting());
+        let requests = life.core.backlog();
+        let jobs = life.drive.waiting();
         if requests > MAX_REQUESTS || history.max(jobs) > MAX_TRANSACTIONS {
             return Err(format!(
                 "Memory: member {member} keeps {requests} requests, {history} transactions and {jobs} jobs for its disk"
@@ -185,7 +187,8 @@ impl World {
 
     /// The disk writes all queued jobs. They are durable after [`World::sync`].
     pub(super) fn write(&mut self, member: usize) -> Result<(), Violation> {
-        let (place, chance) = (&mut self.members[member], &mut self.chance);
+        let place = &mut self.members[member];
+        let chance = &mut self.chance;
         let Some(life) = &mut place.life else { return Ok(()) };
         // The window between the epoch and the transactions is short, and this bug needs a fault in it.
         let is_torn = failpoints::is_active("zookeeper-4643")
@@ -202,7 +205,8 @@ impl World {
             return Ok(());
         }
         let early = written.map_err(|error| format!("the disk of member {member}: {error:?}"))?;
-        let (slowest, lives) = (if place.slow_until > self.now { 300_000 } else { 3_000 }, place.lives);
+        let slowest = if place.slow_until > self.now { 300_000 } else { 3_000 };
+        let lives = place.lives;
         let time = self.chance.micros(slowest / 30, slowest);
         self.after(time, Action::Sync(member, lives));
         if let Some(life) = &mut self.members[member].life

@@ -86,7 +86,8 @@ pub(super) async fn accept<S: Future<Output = ()> + Send + 'static>(
     serve: impl Fn(TcpStream, Caller) -> S,
 ) {
     let mut socket = socket.into();
-    let (places, unidentified) = (Arc::new(Semaphore::new(MAX_ACCEPTED)), Arc::<Unidentified>::default());
+    let places = Arc::new(Semaphore::new(MAX_ACCEPTED));
+    let unidentified = Arc::<Unidentified>::default();
     for number in 0.. {
         let accepted = tokio::select! {
             () = stop.cancelled() => return,

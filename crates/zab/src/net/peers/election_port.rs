@@ -129,7 +129,8 @@ impl ElectionPort {
             Some(last) => Arc::clone(&last.failure),
             None => Arc::default(),
         };
-        let (shared, told) = (Arc::clone(&self.shared), Arc::clone(&failure));
+        let shared = Arc::clone(&self.shared);
+        let told = Arc::clone(&failure);
         let task = tokio::spawn(async move {
             let connected = tokio::select! {
                 () = shared.stop.cancelled() => return,
@@ -318,7 +319,8 @@ mod tests {
         let (b, mut at_b, place) = port(Duration::from_secs(5)).await;
         a.call(Sid(2), place.clone());
         a.call(Sid(2), place);
-        let (ours, theirs) = (LinkId(0), LinkId(0));
+        let ours = LinkId(0);
+        let theirs = LinkId(0);
         assert_eq!(next(&mut at_a).await, Heard::Opened(ours, Some(Sid(2))));
         assert_eq!(next(&mut at_b).await, Heard::Opened(theirs, None));
         let greeting =

@@ -108,7 +108,9 @@ impl Listeners {
             if self.places.iter().any(|(open, _)| open.port == place.port) {
                 continue;
             }
-            let (on, members, place) = (self.on, Arc::clone(members), place.clone());
+            let on = self.on;
+            let members = Arc::clone(members);
+            let place = place.clone();
             self.add(place.clone(), async move {
                 let bind_all = || async {
                     let mut sockets = Vec::new();
@@ -125,7 +127,8 @@ impl Listeners {
     }
 
     fn add(&mut self, place: Place, sockets: impl Future<Output = Vec<TcpListener>> + Send + 'static) {
-        let (stop, callers) = (CancellationToken::new(), self.callers.clone());
+        let stop = CancellationToken::new();
+        let callers = self.callers.clone();
         let accepting = async { accept_all(sockets.await, callers).await };
         tokio::spawn(stop.clone().run_until_cancelled_owned(accepting));
         self.places.push((place, stop.drop_guard()));
@@ -206,7 +209,8 @@ mod tests {
 
     #[tokio::test]
     async fn member_listens_on_its_own_host_unless_that_is_unreachable() {
-        let (all, own) = (Ok(vec![ALL]), Ok(vec![IpAddr::from([127, 0, 0, 2])]));
+        let all = Ok(vec![ALL]);
+        let own = Ok(vec![IpAddr::from([127, 0, 0, 2])]);
         for (on, host, expected) in [
             (ListenOn::HostOrAll, "127.0.0.2", &own),
             (ListenOn::Host, "127.0.0.2", &own),

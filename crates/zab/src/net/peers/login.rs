@@ -69,7 +69,8 @@ pub(super) async fn admit(
     if !timeout(login_timeout, tries).await.unwrap_or(Ok(false))? {
         return Ok(false);
     }
-    let (mut exchange, fresh) = (Exchange::New, nonce()?);
+    let mut exchange = Exchange::New;
+    let fresh = nonce()?;
     loop {
         let message = receive(stream, received).await?;
         match exchange.step(MEMBERS, &message.token, || fresh.clone(), users) {
@@ -166,7 +167,8 @@ mod tests {
         let admit = async |first: &[u8], login_timeout| {
             let (mut caller, called) = tokio::io::duplex(64);
             caller.write_all(first).await.unwrap();
-            let (mut called, mut received): (Stream, _) = (Box::new(called), BytesMut::new());
+            let mut called: Stream = Box::new(called);
+            let mut received = BytesMut::new();
             let has_tried = admit(&mut called, &mut received, &users(), login_timeout).await.unwrap();
             assert_eq!((has_tried, &received[..]), (false, first));
         };

@@ -66,13 +66,17 @@ impl Peers {
         };
         let [(election_listeners, of_election), (quorum_listeners, of_quorum)] =
             listen::open(gate.listen, own, &config.members, config.bind_attempts).await?;
-        let (numbers, (to_heard, heard), (to_events, events)) =
-            (Arc::<AtomicU64>::default(), mpsc::channel(QUEUE), mpsc::channel(QUEUE));
-        let (gate, stop) = (Arc::new(gate), CancellationToken::new());
-        let (watching, stopped) = (Arc::clone(&gate), stop.clone());
+        let numbers = Arc::<AtomicU64>::default();
+        let (to_heard, heard) = mpsc::channel(QUEUE);
+        let (to_events, events) = mpsc::channel(QUEUE);
+        let gate = Arc::new(gate);
+        let stop = CancellationToken::new();
+        let watching = Arc::clone(&gate);
+        let stopped = stop.clone();
         tokio::spawn(async move { stopped.run_until_cancelled(watching.keep_fresh()).await });
         // While it synchronises, a learner may be busy with its disk for longer than `syncLimit`.
-        let (silence, work) = (config.sync_limit, config.init_limit.max(config.sync_limit));
+        let silence = config.sync_limit;
+        let work = config.init_limit.max(config.sync_limit);
         let election =
             ElectionPort::open(of_election, Arc::clone(&numbers), to_heard, Arc::clone(&gate), silence);
         let quorum =
@@ -132,7 +136,8 @@ impl Peers {
         match request {
             Peer::Members(members) => {
                 self.gate.set_members(Arc::clone(&members));
-                (self.members, self.has_new_members) = (members, true);
+                self.members = members;
+                self.has_new_members = true;
             }
             Peer::CallForElection(sid) => {
                 if let Some(member) = self.members.get(sid) {

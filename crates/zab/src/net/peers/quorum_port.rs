@@ -98,7 +98,8 @@ impl QuorumPort {
         limit: usize,
         proposals: Proposals,
     ) -> Self {
-        let (stop, links) = (CancellationToken::new(), Mutex::default());
+        let stop = CancellationToken::new();
+        let links = Mutex::default();
         let shared = Shared {
             numbers,
             links,
@@ -187,14 +188,16 @@ impl QuorumPort {
 
 impl Shared {
     async fn call(&self, place: &Place) -> io::Result<(Stream, BytesMut)> {
-        let (mut stream, mut received) = (self.gate.call(place, self.dead_after).await?, BytesMut::new());
+        let mut stream = self.gate.call(place, self.dead_after).await?;
+        let mut received = BytesMut::new();
         self.gate.log_in(&mut stream, &mut received, self.dead_after).await?;
         Ok((stream, received))
     }
 
     /// Sets up and serves an incoming connection.
     async fn receive(self: Arc<Self>, stream: TcpStream, caller: Caller) {
-        let (mut received, socket) = (BytesMut::new(), stream.as_fd().try_clone_to_owned());
+        let mut received = BytesMut::new();
+        let socket = stream.as_fd().try_clone_to_owned();
         let opening = async {
             let mut stream = self.gate.open(stream, &caller, self.dead_after).await?;
             self.gate.admit(&mut stream, &mut received, self.dead_after).await?;

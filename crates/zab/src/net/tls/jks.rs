@@ -188,7 +188,8 @@ mod tests {
 
     fn protect(key: &[u8], password: &[u8]) -> Vec<u8> {
         let salt = [7; DIGEST_BYTES];
-        let (mut stream, mut octets) = (salt.to_vec(), salt.to_vec());
+        let mut stream = salt.to_vec();
+        let mut octets = salt.to_vec();
         for block in key.chunks(DIGEST_BYTES) {
             stream = Sha1::new().chain_update(password).chain_update(&stream).finalize().to_vec();
             octets.extend(block.iter().zip(&stream).map(|(a, b)| a ^ b));

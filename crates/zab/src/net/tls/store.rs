@@ -132,7 +132,8 @@ fn from_pkcs12(bytes: &[u8], password: &str) -> Result<Store, String> {
 
 /// A private key, encrypted or not, and certificates.
 fn from_pem(bytes: &[u8], password: &str) -> Result<Store, String> {
-    let (mut key, mut certificates) = (None, Vec::new());
+    let mut key = None;
+    let mut certificates = Vec::new();
     for section in text::pem::sections(bytes).map_err(|error| error.to_string())? {
         let is_certificate = section.is_certificate();
         let Section { name, der, .. } = section;

@@ -125,13 +125,16 @@ impl World {
 
     fn begin(&mut self, sid: Sid) {
         let node = self.node(sid);
-        (node.leader, node.leads) = (None, None);
-        let (last, epoch) = (node.last, node.current);
+        node.leader = None;
+        node.leads = None;
+        let last = node.last;
+        let epoch = node.current;
         self.with(sid, |election, now, tally, outcomes| election.begin(now, last, epoch, tally, outcomes));
     }
 
     fn with(&mut self, sid: Sid, act: impl FnOnce(&mut Election, Duration, &Tally, &mut Vec<Outcome>)) {
-        let (now, mut outcomes) = (self.now, Vec::new());
+        let now = self.now;
+        let mut outcomes = Vec::new();
         let node = self.nodes.get_mut(&sid).unwrap();
         act(&mut node.election, now, &self.tally, &mut outcomes);
         for outcome in outcomes {
@@ -231,7 +234,9 @@ impl World {
         for sid in followers {
             let node = self.node(sid);
             assert!(node.last <= last, "{leader:?} lacks what {sid:?} has");
-            (node.accepted, node.current, node.last) = (epoch, epoch, last);
+            node.accepted = epoch;
+            node.current = epoch;
+            node.last = last;
             node.election.entered(epoch);
         }
         true
@@ -265,7 +270,8 @@ impl World {
     fn strike(&mut self) {
         let sids = self.sids();
         let pick = |chance: &mut Chance| sids[chance.below(sids.len() as u64) as usize];
-        let (a, b) = (pick(&mut self.chance), pick(&mut self.chance));
+        let a = pick(&mut self.chance);
+        let b = pick(&mut self.chance);
         match self.chance.below(4) {
             0 if self.nodes[&a].is_up => self.stop(a),
             0 | 1 if !self.nodes[&a].is_up => self.start(a),
@@ -283,7 +289,8 @@ impl World {
 /// After any faults, the running members elect one leader. The assertions of [`World::lead`] hold throughout.
 #[test]
 fn one_leader_is_elected_after_any_faults() {
-    let (mut epochs, mut failed_elections) = (0, 0);
+    let mut epochs = 0;
+    let mut failed_elections = 0;
     for seed in 0..100 {
         let mut world = World::new(if seed % 2 == 0 { 3 } else { 5 }, seed);
         let run = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
@@ -305,7 +312,8 @@ fn one_leader_is_elected_after_any_faults() {
             world.run_until_led(Duration::from_secs(10));
         }));
         assert!(run.is_ok(), "seed {seed}");
-        (epochs, failed_elections) = (epochs + world.epochs.len(), failed_elections + world.failed_elections);
+        epochs = epochs + world.epochs.len();
+        failed_elections = failed_elections + world.failed_elections;
     }
     assert!(epochs > 300, "too quiet: {epochs} epochs");
     assert!(failed_elections > 0, "no election ever failed");
@@ -339,7 +347,9 @@ fn members_without_data_wait_for_the_one_that_may_have_some() {
     let mut world = World::new(3, 7);
     for sid in [Sid(2), Sid(3)] {
         let node = world.node(sid);
-        (node.accepted, node.current, node.last) = (0, 0, Zxid::ZERO);
+        node.accepted = 0;
+        node.current = 0;
+        node.last = Zxid::ZERO;
         world.start(sid);
     }
     while world.now < Duration::from_secs(10) {
@@ -348,7 +358,9 @@ fn members_without_data_wait_for_the_one_that_may_have_some() {
     }
     // A standalone server has never been in an epoch.
     let old = world.node(Sid(1));
-    (old.accepted, old.current, old.last) = (0, 0, Zxid::new(0, 1));
+    old.accepted = 0;
+    old.current = 0;
+    old.last = Zxid::new(0, 1);
     world.start(Sid(1));
     world.run_until_led(Duration::from_secs(1));
     assert_eq!(world.leader(), Some(Sid(1)));
@@ -361,7 +373,8 @@ fn looking(leader: i64, zxid: Zxid, round: i64, epoch: i64) -> Notification {
 
 /// A member of `members(voters, 1)` that has started its first round, and the notifications it has sent.
 fn begun(me: i64, voters: i64) -> (Election, Tally, Vec<Outcome>) {
-    let (tally, mut outcomes) = (Tally::new(members(voters, 1)), Vec::new());
+    let tally = Tally::new(members(voters, 1));
+    let mut outcomes = Vec::new();
     let mut election = Election::new(Sid(me));
     election.begin(Duration::ZERO, Zxid::new(4, 9), 4, &tally, &mut outcomes);
     (election, tally, outcomes)
@@ -448,7 +461,8 @@ fn recorded_votes_elect_the_same_leader_as_apache_zookeeper() {
     let recording = include_str!("../../../../zk-wire/tests/vectors/ensemble-3.9.3/quorum-wire.txt");
     let lines: Vec<&str> = recording.lines().take_while(|line| !line.starts_with("t=004")).collect();
     let three: Members = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2".parse().unwrap();
-    let (tally, mut outcomes) = (Tally::new(three), Vec::new());
+    let tally = Tally::new(three);
+    let mut outcomes = Vec::new();
     let mut election = Election::new(Sid(1));
     election.begin(Duration::ZERO, Zxid::ZERO, 0, &tally, &mut outcomes);
     for pair in lines.windows(2) {

@@ -46,7 +46,8 @@ impl Leading {
         zxid: Zxid,
         commands: &mut Vec<Command>,
     ) {
-        let (phase, epoch) = (self.phase, self.epoch());
+        let phase = self.phase;
+        let epoch = self.epoch();
         let Some(learner) = self.learners.get_mut(&link) else { return };
         if zxid.counter() > 0 {
             learner.logged = zxid.max(learner.logged);

@@ -37,7 +37,8 @@ impl Leading {
         if !self.is_serving() || self.is_over {
             return;
         }
-        let (epoch, own) = (self.epoch(), member.record.ensemble);
+        let epoch = self.epoch();
+        let own = member.record.ensemble;
         let next = match own {
             Identity::Established(_) => own,
             Identity::Proposed(proposed_in, id) if proposed_in == epoch => {

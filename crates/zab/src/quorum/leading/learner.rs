@@ -124,7 +124,8 @@ impl Learner {
 
     /// It serves clients from now on. `last` is the last proposal.
     pub(super) fn serve(&mut self, last: Zxid) {
-        (self.stage, self.synchronised) = (Stage::Serving, last);
+        self.stage = Stage::Serving;
+        self.synchronised = last;
     }
 
     /// Whether it has left a proposal or a ping unanswered for longer than `limit`. An observer sends no `ACK`, but

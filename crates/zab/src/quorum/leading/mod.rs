@@ -396,7 +396,8 @@ impl Leading {
     fn synchronise(&mut self, member: &Member, link: LinkId, commands: &mut Vec<Command>) {
         self.send_voters(member, link, commands);
         let Some(learner) = self.learners.get_mut(&link) else { return };
-        let (last, history) = (learner.last, &member.history);
+        let last = learner.last;
+        let history = &member.history;
         match history.plan(last) {
             // This is how a learner requests a snapshot. It must drop its data, even if this leader has none.
             _ if last == Zxid::ZERO && !learner.has_promised => self.send_image(member, link, commands),
@@ -436,7 +437,8 @@ impl Leading {
         let Some(learner) = self.learners.get_mut(&link) else { return };
         let delivered = member.history.delivered();
         tracing::info!(learner = ?learner.sid, last = %learner.last, %delivered, "sending a learner a snapshot");
-        (learner.stage, learner.last) = (Stage::Imaged, delivered);
+        learner.stage = Stage::Imaged;
+        learner.last = delivered;
         commands.push(Command::Peer(Peer::Send(link, Packet::Snap(delivered))));
         commands.push(Command::Own(Own::Image(link)));
     }
@@ -474,7 +476,8 @@ impl Leading {
         let epoch = self.epoch();
         let Some(learner) = self.learners.get_mut(&link) else { return };
         learner.stage = Stage::Synchronising;
-        let (history, delivered) = (&member.history, member.history.delivered());
+        let history = &member.history;
+        let delivered = member.history.delivered();
         if from < history.base() {
             let until = delivered.min(history.durable());
             tracing::info!(learner = ?learner.sid, %from, %until, "sending a learner transactions from the log on disk");
@@ -599,7 +602,8 @@ impl Leading {
         if failpoints::is_active("hung-disk-serves") {
             return;
         }
-        let (last, limit) = (member.history.last(), member.timing.sync_limit);
+        let last = member.history.last();
+        let limit = member.timing.sync_limit;
         let mut lagging = Vec::new();
         for (link, learner) in &mut self.learners {
             if learner.lags(now, last, limit) {

@@ -72,7 +72,8 @@ impl Leading {
         let leader = self.successor(member, next);
         member.activate(Members::clone(next), commands);
         if leader != member.me {
-            (self.is_over, member.successor) = (true, Some(leader));
+            self.is_over = true;
+            member.successor = Some(leader);
         }
     }
 }

@@ -46,7 +46,8 @@ fn all_members_store_one_id_and_keep_it_under_later_leaders() {
 /// The leader of epoch 1 has crashed when it had established the id, before any other member knew that.
 #[test]
 fn a_proposed_id_is_taken_over_by_the_next_leader() {
-    let (mut world, id) = (World::default(), EnsembleId(77));
+    let mut world = World::default();
+    let id = EnsembleId(77);
     world.start_on(1, three(), disk_of_epoch(1, 1, Identity::Proposed(1, id)));
     world.start_on(2, three(), disk_of_epoch(2, 1, Identity::Unknown));
     world.run(3);
@@ -194,7 +195,8 @@ fn a_member_refuses_a_history_that_has_continued_without_its_committed_writes() 
 
 #[test]
 fn a_standalone_server_keeps_its_data_from_an_ensemble_that_began_without_them() {
-    let (mut world, last) = (ensemble(), Zxid::new(0, 5));
+    let mut world = ensemble();
+    let last = Zxid::new(0, 5);
     world.stop(1);
     world.start_on(1, three(), Saved { epochs: Epochs::default(), last, record: None });
     world.run(5);
@@ -265,7 +267,8 @@ fn a_new_ensemble_starts_whichever_member_has_no_weight() {
 
 #[test]
 fn static_list_grows_by_one_member_without_downtime() {
-    let (mut world, four) = (ensemble(), || Tally::fixed(members(4, 0)));
+    let mut world = ensemble();
+    let four = || Tally::fixed(members(4, 0));
     world.start(4, four(), Epochs::default());
     for sid in [1, 2, 3] {
         world.run(5);
@@ -304,7 +307,8 @@ fn a_member_whose_disk_hangs_stops_serving_in_any_role() {
 fn a_leader_drops_a_follower_that_answers_pings_and_acknowledges_nothing() {
     let mut world = ensemble();
     let one = world.members.get_mut(&1).unwrap();
-    (one.hung, one.failpoint) = (Some(Vec::new()), Some("hung-disk-serves"));
+    one.hung = Some(Vec::new());
+    one.failpoint = Some("hung-disk-serves");
     world.write(1);
     world.run(5);
     assert_eq!((world.serving(), world.quorum(3).learners().unwrap().followers), (vec![2, 3], 1));

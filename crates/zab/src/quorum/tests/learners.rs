@@ -78,7 +78,8 @@ fn already_committed_proposals_are_acknowledged_too() {
     follow(&mut quorum, 2, false);
     let entries = [1, 2, 3].map(entry);
     for entry in &entries {
-        let (zxid, entry) = (entry.zxid(), entry.bytes());
+        let zxid = entry.zxid();
+        let entry = entry.bytes();
         handle(&mut quorum, Event::Packet(LinkId(2), Packet::Proposal { zxid, entry }));
     }
     let end = entries[2].zxid();
@@ -138,7 +139,9 @@ fn join(quorum: &mut Quorum, link: LinkId, sid: i64, last: Zxid) -> String {
 
 #[test]
 fn learner_older_than_the_history_syncs_from_the_log_on_disk() {
-    let (link, from, end) = (LinkId(3), Zxid::new(1, 7), Zxid::new(2, 9));
+    let link = LinkId(3);
+    let from = Zxid::new(1, 7);
+    let end = Zxid::new(2, 9);
     let find = format!("{:?}", [Command::Peer(Peer::Find(link, from, end))]);
     for (common, expected) in [(from, Packet::Diff(end)), (Zxid::new(1, 6), Packet::Trunc(Zxid::new(1, 6)))] {
         let mut quorum = lead(9);
@@ -152,7 +155,8 @@ fn learner_older_than_the_history_syncs_from_the_log_on_disk() {
 
 #[test]
 fn proposals_during_a_snapshot_are_sent_after_it() {
-    let (link, end) = (LinkId(3), Zxid::new(2, 9));
+    let link = LinkId(3);
+    let end = Zxid::new(2, 9);
     let mut quorum = lead(9);
     join(&mut quorum, link, 3, Zxid::new(1, 7));
     let issued = handle(&mut quorum, Event::Found(link, None));
@@ -187,7 +191,8 @@ fn newleader_is_sent_after_commits_and_before_outstanding_proposals() {
 /// An Apache ZooKeeper leader sends such a DIFF while it has no transactions.
 #[test]
 fn member_that_requests_a_snapshot_refuses_a_diff() {
-    let (mut quorum, link) = (member(Zxid::new(1, 1), 0), LinkId(1));
+    let mut quorum = member(Zxid::new(1, 1), 0);
+    let link = LinkId(1);
     quorum.member.needs_image = true;
     quorum.role = Role::Learning(Learning::new(NOW, &quorum.member, Sid(3), &mut Vec::new()));
     handle(&mut quorum, Event::Opened(link, Port::Quorum, Some(Sid(3))));
@@ -209,8 +214,10 @@ fn replaced_data_may_diverge_unless_the_leader_has_the_same_ensemble_id() {
         (Some(Identity::Unknown), Zxid::new(2, 1), 0, "Unverified"),
         (None, Zxid::new(2, 1), 0, "Unverified"),
     ] {
-        let (mut quorum, link) = (member(Zxid::new(1, 7), 10), LinkId(1));
-        (quorum.member.record.ensemble, quorum.member.differed) = (ours, differed);
+        let mut quorum = member(Zxid::new(1, 7), 10);
+        let link = LinkId(1);
+        quorum.member.record.ensemble = ours;
+        quorum.member.differed = differed;
         quorum.role = Role::Learning(Learning::new(NOW, &quorum.member, Sid(3), &mut Vec::new()));
         handle(&mut quorum, Event::Opened(link, Port::Quorum, Some(Sid(3))));
         let info = Packet::LeaderInfo { epoch: 1, protocol: 0x10000, longest: None };

@@ -61,7 +61,8 @@ impl Core {
             return;
         };
         let rules = connection.who.rules();
-        let (allow_failed, required) = (rules.allow_sasl_failed, rules.requires_sasl());
+        let allow_failed = rules.allow_sasl_failed;
+        let required = rules.requires_sasl();
         let Some(users) = &rules.sasl_users else {
             // As in Apache ZooKeeper, only requests that need the identity are refused.
             tracing::warn!(

@@ -79,7 +79,8 @@ impl Core {
             let state = KeeperState::SyncConnected;
             let event = WatcherEvent { kind: notification.kind, state, path: notification.path.to_string() };
             let frame = self.framer.frame(|out| event.encode(zxid, out));
-            let (count, bytes) = (notification.to.len() as u64, frame.len() as u64);
+            let count = notification.to.len() as u64;
+            let bytes = frame.len() as u64;
             self.stats.fired.by(notification.kind).add(count);
             self.stats.watch_bytes += count * bytes;
             for id in notification.to {

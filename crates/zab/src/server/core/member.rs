@@ -244,7 +244,8 @@ impl Core {
             if let (Write::Request(request), true) = (write, self.config.security.audit) {
                 waiter.audit = Audit::of(request, session, &connection.who);
             }
-            (who, waiter.connection) = (Some(connection.who.clone()), Some(id));
+            who = Some(connection.who.clone());
+            waiter.connection = Some(id);
             if let Some(op) = write.answered_as() {
                 self.wait(id, Waiting::Write { xid: cxid, op, zxid: None, answer: None });
             }
@@ -383,7 +384,8 @@ impl Core {
 
     /// Answers the syncs of learners that are due.
     pub(super) fn answer_learners(&mut self) {
-        let (applied, confirmed) = (self.tree.last_zxid(), self.pending.confirmed);
+        let applied = self.tree.last_zxid();
+        let confirmed = self.pending.confirmed;
         let is_due = |(_, zxid, round): &mut (LinkId, Zxid, u64)| *zxid <= applied && *round <= confirmed;
         while let Some((link, _, _)) = self.pending.of_learners.pop_front_if(is_due) {
             self.quorum.answer(link, Packet::Sync, &mut self.commands);

@@ -30,7 +30,8 @@ use crate::tree::watches::ConnectionId;
 
 impl Core {
     pub(super) fn resume(&mut self, now: Now, id: ConnectionId, request: &ConnectRequest, timeout_ms: i32) {
-        let (session, read_only) = (request.body.session_id, request.read_only);
+        let session = request.body.session_id;
+        let read_only = request.read_only;
         let wanted = Resumption { session, timeout_ms, read_only, answered_at: None };
         if !self.passwords.is_right(session, request.body.password.as_deref()) {
             self.refuse_session(id, wanted);

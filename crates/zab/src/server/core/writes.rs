@@ -63,7 +63,8 @@ const CLOSE_STEP_BYTES: usize = 256 * 1024;
 impl Core {
     /// Turns a write into a transaction and proposes it. Each call uses one zxid. A learner forwards it to its leader.
     pub(super) fn submit(&mut self, now: Now, from: Source<'_>, session: SessionId, cxid: i32, write: Write) {
-        let (mut client, mut may_own) = (None, true);
+        let mut client = None;
+        let mut may_own = true;
         if let (Source::Client(id), Write::Request(request)) = (from, &write) {
             may_own = !self.config.sessions.local || self.may_own(now, session, request);
             let Some(connection) = self.connections.get(&id) else {
@@ -87,7 +88,8 @@ impl Core {
             (Source::Learner(who), _) | (_, Some(who)) => who,
             _ => &Identities::internal(),
         };
-        let (zxid, answered_as) = (self.quorum.next_zxid(), write.answered_as());
+        let zxid = self.quorum.next_zxid();
+        let answered_as = write.answered_as();
         if let (Source::Client(_), Write::Request(request)) = (from, &write)
             && self.config.security.audit
             && let Some(audit) = Audit::of(request, session, who)

@@ -83,7 +83,10 @@ fn verify_detects_a_digest_mismatch() {
     let content = place.files().remove("snapshot.2e").unwrap();
     let mut reader = zk_wire::snapshot::SnapshotReader::new(content.as_slice(), 1 << 20);
     let mut altered = zk_wire::snapshot::SnapshotWriter::new(Vec::new());
-    let (mut sessions, mut acls, mut nodes, mut tail) = (vec![], vec![], vec![], None);
+    let mut sessions = vec![];
+    let mut acls = vec![];
+    let mut nodes = vec![];
+    let mut tail = None;
     while let Some(item) = reader.next_item().unwrap() {
         match item {
             zk_wire::snapshot::SnapshotItem::Session { id, timeout_ms } => sessions.push((id, timeout_ms)),
@@ -168,7 +171,8 @@ fn a_backup_is_restored_into_an_empty_directory_and_nowhere_else() {
     for name in ["standalone-3.8.0", "standalone-3.9.3"] {
         let place = recorded(name, |_| true);
         let root = tempfile::tempdir().unwrap();
-        let (dest, target) = (root.path().join("backup"), root.path().join("data"));
+        let dest = root.path().join("backup");
+        let target = root.path().join("data");
         let made = archive(&place).back_up(&dest, Depth::Newest).unwrap();
         assert_eq!(made.last, Zxid(0x32));
         assert_eq!(made.files.len(), 3, "{made:?}");
@@ -256,9 +260,11 @@ fn streamed(place: &Place, depth: Depth) -> Vec<u8> {
 #[test]
 fn a_backup_with_history_restores_every_transaction() {
     let place = recorded("standalone-3.9.3", |_| true);
-    let (stream, root) = (streamed(&place, Depth::History), tempfile::tempdir().unwrap());
+    let stream = streamed(&place, Depth::History);
+    let root = tempfile::tempdir().unwrap();
     for zxid in (1..=0x32).map(Zxid) {
-        let (data, logs) = (root.path().join(format!("data{zxid}")), root.path().join(format!("logs{zxid}")));
+        let data = root.path().join(format!("data{zxid}"));
+        let logs = root.path().join(format!("logs{zxid}"));
         let target = RestoreTarget { log_dir: &logs, at: Moment::At(zxid), ..into(&data) };
         target.restore_stream(&mut &stream[..]).unwrap();
         let mut restoring = Restoring::default();
@@ -273,8 +279,10 @@ fn a_backup_with_history_restores_every_transaction() {
 
 #[test]
 fn a_damaged_stream_leaves_the_existing_data_in_place() {
-    let (place, old) = (recorded("standalone-3.9.3", |_| true), recorded("standalone-3.9.3", |_| true));
-    let (stream, before) = (streamed(&place, Depth::Newest), old.files());
+    let place = recorded("standalone-3.9.3", |_| true);
+    let old = recorded("standalone-3.9.3", |_| true);
+    let stream = streamed(&place, Depth::Newest);
+    let before = old.files();
     let target = RestoreTarget { replace: true, ..into(dir(&old)) };
     let truncated = (0..stream.len() - 512).step_by(256).map(|end| stream[..end].to_vec());
     // In a header, and in a file.
@@ -299,8 +307,10 @@ fn a_damaged_stream_leaves_the_existing_data_in_place() {
 
 #[test]
 fn a_data_directory_is_not_backed_up_without_its_log_directory() {
-    let (data, logs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (data, logs) = (data.path(), logs.path());
+    let data = tempfile::tempdir().unwrap();
+    let logs = tempfile::tempdir().unwrap();
+    let data = data.path();
+    let logs = logs.path();
     let (mut storage, _) =
         DiskStorage::open(data, logs, StorageOptions::default(), &mut Restoring::default()).unwrap();
     log(&mut storage, 1..=3);

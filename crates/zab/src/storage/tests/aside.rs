@@ -57,7 +57,8 @@ fn sets(disk: &MemoryDisk) -> Vec<String> {
 /// The transactions in the logs of a set, as the tool reads them.
 fn transactions(disk: &MemoryDisk, set: &str) -> Vec<i64> {
     let [data, logs] = [DATA, LOGS].map(|dir| Path::new(dir).join("version-2").join(set));
-    let (archive, mut zxids) = (Archive::open_on(disk.mount(), &data, &logs), Vec::new());
+    let archive = Archive::open_on(disk.mount(), &data, &logs);
+    let mut zxids = Vec::new();
     for file in archive.logs().unwrap() {
         archive.read_log(&file.path, &mut |record| zxids.push(record.txn.header.zxid.0)).unwrap();
     }

@@ -129,7 +129,8 @@ impl Model {
             self.durable,
             self.appended
         );
-        (self.durable, self.appended) = (last, last);
+        self.durable = last;
+        self.appended = last;
         self.storage = Some(storage);
     }
 }

@@ -80,8 +80,10 @@ impl Running {
 
     fn create(&self, path: &str, perms: i32, kind: u8) -> Txn {
         let parent = self.tree.get(zk_wire::path::parent(path).unwrap()).unwrap();
-        let (path, data) = (path.to_owned(), Some(vec![b'd'; 30].into()));
-        let (acl, parent_cversion) = (vec![Acl::world(perms)], parent.persisted().cversion + 1);
+        let path = path.to_owned();
+        let data = Some(vec![b'd'; 30].into());
+        let acl = vec![Acl::world(perms)];
+        let parent_cversion = parent.persisted().cversion + 1;
         match kind {
             0 => Txn::CreateContainer(CreateContainerTxn { path, data, acl, parent_cversion }),
             _ => Txn::Create(CreateTxn { path, data, acl, ephemeral: kind == 1, parent_cversion }),
@@ -114,7 +116,8 @@ impl Running {
             Step::SetAcl { znode, perms } => {
                 let path = path(*znode, None);
                 if let Some(node) = self.tree.get(&path) {
-                    let (acl, version) = (vec![Acl::world(*perms)], node.persisted().aversion + 1);
+                    let acl = vec![Acl::world(*perms)];
+                    let version = node.persisted().aversion + 1;
                     self.commit(SessionId(1), Txn::SetAcl(SetAclTxn { path, acl, version }));
                 }
             }

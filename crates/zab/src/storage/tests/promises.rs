@@ -171,7 +171,8 @@ fn a_directory_has_one_owner_at_a_time() {
 
 #[test]
 fn logs_and_snapshots_in_directories_of_their_own_do_not_mix() {
-    let (data, logs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let data = tempfile::tempdir().unwrap();
+    let logs = tempfile::tempdir().unwrap();
     let open = |data: &tempfile::TempDir, logs: &tempfile::TempDir| {
         DiskStorage::open(data.path(), logs.path(), SMALL, &mut super::place::Found::default())
     };

@@ -89,7 +89,8 @@ fn a_recorded_truncation_is_repeated() {
     assert_eq!(mismatches, 0);
     assert!(after.last_zxid() >= tree.last_zxid());
     assert_eq!(tree.last_zxid(), Zxid(0x1_0000_0002));
-    let (ours, apaches) = (place.files(), expected.files());
+    let ours = place.files();
+    let apaches = expected.files();
     let log = &ours["log.100000001"];
     assert_eq!(*log, apaches["log.100000001"][..log.len()]);
 }

@@ -57,7 +57,8 @@ impl Before {
 
     /// Every file and directory below the root.
     fn files(&self) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
-        let (mut found, mut left) = (BTreeMap::new(), vec![self.root.path().to_owned()]);
+        let mut found = BTreeMap::new();
+        let mut left = vec![self.root.path().to_owned()];
         while let Some(dir) = left.pop() {
             for entry in std::fs::read_dir(dir).unwrap() {
                 let path = entry.unwrap().path();
@@ -97,7 +98,8 @@ fn fill((mut storage, mut tree): (DiskStorage, Tree), lengths: &[usize], is_snap
 
 fn created(zxid: Zxid, length: usize) -> LoggedTxn {
     let header = TxnHeader { session: SessionId(7), cxid: 0, zxid, time_ms: 1, op: OpCode::Create };
-    let (path, data) = (format!("/{}", zxid.0), Some(vec![b'x'; length].into()));
+    let path = format!("/{}", zxid.0);
+    let data = Some(vec![b'x'; length].into());
     let create = CreateTxn { path, data, acl: vec![Acl::world(31)], ephemeral: false, parent_cversion: 1 };
     LoggedTxn { header, txn: Txn::Create(create), digest: None }
 }

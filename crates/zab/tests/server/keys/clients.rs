@@ -13,7 +13,8 @@ use crate::wire::{Client, Message, connect_request, create, exists, set};
 
 pub(super) async fn the_configuration_is_reported(_: &Ensemble, member: &Member) {
     let conf = member.word("conf").await;
-    let (port, kind) = (member.address.port(), u8::from(member.kind == "observer"));
+    let port = member.address.port();
+    let kind = u8::from(member.kind == "observer");
     let lines = format!(
         "clientPort={port} tickTime=500 initLimit=120 syncLimit=100 peerType={kind} {}",
         member.line()

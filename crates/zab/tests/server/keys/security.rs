@@ -29,7 +29,8 @@ pub(super) fn write_files(ensemble: &Ensemble) {
 
 /// Creates a znode that only a super user can write.
 async fn protected(member: &Member) -> String {
-    let (mut client, path) = (member.client().await, member.path("protected"));
+    let mut client = member.client().await;
+    let path = member.path("protected");
     client.call(create_for(&path, "ip", "192.0.2.1")).await.unwrap();
     assert_eq!(client.call(set(&path, b"", -1)).await, Err(ErrorCode::NoAuth));
     path
@@ -83,7 +84,8 @@ pub(super) async fn sasl_users_have_their_permissions(_: &Ensemble, member: &Mem
         assert_eq!(log_in(&mut client, user, "secret").await, ErrorCode::Ok);
         assert_eq!(client.call(set(&path, b"", -1)).await.is_ok(), is_super, "{user}");
     }
-    let (mut bob, shared) = (member.client().await, member.path("shared"));
+    let mut bob = member.client().await;
+    let shared = member.path("shared");
     bob.call(create_for(&shared, "sasl", "anybody")).await.unwrap();
     assert_eq!(bob.call(set(&shared, b"", -1)).await, Err(ErrorCode::NoAuth));
     assert_eq!(log_in(&mut bob, "bob", "secret").await, ErrorCode::Ok);

@@ -126,7 +126,8 @@ pub(super) async fn timeouts_are_negotiated(_: &Ensemble, member: &Member) {
 }
 
 pub(super) async fn containers_and_ttl_znodes_are_deleted(_: &Ensemble, member: &Member) {
-    let (mut client, path) = (member.client().await, member.path("a"));
+    let mut client = member.client().await;
+    let path = member.path("a");
     for request in [container(&path), ttl(&path, 1)] {
         client.call(request).await.unwrap();
         goes(&mut client, &path).await;

@@ -51,7 +51,8 @@ pub(super) async fn the_protocol_is_chosen(_: &Ensemble, member: &Member) {
 pub(super) async fn clients_are_authenticated_and_authorized(_: &Ensemble, member: &Member) {
     drop(Client::dial(secure_port(member)).await);
     let stream = dial(secure_port(member), &AUTHORITY, Some(&AUTHORITY.client("bob"))).await.unwrap();
-    let (mut bob, path) = (Client::over(stream), member.path("a"));
+    let mut bob = Client::over(stream);
+    let path = member.path("a");
     bob.begin_session(60_000).await;
     bob.call(create_for(&path, "x509", "CN=bob,O=Acme\\, Inc.")).await.unwrap();
     bob.call(set(&path, b"", -1)).await.unwrap();
@@ -67,8 +68,8 @@ pub(super) async fn handshakes_are_limited(_: &Ensemble, member: &Member) {
 /// By default both connections would be closed after five seconds.
 pub(super) async fn handshakes_have_their_timeout(ensemble: &mut Ensemble, at: usize) {
     let member = &ensemble.members[at];
-    let (mut client, mut peer) =
-        (Client::dial(secure_port(member)).await, Client::dial(election_port(member)).await);
+    let mut client = Client::dial(secure_port(member)).await;
+    let mut peer = Client::dial(election_port(member)).await;
     let closed = async {
         tokio::select! { _ = client.rest() => "client", _ = peer.rest() => "member" }
     };
@@ -77,7 +78,8 @@ pub(super) async fn handshakes_have_their_timeout(ensemble: &mut Ensemble, at: u
 
 /// Replaces the key store. Returns a function that tells on how many of two ports the member shows the new key.
 fn replace_key(ensemble: &Ensemble, at: usize) -> impl AsyncFn() -> usize {
-    let (member, new) = (&ensemble.members[at], AUTHORITY.server("new"));
+    let member = &ensemble.members[at];
+    let new = AUTHORITY.server("new");
     new.write(&ensemble.dir.path().join("key"));
     async move || {
         let mut count = 0;
@@ -105,7 +107,8 @@ pub(super) async fn certificates_are_not_reloaded(ensemble: &mut Ensemble, at: u
 /// The members' certificate is for their address, and that of the caller is not.
 pub(super) async fn the_host_of_a_caller_is_not_verified(ensemble: &mut Ensemble, at: usize) {
     let member = &mut ensemble.members[at];
-    let (address, caller) = (election_port(member), AUTHORITY.client("caller"));
+    let address = election_port(member);
+    let caller = AUTHORITY.client("caller");
     let call = async || Client::over(dial(address, &AUTHORITY, Some(&caller)).await.unwrap());
     assert!(timeout(Duration::from_secs(1), call().await.rest()).await.is_err(), "it was closed");
     member.stop().await;
