@@ -334,7 +334,7 @@ fn harmless_parameters_are_the_same_everywhere() {
 /// The YAML examples in a page.
 fn boxes(path: PathBuf) -> Vec<String> {
     let text = std::fs::read_to_string(path).unwrap();
-    let blocks = text.split("```yaml").skip(1).map(|it| it.split("```").next().unwrap());
+    let blocks = text.split("```yaml").skip(1).map(|part| part.split("```").next().unwrap());
     // After the language comes the name of a file.
     blocks.map(|block| block.split_once('\n').unwrap().1.to_owned()).collect()
 }
@@ -388,9 +388,9 @@ fn the_bridge_may_read_the_leases_of_groups() {
 /// The commands and configurations in a page, without their comments.
 fn boxes_without_comments(path: &Path) -> Vec<String> {
     let text = std::fs::read_to_string(path).unwrap();
-    let boxes = text.split("\n```").skip(1).step_by(2).map(|it| it.split_once('\n').unwrap().1);
+    let boxes = text.split("\n```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap().1);
     let is_comment = |line: &&str| line.trim_start().starts_with('#');
-    boxes.map(|it| it.lines().filter(|line| !is_comment(line)).collect::<Vec<_>>().join("\n")).collect()
+    boxes.map(|block| block.lines().filter(|line| !is_comment(line)).collect::<Vec<_>>().join("\n")).collect()
 }
 
 #[test]

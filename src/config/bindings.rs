@@ -27,7 +27,7 @@ impl Config {
         let Binding { ensemble, path, .. } = binding;
         if *ensemble != self.ensemble {
             let is_known =
-                ensemble.is_default() || self.rules.list.iter().any(|it| it.ensembles.contains(ensemble));
+                ensemble.is_default() || self.rules.list.iter().any(|rule| rule.ensembles.contains(ensemble));
             return match is_known || !self.ensemble.is_default() {
                 true => Placement::Elsewhere,
                 false => Placement::Invalid(format!(
@@ -53,12 +53,12 @@ impl Config {
         let mut value = |key: String, value: &str, reason: String| {
             invalid.push(ConfigError::Value { key, value: value.to_owned(), reason });
         };
-        let further = self.ensembles.iter().map(|it| (&it.name, &it.zookeeper));
+        let further = self.ensembles.iter().map(|ensemble| (&ensemble.name, &ensemble.zookeeper));
         for (index, (name, zookeeper)) in
             [(&self.ensemble, &self.zookeeper)].into_iter().chain(further).enumerate()
         {
             let is_granted =
-                self.rules.list.iter().any(|it| it.bindings.is_some() && it.ensembles.contains(name));
+                self.rules.list.iter().any(|rule| rule.bindings.is_some() && rule.ensembles.contains(name));
             if self.rules.binds_by_label() && is_granted && !zookeeper.has_identity() {
                 value(
                     "bindByLabel".to_owned(),

@@ -43,7 +43,7 @@ mod tests {
         let window = |key: &str| {
             let config =
                 serde_saphyr::from_str::<Config>(&format!("zookeeper: {{connect: zk}}\nrules: []\n{key}"));
-            config.map(|it| it.rules.coalesce_for().as_millis()).map_err(|error| error.to_string())
+            config.map(|config| config.rules.coalesce_for().as_millis()).map_err(|error| error.to_string())
         };
         assert_eq!(["", "coalesceFor: 0", "coalesceFor: 1.5s"].map(window), [Ok(1_000), Ok(0), Ok(1_500)]);
         assert!(window("coalesceFor: 500").unwrap_err().contains("no unit"));

@@ -31,10 +31,11 @@ impl Config {
             }
             let further = self.ensembles.iter().position(|further| further.name == group.ensemble);
             let paths = further.map_or(&self.paths, |index| &self.ensembles[index].paths).all();
-            let paths = paths.map(|(key, path)| (Config::key_of(further.map_or(0, |it| it + 1), &key), path));
+            let paths =
+                paths.map(|(key, path)| (Config::key_of(further.map_or(0, |count| count + 1), &key), path));
             let others = self.groups[..index].iter().enumerate();
             let others = others.filter(|(_, other)| other.ensemble == group.ensemble);
-            let others = others.map(|(other, it)| (format!("groups[{other}].path"), it.path.clone()));
+            let others = others.map(|(other, group)| (format!("groups[{other}].path"), group.path.clone()));
             if let Some((other_key, other)) =
                 paths.chain(others).find(|(_, other)| overlap(&group.path, other))
             {

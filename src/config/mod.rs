@@ -217,7 +217,10 @@ impl Config {
         let mut errors = Vec::new();
         errors.extend(self.own().err());
         let first = (&self.zookeeper, &self.paths, &self.sessions, &self.history);
-        let further = self.ensembles.iter().map(|it| (&it.zookeeper, &it.paths, &it.sessions, &it.history));
+        let further = self
+            .ensembles
+            .iter()
+            .map(|ensemble| (&ensemble.zookeeper, &ensemble.paths, &ensemble.sessions, &ensemble.history));
         for (index, (zookeeper, paths, sessions, history)) in [first].into_iter().chain(further).enumerate() {
             let checked = paths.check().into_iter().chain(paths.check_custom_roots());
             let checked =

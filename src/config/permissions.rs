@@ -112,7 +112,9 @@ impl Config {
                 imports.push(permission((CORE, "endpoints"), verbs));
             }
             let of = Some(namespace.to_owned());
-            permissions.extend(imports.into_iter().map(|it| Permission { namespace: of.clone(), ..it }));
+            permissions.extend(
+                imports.into_iter().map(|permission| Permission { namespace: of.clone(), ..permission }),
+            );
         }
         permissions
     }

@@ -80,7 +80,8 @@ fn of_disks(config: &ServerConfig) -> [Metric; 2] {
 
 /// Logs a warning when voters and running servers have differed for `initLimit`, in which a restarted member returns.
 pub(crate) async fn warn_about_voters(reporter: Reporter) -> Infallible {
-    let period = reporter.facts.config.ensemble.as_ref().map_or(Duration::MAX, |it| it.init_limit);
+    let period =
+        reporter.facts.config.ensemble.as_ref().map_or(Duration::MAX, |ensemble| ensemble.init_limit);
     let mut before = Default::default();
     let mut reported = Default::default();
     loop {

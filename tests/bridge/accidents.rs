@@ -107,7 +107,7 @@ impl Installation {
     /// Waits until `status` shows exactly these holds, and returns them.
     async fn holds(&self, ids: &[&str]) -> Value {
         let read = async || self.files.json(&["confirm"]).await.1["holds"].clone();
-        eventually(async || read().await.as_array().unwrap().iter().map(|it| &it["id"]).eq(ids)).await;
+        eventually(async || read().await.as_array().unwrap().iter().map(|item| &item["id"]).eq(ids)).await;
         self.files.json(&["status"]).await.1["holds"].clone()
     }
 

@@ -44,7 +44,10 @@ impl Shop {
             let all = pods.list(&ListParams::default().labels(&format!("track={name}"))).await.unwrap();
             let ready = all.items.into_iter().filter_map(|Pod { metadata, status, .. }| {
                 let status = status?;
-                status.conditions?.iter().find(|it| it.type_ == "Ready" && it.status == "True")?;
+                status
+                    .conditions?
+                    .iter()
+                    .find(|condition| condition.type_ == "Ready" && condition.status == "True")?;
                 Some((metadata.name?, status.pod_ip?))
             });
             ready.collect()
@@ -70,9 +73,10 @@ impl Shop {
         let (_, keys) = files.run(&["adopt", option, "--rules"]).await;
         assert_eq!(code, 0, "{text}");
         assert_eq!(serde_saphyr::from_str::<Value>(&keys).unwrap(), report["config"], "{keys}");
-        let documents = text.split("\n---\n").skip(1).map(|it| serde_saphyr::from_str::<Value>(it).unwrap());
+        let documents =
+            text.split("\n---\n").skip(1).map(|part| serde_saphyr::from_str::<Value>(part).unwrap());
         let documents: Vec<_> = documents.collect();
-        let manifests = report["services"].as_array().unwrap().iter().map(|it| it["manifest"].clone());
+        let manifests = report["services"].as_array().unwrap().iter().map(|item| item["manifest"].clone());
         assert_eq!(documents, manifests.collect::<Vec<_>>(), "{text}");
         for document in documents {
             let name = document["metadata"]["name"].as_str().unwrap();
@@ -169,7 +173,8 @@ async fn the_bridge_publishes_the_same_after_the_output_is_applied() {
     assert_eq!(expected.len(), 8);
 
     let state = async || {
-        let stats: Vec<_> = shop.tree().await.znodes.into_iter().map(|(path, it)| (path, it.stat)).collect();
+        let stats: Vec<_> =
+            shop.tree().await.znodes.into_iter().map(|(path, znode)| (path, znode.stat)).collect();
         let services = shop.services().list(&ListParams::default()).await.unwrap().items;
         (leaves(&shop.reader, "/").await, stats, services)
     };
@@ -202,7 +207,7 @@ async fn the_bridge_publishes_the_same_after_the_output_is_applied() {
     let (code, diff) = files.json(&["diff"]).await;
     assert_eq!((code, &diff["refusals"], bridge.status().refused), (0, &json!([]), 0), "{diff}");
     let revision =
-        leaves(&shop.reader, "/dubbo/metadata/stock").await.into_iter().find(|it| it != "r1").unwrap();
+        leaves(&shop.reader, "/dubbo/metadata/stock").await.into_iter().find(|leaf| leaf != "r1").unwrap();
     let (metadata, _) = shop.reader.get(&format!("/dubbo/metadata/stock/{revision}")).await.unwrap().unwrap();
     let metadata: Value = serde_json::from_slice(&metadata).unwrap();
     assert_eq!(metadata["services"]["shop.S:2:tri"]["params"]["timeout"], "700");

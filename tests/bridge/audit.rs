@@ -77,7 +77,8 @@ impl Audited {
         let api: Api<EndpointSlice> = Api::default_namespaced(self.sides.client.clone());
         let of_stock = ListParams::default().labels("kubernetes.io/service-name=stock");
         eventually(async || {
-            api.list(&of_stock).await.unwrap().iter().map(|it| it.endpoints.len()).sum::<usize>() == count
+            api.list(&of_stock).await.unwrap().iter().map(|slice| slice.endpoints.len()).sum::<usize>()
+                == count
         })
         .await;
     }

@@ -92,7 +92,8 @@ impl Shop {
         eventually(async || match &leaves(&self.reader, "/dubbo/shop.A/providers").await[..] {
             [name] => {
                 let url = percent_decode_str(name).decode_utf8().unwrap();
-                url.strip_prefix(&location).is_some_and(|query| query.split('&').any(|it| it == parameter))
+                url.strip_prefix(&location)
+                    .is_some_and(|query| query.split('&').any(|part| part == parameter))
             }
             _ => false,
         })
@@ -117,7 +118,8 @@ impl Shop {
     async fn records(&self) -> BTreeSet<String> {
         let state = "/zoobridge/test/state";
         let mut all = BTreeSet::new();
-        for directory in leaves(&self.reader, state).await.iter().filter(|it| it.starts_with("exports-")) {
+        for directory in leaves(&self.reader, state).await.iter().filter(|leaf| leaf.starts_with("exports-"))
+        {
             all.extend(leaves(&self.reader, &format!("{state}/{directory}")).await);
         }
         all
@@ -125,7 +127,7 @@ impl Shop {
 }
 
 fn gate(pod: &Value) -> Option<&str> {
-    pod["status"]["conditions"].as_array()?.iter().find(|it| it["type"] == GATE)?["status"].as_str()
+    pod["status"]["conditions"].as_array()?.iter().find(|item| item["type"] == GATE)?["status"].as_str()
 }
 
 #[tokio::test]
@@ -217,7 +219,7 @@ async fn the_readiness_gate_waits_for_a_registration() {
     let shop = Shop::new(json!({"zoobridge.io/exports": "registration"})).await;
     let _bridge = shop.bridge(&format!("readinessGates: true\n{STAGING}\n{RULES}")).await;
     shop.deploy(json!({}), json!([{"conditionType": GATE}])).await;
-    let is_up = |it: &Value| it["type"] == "ContainersReady" && it["status"] == "True";
+    let is_up = |condition: &Value| condition["type"] == "ContainersReady" && condition["status"] == "True";
     shop.pod(|pod| pod["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(is_up))).await;
     // Long enough for the bridge to open the gate by mistake.
     tokio::time::sleep(Duration::from_secs(1)).await;

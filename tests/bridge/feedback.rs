@@ -10,9 +10,14 @@ use crate::world::{DIRECTORY, World, eventually};
 /// How often an Event with this reason has occurred for objects of this name.
 pub(crate) async fn occurrences(client: &Client, name: &str, reason: &str) -> i32 {
     let events = Api::<Event>::default_namespaced(client.clone()).list(&ListParams::default()).await.unwrap();
-    let is_it =
-        |it: &Event| it.involved_object.name.as_deref() == Some(name) && it.reason.as_deref() == Some(reason);
-    events.into_iter().filter(is_it).map(|it| it.series.and_then(|series| series.count).unwrap_or(1)).sum()
+    let is_it = |event: &Event| {
+        event.involved_object.name.as_deref() == Some(name) && event.reason.as_deref() == Some(reason)
+    };
+    events
+        .into_iter()
+        .filter(is_it)
+        .map(|event| event.series.and_then(|series| series.count).unwrap_or(1))
+        .sum()
 }
 
 #[tokio::test]

@@ -162,7 +162,7 @@ async fn later_foreign_instances_do_not_displace_published_endpoints() {
     // ZooKeeper removes all our leaves with the session, and they are published again.
     end_session(&world.config(), world.credentials().load().await.unwrap().remove(0)).await;
     eventually(async || {
-        world.stats(DIRECTORY).await.get("10.0.0.4:8080").is_some_and(|it| *it != before["10.0.0.4:8080"])
+        world.stats(DIRECTORY).await.get("10.0.0.4:8080").is_some_and(|stat| *stat != before["10.0.0.4:8080"])
     })
     .await;
     world.until(DIRECTORY, &[&liar, &stranger, "10.0.0.3:8080", "10.0.0.4:8080"]).await;
@@ -229,7 +229,7 @@ async fn an_endpoint_is_published_only_while_it_does_not_register_itself() {
         async move {
             loop {
                 let seen = leaves(&reader, DIRECTORY).await;
-                let is_there = seen.iter().any(|it| *it == name || it == "10.0.0.1:8080");
+                let is_there = seen.iter().any(|child| *child == name || child == "10.0.0.1:8080");
                 missed.fetch_add(usize::from(!is_there), Ordering::Relaxed);
             }
         }

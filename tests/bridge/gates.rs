@@ -120,7 +120,9 @@ impl Cluster {
     }
 
     async fn until_containers_are_ready(&self, app: &str, count: usize) {
-        let is_up = |pod: &&Pod| condition(pod, "ContainersReady").is_some_and(|it| it.status == "True");
+        let is_up = |pod: &&Pod| {
+            condition(pod, "ContainersReady").is_some_and(|condition| condition.status == "True")
+        };
         eventually(async || self.pods(app).await.iter().filter(is_up).count() >= count).await;
     }
 }

@@ -429,7 +429,7 @@ async fn the_tools_report_imports_and_their_refusals() {
         assert!(text.contains(part), "{text}");
     }
     let (code, verified) = files.json(&["verify"]).await;
-    let found = verified.as_array().unwrap().iter().find(|it| it["import"] == "legacy").unwrap();
+    let found = verified.as_array().unwrap().iter().find(|item| item["import"] == "legacy").unwrap();
     assert_eq!((code, &found["seen"], &found["foreign"]), (0, &2.into(), &json!(["11.1.0.3:8080"])));
 
     // The bridge is gone, and the registry changes.
@@ -450,7 +450,8 @@ async fn the_tools_report_imports_and_their_refusals() {
     let (code, history) = files.json(&["history", "default/carts"]).await;
     assert_eq!(code, 0, "{history}");
     let written = history.as_array().unwrap().iter().flat_map(|entry| entry["writes"].as_array().unwrap());
-    let causes: Vec<_> = written.map(|it| (it["cause"].clone(), it["znodes"].clone())).collect();
+    let causes: Vec<_> =
+        written.map(|written| (written["cause"].clone(), written["znodes"].clone())).collect();
     assert!(causes.iter().all(|(cause, _)| cause == "registered"), "{causes:?}");
     let endpoints: Vec<_> = causes.iter().flat_map(|(_, znodes)| znodes.as_array().unwrap()).collect();
     assert_eq!(endpoints, ["10.1.0.1:8080", "10.1.0.2:8080"]);

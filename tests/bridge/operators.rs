@@ -217,7 +217,7 @@ async fn verify_reports_missing_and_stale_endpoints() {
     world.eye.create(&stranger, data, Acl::open(), CreateMode::Ephemeral).await.unwrap();
     let (code, verified) = files.json(&["verify"]).await;
     assert_eq!((code, verified.as_array().unwrap().len()), (0, 2), "{verified}");
-    let curator = verified.as_array().unwrap().iter().find(|it| it["directory"] == DIRECTORY).unwrap();
+    let curator = verified.as_array().unwrap().iter().find(|item| item["directory"] == DIRECTORY).unwrap();
     assert_eq!((&curator["seen"], &curator["foreign"][0]), (&2.into(), &"10.9.9.9:1".into()));
 
     let World { local, eye, dir: _dir } = world;
@@ -506,7 +506,7 @@ async fn history_records_writer_time_and_cause_of_a_removal() {
                 .as_array()
                 .unwrap()
                 .iter()
-                .map(|it| it.as_str().unwrap()[7..8].to_owned())
+                .map(|item| item.as_str().unwrap()[7..8].to_owned())
                 .collect();
             format!(
                 "{} {} {}",

@@ -340,7 +340,7 @@ async fn bindings_continue(release: Release) {
         assert!(log.as_array().unwrap().iter().any(has), "{revision} is not in {log}");
     }
     let warnings =
-        list::<Event>(client).await.into_iter().filter(|it| it.type_.as_deref() == Some("Warning"));
+        list::<Event>(client).await.into_iter().filter(|event| event.type_.as_deref() == Some("Warning"));
     assert_eq!(warnings.map(|event| event.message).collect::<Vec<_>>(), []);
     bridge.stop().await.unwrap();
     sides.stop().await;

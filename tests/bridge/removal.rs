@@ -92,7 +92,7 @@ fn texts(value: &Value) -> Vec<&str> {
 
 fn kept(removed: &Value) -> Vec<(&str, &str)> {
     let kept = removed["kept"].as_array().unwrap().iter();
-    kept.map(|it| (it["what"].as_str().unwrap(), it["because"].as_str().unwrap())).collect()
+    kept.map(|entry| (entry["what"].as_str().unwrap(), entry["because"].as_str().unwrap())).collect()
 }
 
 /// Invariant (publishing): `uninstall` removes everything that only the bridge used.

@@ -84,11 +84,16 @@ async fn a_service_without_ready_endpoints_is_among_the_problems() {
 }
 
 fn names(status: &Value) -> Vec<&str> {
-    status["list"].as_array().unwrap().iter().map(|it| it["service"].as_str().unwrap()).collect()
+    status["list"].as_array().unwrap().iter().map(|item| item["service"].as_str().unwrap()).collect()
 }
 
 /// The ready and the published endpoints of a Service, for each directory.
 fn numbers(service: &Value) -> Vec<(u64, u64)> {
     let publications = service["publications"].as_array().unwrap();
-    publications.iter().map(|it| (it["ready"].as_u64().unwrap(), it["published"].as_u64().unwrap())).collect()
+    publications
+        .iter()
+        .map(|publication| {
+            (publication["ready"].as_u64().unwrap(), publication["published"].as_u64().unwrap())
+        })
+        .collect()
 }

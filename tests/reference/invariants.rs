@@ -15,16 +15,17 @@ fn the_invariants_page_is_current() {
             let Some((prefix @ ("///" | "//!"), marker)) = line.split_once(" Invariant (") else { continue };
             let (subject, start) = marker.split_once("):").unwrap();
             let below = lines[index + 1..].iter();
-            let rest = below.clone().map_while(|line| line.strip_prefix(prefix).filter(|it| !it.is_empty()));
+            let rest =
+                below.clone().map_while(|line| line.strip_prefix(prefix).filter(|rest| !rest.is_empty()));
             let test = if prefix == "//!" {
                 let mut module = path.iter().rev().map(|part| part.to_str().unwrap().trim_end_matches(".rs"));
                 format!("module {}", code(module.find(|name| *name != "mod").unwrap()))
             } else {
                 let mut item = below.skip_while(|line| line.starts_with("///")).peekable();
                 let attributes: Vec<_> =
-                    std::iter::from_fn(|| item.next_if(|it| it.starts_with("#["))).collect();
+                    std::iter::from_fn(|| item.next_if(|line| line.starts_with("#["))).collect();
                 assert!(
-                    attributes.iter().any(|it| it.contains("test")),
+                    attributes.iter().any(|attribute| attribute.contains("test")),
                     "{}: not a test: {line}",
                     path.display()
                 );

@@ -19,7 +19,7 @@ fn anchor(heading: &str) -> String {
 #[test]
 fn links_between_pages_resolve() {
     let root = std::fs::read_dir(place("")).unwrap().map(|entry| entry.unwrap().path());
-    let root = root.filter(|path| path.extension().is_some_and(|it| it == "md"));
+    let root = root.filter(|path| path.extension().is_some_and(|found| found == "md"));
     let pages: Vec<_> = root.chain(files("docs", "md")).chain(files("deploy", "md")).collect();
     let mut links = 0;
     for page in &pages {

@@ -40,7 +40,7 @@ fn files(directory: impl AsRef<Path>, extension: &str) -> Vec<PathBuf> {
             continue;
         } else if entry.file_type().unwrap().is_dir() {
             found.extend(files(path, extension));
-        } else if path.extension().is_some_and(|it| it == extension) {
+        } else if path.extension().is_some_and(|found| found == extension) {
             found.push(path);
         }
     }

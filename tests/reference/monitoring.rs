@@ -73,13 +73,16 @@ async fn the_metrics_page_is_current() {
 
     let families = families_of_a_server().await;
     let own = families.iter().filter(|family| family.name().starts_with("zoobridge_server_"));
-    let own = table(["Gauge", "Description"], own.map(|it| [code(it.name()), it.help().to_owned()]));
+    let own =
+        table(["Gauge", "Description"], own.map(|family| [code(family.name()), family.help().to_owned()]));
     let is_apaches = |family: &&MetricFamily| {
         !family.name().contains("process_") && !family.name().starts_with("zoobridge_")
     };
     let (zero, measured): (Vec<_>, Vec<_>) =
         families.iter().filter(is_apaches).partition(|family| family.help().starts_with("Always 0"));
-    let measured = measured.iter().map(|it| [code(it.name()), kind(it).to_owned(), it.help().to_owned()]);
+    let measured = measured
+        .iter()
+        .map(|family| [code(family.name()), kind(family).to_owned(), family.help().to_owned()]);
     let parts = [
         ("bridge", bridge),
         ("health", own),

@@ -94,7 +94,7 @@ impl Cluster {
 
     /// When this accident last happened.
     pub(super) fn time_of(&self, accident: Accident) -> Option<Duration> {
-        self.accidents.iter().rfind(|(it, _)| *it == accident).map(|(_, time)| *time)
+        self.accidents.iter().rfind(|(kind, _)| *kind == accident).map(|(_, time)| *time)
     }
 
     /// Whether this accident has happened, and the bridge may not have recovered from it yet.

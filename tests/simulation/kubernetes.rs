@@ -92,7 +92,8 @@ fn name(object: &Value) -> &str {
 fn collection(object: &Value) -> String {
     let version = object["apiVersion"].as_str().unwrap();
     let root = if version == "v1" { "api" } else { "apis" };
-    let namespace = object["metadata"]["namespace"].as_str().map(|it| format!("/namespaces/{it}"));
+    let namespace =
+        object["metadata"]["namespace"].as_str().map(|namespace| format!("/namespaces/{namespace}"));
     let kind = object["kind"].as_str().unwrap().to_lowercase();
     format!("/{root}/{version}{}/{kind}s", namespace.unwrap_or_default())
 }

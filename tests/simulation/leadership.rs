@@ -50,7 +50,10 @@ impl Leadership {
 
     /// Records that ZooKeeper was restored and has only these transactions now.
     pub(super) fn restored(&mut self, history: &[Commit], cluster: &Cluster) {
-        self.leader = history.iter().rfind(|it| creates_fence(it)).and_then(|it| Some((it.by?, cluster.now)));
+        self.leader = history
+            .iter()
+            .rfind(|commit| creates_fence(commit))
+            .and_then(|commit| Some((commit.by?, cluster.now)));
         self.restored.extend(publishers(&cluster.tree));
     }
 
@@ -64,7 +67,9 @@ impl Leadership {
     ) -> Checked {
         match self.leader {
             Some((leader, since))
-                if leader != replica && since < opened_at && publishers(tree).any(|it| it == session) =>
+                if leader != replica
+                    && since < opened_at
+                    && publishers(tree).any(|publisher| publisher == session) =>
             {
                 Err(format!("replica {replica} takes session {session} from the leader, replica {leader}"))
             }
@@ -74,8 +79,9 @@ impl Leadership {
 
     pub(super) fn committed(&mut self, commit: &Commit, cluster: &Cluster) -> Checked {
         if let Some(session) = commit.closed {
-            let was_published =
-                |it: &Change| it.before.as_ref().is_some_and(|znode| znode.is_published(&it.path));
+            let was_published = |change: &Change| {
+                change.before.as_ref().is_some_and(|znode| znode.is_published(&change.path))
+            };
             let had_published = commit.changes.iter().any(was_published);
             return if had_published { self.closed(commit.by, session, cluster) } else { Ok(()) };
         }
@@ -84,11 +90,13 @@ impl Leadership {
             self.takeovers += 1;
             self.leader = Some((by, cluster.now));
         }
-        for Change { path, before, .. } in commit.changes.iter().filter(|it| needs_fence(&it.path)) {
+        for Change { path, before, .. } in commit.changes.iter().filter(|change| needs_fence(&change.path)) {
             if self.leader() != Some(by) {
                 return Err(format!("replica {by} writes {path} without the fence"));
             }
-            if before.as_ref().is_some_and(|it| it.creator.is_none()) && !path.starts_with("/config/") {
+            if before.as_ref().is_some_and(|previous| previous.creator.is_none())
+                && !path.starts_with("/config/")
+            {
                 return Err(format!("replica {by} changes the foreign znode {path}"));
             }
         }
@@ -102,7 +110,7 @@ impl Leadership {
         self.expiries += 1;
         let session_timeout = cluster.conditions.session_timeout();
         let could_keep =
-            |it: &Health| it.connected.is_some_and(|since| cluster.now - since > session_timeout);
+            |health: &Health| health.connected.is_some_and(|since| cluster.now - since > session_timeout);
         match cluster.replicas.iter().position(could_keep) {
             Some(replica) if !self.restored.contains(&session) => {
                 Err(format!("session {session} expires, and replica {replica} could have kept it"))

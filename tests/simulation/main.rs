@@ -165,7 +165,7 @@ fn each_injected_bug_is_found() {
     for Bug { failpoint, violation, seed, .. } in bugs() {
         let variables = [("ZOOBRIDGE_SCENARIO", &*failpoint), ("ZOOBRIDGE_FAILPOINT", &*failpoint)];
         let failure = (seed..seed + ATTEMPTS).find_map(|seed| run_in_child(seed, &variables).err());
-        let message = failure.as_deref().and_then(|it| it.lines().next()).unwrap_or("no violation");
+        let message = failure.as_deref().and_then(|failure| failure.lines().next()).unwrap_or("no violation");
         println!("{failpoint}: {message}");
         if !message.contains(&violation) {
             missed.push(failpoint);

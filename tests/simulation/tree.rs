@@ -65,7 +65,7 @@ impl Tree {
                     commit.changes.push(self.replace(&create.path, Some(znode)));
                 }
                 Txn::SetData(set) => {
-                    let znode = self.0.get(&set.path).map(|it| Znode { data: text(&set.data), ..*it });
+                    let znode = self.0.get(&set.path).map(|znode| Znode { data: text(&set.data), ..*znode });
                     commit.changes.push(self.replace(&set.path, znode));
                 }
                 Txn::Delete(delete) => commit.changes.push(self.replace(&delete.path, None)),
@@ -94,7 +94,7 @@ impl Znode {
     /// Whether the bridge has created it for other clients to read, and not as a directory or as its own state.
     pub(super) fn is_published(&self, path: &str) -> bool {
         let is_record =
-            !self.data.is_empty() && ["/services/", "/groups/"].iter().any(|it| path.starts_with(it));
+            !self.data.is_empty() && ["/services/", "/groups/"].iter().any(|prefix| path.starts_with(prefix));
         self.creator.is_some() && (is_record || path.contains("/providers/"))
     }
 }

@@ -102,7 +102,7 @@ impl World {
         let mut cluster = Cluster::new(random, replicas, scenario.conditions);
         let warm_up = WARM_UP + scenario.conditions.api_delay();
         let workloads: Vec<_> =
-            workloads::start(scenario, &mut cluster).into_iter().map(|it| (it, warm_up)).collect();
+            workloads::start(scenario, &mut cluster).into_iter().map(|world| (world, warm_up)).collect();
         World {
             cluster,
             config: config(&workloads, &scenario.conditions, false),
@@ -211,8 +211,11 @@ impl World {
                 cluster.replicas[replica].first_commit.get_or_insert(cluster.now);
             }
             // The bridge's own znodes have names that depend on the host.
-            let paths =
-                commit.changes.iter().map(|it| &it.path).filter(|path| !path.starts_with("/zoobridge"));
+            let paths = commit
+                .changes
+                .iter()
+                .map(|change| &change.path)
+                .filter(|path| !path.starts_with("/zoobridge"));
             (cluster.now, commit.by, commit.changes.len(), paths.collect::<Vec<_>>()).hash(trace);
             self.transactions +=
                 usize::from(commit.by.is_some() && commit.closed.is_none() && !commit.changes.is_empty());

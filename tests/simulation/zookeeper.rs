@@ -259,7 +259,8 @@ impl ZooKeeper {
 
     /// Resets all connections of this replica. Data in flight are lost.
     pub(super) fn reset(&mut self, replica: usize) {
-        let reset: Vec<_> = self.connections.extract_if(.., |_, it| it.replica == replica).collect();
+        let reset: Vec<_> =
+            self.connections.extract_if(.., |_, connection| connection.replica == replica).collect();
         for (id, connection) in reset {
             connection.wire.close();
             self.handle(Input::Closed(ConnectionId(id)), None, false);

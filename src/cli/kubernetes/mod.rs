@@ -276,7 +276,9 @@ fn authorities(cluster: &Cluster) -> anyhow::Result<Option<Vec<Vec<u8>>>> {
         _ => return Ok(None),
     };
     let sections = text::pem::sections(&pem).context("the certificate authority")?;
-    Ok(Some(sections.into_iter().filter(|section| section.is_certificate()).map(|it| it.der).collect()))
+    Ok(Some(
+        sections.into_iter().filter(|section| section.is_certificate()).map(|section| section.der).collect(),
+    ))
 }
 
 #[cfg(test)]

@@ -74,7 +74,7 @@ async fn at_ensemble(config: &Config, id: Option<&str>) -> anyhow::Result<Outcom
     }
     let _ = session.close().await;
     Ok(Outcome {
-        confirmed: chosen.map(|it| it.hold.id()),
+        confirmed: chosen.map(|pending| pending.hold.id()),
         holds: holds.iter().map(ActiveHold::status).collect(),
     })
 }

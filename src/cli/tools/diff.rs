@@ -141,7 +141,11 @@ fn human(Diff { writes, imports, bindings, refusals, kept }: &Diff) -> std::io::
     rows.extend(imports.iter().map(|ImportLine { service, op, kind, name }| {
         [service.clone(), (*op).to_owned(), format!("{kind} {name}")]
     }));
-    rows.extend(bindings.iter().map(|it| [it.object.clone(), it.write.op.to_owned(), it.write.path.clone()]));
+    rows.extend(
+        bindings
+            .iter()
+            .map(|binding| [binding.object.clone(), binding.write.op.to_owned(), binding.write.path.clone()]),
+    );
     table(["SERVICE", "WRITE", "PATH"], &rows)?;
     let mut out = std::io::stdout();
     // Under a policy without deletions they are the normal state, and accumulate.

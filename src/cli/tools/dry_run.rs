@@ -108,18 +108,23 @@ async fn dry_run_bindings(config: &Config, rules: watch::Receiver<Rules>, client
         });
         for spec in specs.iter().filter(|spec| !bindings::is_superseded(spec)) {
             let reading = async {
-                let session =
-                    match open.take().filter(|it: &zk_client::Session| it.lost().now_or_never().is_none()) {
-                        Some(session) => session,
-                        None => session(config).await?,
-                    };
+                let session = match open
+                    .take()
+                    .filter(|session: &zk_client::Session| session.lost().now_or_never().is_none())
+                {
+                    Some(session) => session,
+                    None => session(config).await?,
+                };
                 Bound::read(config, client, open.insert(session), spec).await
             };
             let mut line = |text: String| lines.extend([(spec.binding.name.clone(), text)]);
             match reading.await {
                 Ok(bound) => {
                     bound.writes().for_each(|write| line(format!("would {} {}", write.op, write.path)));
-                    bound.refusals.iter().for_each(|it| line(format!("would refuse: {}", it.message)));
+                    bound
+                        .refusals
+                        .iter()
+                        .for_each(|refusal| line(format!("would refuse: {}", refusal.message)));
                 }
                 Err(error) => line(format!("would write nothing: {error:#}")),
             }

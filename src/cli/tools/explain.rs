@@ -275,7 +275,7 @@ fn human(
         let view = view.as_ref().map(|view| format!(" in view {view:?}")).unwrap_or_default();
         terminal::line(&format!("{format} {name:?}{view}: granted by {rule}, in {directory}"))?;
         let yes = |published: Option<bool>| {
-            published.map_or("unknown", |it| if it { "yes" } else { "no" }).to_owned()
+            published.map_or("unknown", |is_published| if is_published { "yes" } else { "no" }).to_owned()
         };
         let rows: Vec<_> = endpoints
             .iter()

@@ -98,7 +98,10 @@ async fn plan(
         plan.services.push(Service {
             service: key.to_string(),
             directories: directories.into_iter().map(|directory| directory.path.to_string()).collect(),
-            companions: companions.into_iter().map(|it| znode(&it.path, &it.holds.initial())).collect(),
+            companions: companions
+                .into_iter()
+                .map(|shared_znode| znode(&shared_znode.path, &shared_znode.holds.initial()))
+                .collect(),
             znodes: desired.leaves.iter().map(|(path, data)| znode(path, data)).collect(),
             undetermined: desired
                 .undetermined
@@ -137,7 +140,8 @@ async fn imported(
 fn human(Plan { services, imports, bindings }: &Plan) -> std::io::Result<()> {
     let mut rows = Vec::new();
     for Service { service, directories, companions, znodes, undetermined, refusals } in services {
-        let mut row = |what: &str, it: &str| rows.push([service.clone(), what.to_owned(), it.to_owned()]);
+        let mut row =
+            |what: &str, detail: &str| rows.push([service.clone(), what.to_owned(), detail.to_owned()]);
         directories.iter().for_each(|path| row("directory", path));
         companions.iter().for_each(|shared_znode| row("companion", &shared_znode.path));
         znodes.iter().for_each(|znode| row("znode", &readable::path(&znode.path)));
@@ -145,7 +149,8 @@ fn human(Plan { services, imports, bindings }: &Plan) -> std::io::Result<()> {
         refusals.iter().for_each(|refused| row("refused", &refused.message));
     }
     for import in imports {
-        let mut row = |what: &str, it: String| rows.push([import.service.clone(), what.to_owned(), it]);
+        let mut row =
+            |what: &str, detail: String| rows.push([import.service.clone(), what.to_owned(), detail]);
         row(if import.ports.is_empty() { "not imported" } else { "imported" }, import.origin());
         for endpoint in &import.endpoints {
             row(
@@ -159,7 +164,7 @@ fn human(Plan { services, imports, bindings }: &Plan) -> std::io::Result<()> {
         import.refusals.iter().for_each(|refused| row("refused", refused.message.clone()));
     }
     for bound in bindings {
-        let mut row = |what: &str, it: String| rows.push([bound.object.clone(), what.to_owned(), it]);
+        let mut row = |what: &str, detail: String| rows.push([bound.object.clone(), what.to_owned(), detail]);
         for key in bound.keys.iter().filter(|key| key.equal.is_some()) {
             if let Some(znode) = &key.znode
                 && key.write.as_ref().is_none_or(|write| write.op != "delete")

@@ -101,7 +101,9 @@ pub(super) fn whole(path: &ZnodePath, data: &[u8]) -> Vec<String> {
     }
     match Data::of(data) {
         Data::Text(text) => {
-            let value = serde_json::from_str::<Value>(text).ok().filter(|it| it.is_object() || it.is_array());
+            let value = serde_json::from_str::<Value>(text)
+                .ok()
+                .filter(|child| child.is_object() || child.is_array());
             let text = value
                 .and_then(|value| serde_json::to_string_pretty(&value).ok())
                 .unwrap_or_else(|| text.to_owned());

@@ -95,9 +95,11 @@ impl Removed {
         let mut rows: Vec<_> = sessions.iter().map(|id| row(closed, "session", id.clone())).collect();
         rows.extend(znodes.iter().map(|path| row(removed, "znode", path.clone())));
         rows.extend(items.iter().map(|Item { item, of }| row(removed, "item", format!("{item} of {of}"))));
-        rows.extend(own.iter().map(|it| row(removed, "own", format!("{} znodes of {}", it.count, it.path))));
+        rows.extend(own.iter().map(|directory| {
+            row(removed, "own", format!("{} znodes of {}", directory.count, directory.path))
+        }));
         rows.extend(objects.iter().map(|object| row(removed, "object", object.clone())));
-        rows.extend(kept.iter().map(|it| row("kept", "", format!("{}: {}", it.what, it.because))));
+        rows.extend(kept.iter().map(|entry| row("kept", "", format!("{}: {}", entry.what, entry.because))));
         table(["", "WHAT", "WHICH"], &rows)?;
         let mut out = std::io::stdout();
         if rows.len() == kept.len() {

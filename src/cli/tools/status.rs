@@ -56,7 +56,7 @@ struct BindingState {
 impl BindingState {
     fn new(bound: Bound) -> Self {
         let different = bound.different().count();
-        let refused = bound.refusals.iter().map(|it| it.reason).collect();
+        let refused = bound.refusals.iter().map(|refusal| refusal.reason).collect();
         BindingState { name: bound.name, revision: bound.revision, different, refused }
     }
 
@@ -337,7 +337,8 @@ fn human(Status { cluster, leader, ensemble, counts, bindings }: &Status) -> std
         rows.push(("renewed", renewed.clone().unwrap_or_else(none)));
     }
     if let Some(Leads { leads, fence, session_timeout, last_expiry, holds }) = ensemble {
-        let fence = fence.as_ref().map(|it| format!("{}, zxid {}, since {}", it.path, it.zxid, it.since));
+        let fence =
+            fence.as_ref().map(|fence| format!("{}, zxid {}, since {}", fence.path, fence.zxid, fence.since));
         rows.push(("leader", leads.clone().unwrap_or_else(none)));
         rows.push(("fence", fence.unwrap_or_else(none)));
         rows.push(("session timeout", session_timeout.human()));
@@ -368,7 +369,8 @@ fn human(Status { cluster, leader, ensemble, counts, bindings }: &Status) -> std
         rows.push(("not published", format!("{self_registered} endpoints that register themselves")));
         rows.push(("unreadable", format!("{skipped} Kubernetes objects")));
         rows.push(("imported", describe_imports(&counts.imports)));
-        let sessions = counts.sessions.iter().map(|it| format!("{}, {} znodes", it.id, it.znodes));
+        let sessions =
+            counts.sessions.iter().map(|session| format!("{}, {} znodes", session.id, session.znodes));
         rows.extend(sessions.map(|session| ("session", session)));
     }
     rows.extend(bindings.iter().map(|binding| ("binding", binding.human())));

@@ -163,11 +163,11 @@ async fn verify(
             desired.theirs.keys().next().and_then(ZnodePath::parent).filter(|_| args.is_about(&key))
         {
             let refusals = observed.dry_run_result.refusals.get(&key).into_iter().flatten();
-            let differences = refusals.filter(|it| it.reason() == Reason::RegistrationDiffers);
+            let differences = refusals.filter(|refusal| refusal.reason() == Reason::RegistrationDiffers);
             all.entry(directory)
                 .or_default()
                 .registration_differs
-                .extend(differences.map(|it| format!("{key}: {it}")));
+                .extend(differences.map(|difference| format!("{key}: {difference}")));
         }
         for (path, data) in &desired.leaves {
             let Some(directory) = path.parent() else { continue };
@@ -203,10 +203,13 @@ async fn verify(
                 };
                 let ours = addresses_of(ours);
                 let theirs = addresses_of(theirs);
-                of.seen = addresses.iter().filter(|it| ours.contains(*it) || theirs.contains(*it)).count();
+                of.seen = addresses
+                    .iter()
+                    .filter(|address| ours.contains(*address) || theirs.contains(*address))
+                    .count();
                 of.missing = addresses
                     .iter()
-                    .filter(|it| !ours.contains(*it) && !theirs.contains(*it))
+                    .filter(|address| !ours.contains(*address) && !theirs.contains(*address))
                     .cloned()
                     .collect();
                 of.stale = ours.difference(&addresses).cloned().collect();

@@ -139,7 +139,7 @@ async fn start(stage: &Stage) -> anyhow::Result<(Child, Startup)> {
     let bridge = stage.bridge()?;
     bridge.until_ready(stage.port, READY).await?;
     let [wall, cpu, others_cpu] =
-        [began.elapsed(), bridge.cpu()?, stage.cpu()? - others].map(|it| it.as_secs_f64());
+        [began.elapsed(), bridge.cpu()?, stage.cpu()? - others].map(|duration| duration.as_secs_f64());
     Ok((bridge, Startup { wall, cpu, others_cpu }))
 }
 
@@ -308,7 +308,8 @@ async fn watch_slices(
             Ok(watcher::Event::Apply(slice)) => {
                 let at = Instant::now();
                 // The newest address is the last one.
-                let Some(address) = slice.endpoints.last().and_then(|it| it.addresses.first()) else {
+                let Some(address) = slice.endpoints.last().and_then(|endpoint| endpoint.addresses.first())
+                else {
                     continue;
                 };
                 if slice_seen.send((address.as_str().into(), at)).is_err() {

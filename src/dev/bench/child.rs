@@ -100,7 +100,7 @@ impl Child {
     pub(super) fn sockets(&self) -> std::io::Result<usize> {
         let targets = std::fs::read_dir(format!("/proc/{}/fd", self.pid))?
             .flatten()
-            .flat_map(|it| it.path().read_link());
+            .flat_map(|entry| entry.path().read_link());
         Ok(targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count())
     }
 

@@ -63,7 +63,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         let znodes = (args.applications * args.interfaces * (2 + args.pods)) as usize;
         bridge.until_ready(stage.port, READY).await?;
         bridge
-            .until(READY, async || descendants(&session, "/dubbo").await.is_ok_and(|it| it == znodes))
+            .until(READY, async || descendants(&session, "/dubbo").await.is_ok_and(|count| count == znodes))
             .await?;
         figures.insert(format!("{source}_s"), began.elapsed().as_secs_f64());
         figures.insert(format!("{source}_rss_mb"), bridge.peak_bytes()? as f64 / 1e6);
@@ -86,7 +86,7 @@ impl Args {
         let name = name(application as usize);
         let post = PostParams::default();
         let entries: Vec<_> =
-            self.interfaces(application).map(|it| format!("{it}:1.0.0?{PARAMETERS}")).collect();
+            self.interfaces(application).map(|interface| format!("{interface}:1.0.0?{PARAMETERS}")).collect();
         let listed = |here: &str| {
             if here == source { json!({"zoobridge.io/dubbo": entries.join("\n")}) } else { json!({}) }
         };

@@ -56,7 +56,10 @@ impl Herd {
 
     /// The lists and the bytes that all consumers have received so far.
     pub(super) fn received(&self) -> (u64, u64) {
-        let each = self.consumers.iter().map(|it| (it.lists.load(Relaxed), it.bytes.load(Relaxed)));
+        let each = self
+            .consumers
+            .iter()
+            .map(|consumer| (consumer.lists.load(Relaxed), consumer.bytes.load(Relaxed)));
         each.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1))
     }
 
@@ -68,7 +71,7 @@ impl Herd {
 
     async fn wait(&mut self, zxid: Zxid, limit: Duration) -> anyhow::Result<()> {
         let began = Instant::now();
-        while self.consumers.iter().any(|it| it.zxid.load(Relaxed) < zxid.0) {
+        while self.consumers.iter().any(|consumer| consumer.zxid.load(Relaxed) < zxid.0) {
             self.tasks.try_join_next().transpose()?.transpose().context("a consumer has failed")?;
             ensure!(began.elapsed() < limit, "a consumer has an outdated list after {limit:?}");
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -79,7 +79,7 @@ impl Population {
     /// How many znodes are below the roots when everything is published. A Dubbo Service has two directories.
     pub(super) fn znodes(&self) -> usize {
         let directories = |number| 1 + usize::from(is_dubbo(number, self.dubbo_percent));
-        self.addresses.iter().enumerate().map(|(number, it)| directories(number) + it.len()).sum()
+        self.addresses.iter().enumerate().map(|(number, service)| directories(number) + service.len()).sum()
     }
 
     /// Replaces the first endpoint of the next Service by a new one at the end. Works in the background.

@@ -93,7 +93,7 @@ impl Setting {
                 for (name, value) in figures.as_object().into_iter().flatten() {
                     let Some(value) = value.as_f64() else { continue };
                     let baseline =
-                        figures["baseline"][name].as_f64().map(|it| format!("  baseline{it:>10.2}"));
+                        figures["baseline"][name].as_f64().map(|value| format!("  baseline{value:>10.2}"));
                     writeln!(out, "{name:<32}{value:>12.2}{}", baseline.unwrap_or_default())?;
                 }
             }

@@ -111,7 +111,7 @@ impl Binding {
             cluster
                 .tree
                 .below(&path)
-                .map(|(it, znode)| (it[path.len() + 1..].to_owned(), znode.data.clone()))
+                .map(|(descendant, znode)| (descendant[path.len() + 1..].to_owned(), znode.data.clone()))
                 .collect(),
         )
     }
@@ -133,7 +133,7 @@ impl Binding {
             (from.is_none() && to.is_some()).then(|| create(&path, "")).into_iter().collect();
         for key in KEYS {
             let znode = format!("{path}/{key}");
-            match (from.and_then(|it| it.get(key)), to.and_then(|it| it.get(key))) {
+            match (from.and_then(|version| version.get(key)), to.and_then(|version| version.get(key))) {
                 (None, Some(value)) => ops.push(create(&znode, value)),
                 (Some(old), Some(value)) if old != value => ops.push(set(&znode, value)),
                 (Some(_), None) => ops.push(delete(&znode)),
@@ -158,7 +158,7 @@ impl Binding {
     /// A source that has lost all keys, and that the bridge will not create again. It may have got two new keys since.
     fn emptied(&self, cluster: &Cluster) -> Option<Side> {
         let is_empty =
-            |side: &Side| self.read(*side, cluster).map_or(self.sources != BOTH, |it| it.len() <= 2);
+            |side: &Side| self.read(*side, cluster).map_or(self.sources != BOTH, |values| values.len() <= 2);
         self.sources.iter().copied().find(is_empty)
     }
 
@@ -166,7 +166,7 @@ impl Binding {
     fn differences(&self, cluster: &Cluster) -> Vec<(&'static str, [Option<String>; 2])> {
         let sides =
             [Side::Kubernetes, Side::Zookeeper].map(|side| self.read(side, cluster).unwrap_or_default());
-        let values = KEYS.into_iter().map(|key| (key, sides.each_ref().map(|it| it.get(key).cloned())));
+        let values = KEYS.into_iter().map(|key| (key, sides.each_ref().map(|side| side.get(key).cloned())));
         values.filter(|(_, [one, other])| one != other).collect()
     }
 
@@ -234,7 +234,7 @@ impl Workload for Bindings {
 
     /// Fills a side that an accident has emptied, and resolves conflicts.
     fn tick(&mut self, cluster: &mut Cluster) {
-        for binding in self.0.iter_mut().filter(|it| !it.is_damaged && !it.contested.is_empty()) {
+        for binding in self.0.iter_mut().filter(|entry| !entry.is_damaged && !entry.contested.is_empty()) {
             if let Some(side) = binding.emptied(cluster) {
                 binding.replaced.extend(binding.deleted.drain(..));
                 let values: Values =
@@ -286,11 +286,12 @@ impl Workload for Bindings {
 
     fn committed(&mut self, commit: &Commit, cluster: &Cluster) -> Checked {
         for change in &commit.changes {
-            let Some((name, key)) = change.path.strip_prefix("/config/").and_then(|it| it.split_once('/'))
+            let Some((name, key)) =
+                change.path.strip_prefix("/config/").and_then(|rest| rest.split_once('/'))
             else {
                 continue;
             };
-            let binding = self.0.iter_mut().find(|it| it.name == name).unwrap();
+            let binding = self.0.iter_mut().find(|entry| entry.name == name).unwrap();
             let values = [&change.before, &change.after]
                 .map(|znode| znode.as_ref().map(|Znode { data, .. }| data.as_str()));
             binding.changed(commit.by, Side::Zookeeper, key, values, cluster)?;
@@ -299,17 +300,18 @@ impl Workload for Bindings {
     }
 
     fn written(&mut self, write: &Write, cluster: &Cluster) -> Checked {
-        let binding = self.0.iter_mut().find(|it| write.kind() == "ConfigMap" && it.name == write.name());
+        let binding =
+            self.0.iter_mut().find(|entry| write.kind() == "ConfigMap" && entry.name == write.name());
         let Some(binding) = binding else { return Ok(()) };
         KEYS.into_iter().try_for_each(|key| {
             let values = [&write.before, &write.after]
-                .map(|it| it.as_deref().and_then(|it: &Value| it["data"][key].as_str()));
+                .map(|value| value.as_deref().and_then(|object: &Value| object["data"][key].as_str()));
             binding.changed(write.by, Side::Kubernetes, key, values, cluster)
         })
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {
-        for binding in self.0.iter().filter(|it| cluster.is_overdue(it.edited, SYNC)) {
+        for binding in self.0.iter().filter(|entry| cluster.is_overdue(entry.edited, SYNC)) {
             for (key, values) in binding.differences(cluster) {
                 let was_deleted = binding.deleted.iter().any(|value| value.starts_with(&format!("{key}=")));
                 let is_held = was_deleted && is_held(binding.name, cluster);

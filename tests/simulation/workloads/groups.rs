@@ -150,10 +150,13 @@ impl Groups {
         if path.starts_with(NODES) {
             return is_removable(&self.members[path]);
         }
-        let later = || self.members.iter().filter(|(it, _)| it.starts_with(HOLDERS) && it.as_str() >= path);
+        let later = || {
+            self.members.iter().filter(|(member, _)| member.starts_with(HOLDERS) && member.as_str() >= path)
+        };
         // With a skewed clock, the bridge publishes a successor only after its first renewal.
-        let is_replaced =
-            later().skip(1).any(|(it, _)| cluster.skew_ms != 0 || cluster.tree.get(it).is_some());
+        let is_replaced = later()
+            .skip(1)
+            .any(|(candidate, _)| cluster.skew_ms != 0 || cluster.tree.get(candidate).is_some());
         is_replaced || later().any(|(_, holder)| is_removable(holder))
     }
 }
@@ -189,7 +192,7 @@ impl Workload for Groups {
             self.write(&self.holder.clone(), cluster);
         }
         for member in
-            self.members.values_mut().filter(|it| it.status == Status::Alive && cluster.is_healthy())
+            self.members.values_mut().filter(|member| member.status == Status::Alive && cluster.is_healthy())
         {
             member.removable = None;
         }
@@ -215,7 +218,7 @@ impl Workload for Groups {
     fn committed(&mut self, commit: &Commit, cluster: &Cluster) -> Checked {
         let Some(by) = commit.by else { return Ok(()) };
         let holders = cluster.tree.below(HOLDERS).count();
-        if holders > 1 && commit.changes.iter().any(|it| it.path.starts_with(HOLDERS)) {
+        if holders > 1 && commit.changes.iter().any(|change| change.path.starts_with(HOLDERS)) {
             return Err("the Lease's group has two holders".to_owned());
         }
         // A lagging watch hides heartbeats, and a restored etcd has old members.

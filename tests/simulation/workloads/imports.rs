@@ -67,8 +67,11 @@ fn service_of(slice: &Value) -> &str {
 }
 
 fn ready_addresses(slice: &Value) -> impl Iterator<Item = &str> {
-    let ready =
-        slice["endpoints"].as_array().into_iter().flatten().filter(|it| it["conditions"]["ready"] == true);
+    let ready = slice["endpoints"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|item| item["conditions"]["ready"] == true);
     ready.filter_map(|endpoint| endpoint["addresses"][0].as_str())
 }
 
@@ -173,7 +176,7 @@ impl Imports {
 
     /// The live instances of a Service, oldest first.
     fn live<'s>(&'s self, service: &'s str) -> impl Iterator<Item = (&'s String, &'s Instance)> {
-        self.instances.iter().filter(move |(_, it)| it.service == service && it.is_live)
+        self.instances.iter().filter(move |(_, instance)| instance.service == service && instance.is_live)
     }
 
     /// Whether a Service without instances may keep its last endpoints.
@@ -192,20 +195,22 @@ impl Imports {
             return Ok(());
         }
         let [before, after] = [&write.before, &write.after]
-            .map(|slice| slice.iter().flat_map(|it| ready_addresses(it)).collect::<BTreeSet<_>>());
+            .map(|slice| slice.iter().flat_map(|slice| ready_addresses(slice)).collect::<BTreeSet<_>>());
         if service == ELECTION && before.union(&after).count() > 1 {
             return Err(format!("the election's Service goes from {before:?} to {after:?} in one write"));
         }
-        let is_allowed = |it: &str| {
-            SERVICES.contains(&service) && self.instances.get(it).is_some_and(|it| it.service == service)
+        let is_allowed = |name: &str| {
+            SERVICES.contains(&service)
+                && self.instances.get(name).is_some_and(|instance| instance.service == service)
         };
-        if let Some(address) = after.iter().find(|it| !is_allowed(it)) {
+        if let Some(address) = after.iter().find(|address| !is_allowed(address)) {
             return Err(format!("{address} is imported into {service}, which is not allowed"));
         }
-        let Some(address) = before.difference(&after).find(|it| self.instances[**it].is_live) else {
+        let Some(address) = before.difference(&after).find(|instance| self.instances[**instance].is_live)
+        else {
             return Ok(());
         };
-        if !DATA_LOSSES.iter().any(|it| cluster.is_recovering_from(*it)) {
+        if !DATA_LOSSES.iter().any(|loss| cluster.is_recovering_from(*loss)) {
             return Err(format!("{address} is removed from {service}, and is registered"));
         }
         // Only a process that has seen the earlier data can detect a wipe.
@@ -236,10 +241,12 @@ impl Workload for Imports {
             return large.register(cluster);
         }
         let service = cluster.choose(&SERVICES).unwrap();
-        if !cluster.zookeeper.serves() || !self.live(service).all(|(_, it)| it.is_registered(cluster)) {
+        if !cluster.zookeeper.serves()
+            || !self.live(service).all(|(_, address)| address.is_registered(cluster))
+        {
             return;
         }
-        let paths: Vec<_> = self.live(service).map(|(_, it)| it.path.clone()).collect();
+        let paths: Vec<_> = self.live(service).map(|(_, address)| address.path.clone()).collect();
         if let Some(path) = paths.get(cluster.random.usize(..4)) {
             cluster.zookeeper.write(vec![delete(path)]);
             cluster.note(&format!("{path} unregisters"));
@@ -288,7 +295,8 @@ impl Workload for Imports {
 
     fn committed(&mut self, commit: &Commit, cluster: &Cluster) -> Checked {
         for change in commit.changes.iter().filter(|_| commit.by.is_none()) {
-            if let Some(instance) = self.instances.values_mut().find(|it| it.path == change.path) {
+            if let Some(instance) = self.instances.values_mut().find(|instance| instance.path == change.path)
+            {
                 instance.is_live &= change.after.is_some();
                 self.changed.insert(instance.service, cluster.now);
                 self.left.extend(change.after.is_none().then_some((instance.service, cluster.now)));
@@ -312,9 +320,12 @@ impl Workload for Imports {
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {
-        for service in SERVICES.into_iter().filter(|it| cluster.is_overdue(self.changed[it], PROMPT)) {
+        for service in
+            SERVICES.into_iter().filter(|service| cluster.is_overdue(self.changed[service], PROMPT))
+        {
             let limit = if service == ELECTION { 1 } else { usize::MAX };
-            let wanted: BTreeSet<_> = self.live(service).take(limit).map(|(it, _)| it.as_str()).collect();
+            let wanted: BTreeSet<_> =
+                self.live(service).take(limit).map(|(address, _)| address.as_str()).collect();
             let found: BTreeSet<_> = imported(cluster, |name| name == service).into_iter().collect();
             if found != wanted && !(wanted.is_empty() && self.is_held(service, cluster)) {
                 return Err(format!(

@@ -74,9 +74,10 @@ fn removed<'c>(commit: &'c Commit, directory: &str, cluster: &Cluster) -> Result
     let changes = commit
         .changes
         .iter()
-        .filter(|it| it.path.starts_with(directory) && cluster.tree.get(&it.path).is_none());
-    let published = changes.filter(|it| it.before.as_ref().is_some_and(|znode| znode.is_published(&it.path)));
-    let paths: Vec<_> = published.map(|it| &it.path).collect();
+        .filter(|change| change.path.starts_with(directory) && cluster.tree.get(&change.path).is_none());
+    let published =
+        changes.filter(|change| change.before.as_ref().is_some_and(|znode| znode.is_published(&change.path)));
+    let paths: Vec<_> = published.map(|directory| &directory.path).collect();
     match (paths.first(), cluster.replicas[by].api_unavailable) {
         (Some(path), Some(since)) if cluster.now - since > API_TIMEOUT => {
             Err(format!("{path} is removed while the API server is unavailable"))

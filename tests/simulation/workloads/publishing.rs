@@ -255,7 +255,7 @@ impl Workload for Publishing {
     }
 
     fn committed(&mut self, commit: &Commit, cluster: &Cluster) -> Checked {
-        for change in commit.changes.iter().filter(|it| commit.by.is_some() && it.after.is_some()) {
+        for change in commit.changes.iter().filter(|change| commit.by.is_some() && change.after.is_some()) {
             let path = &change.path;
             let is_instance = path.strip_prefix("/services/").is_some_and(|rest| rest.contains('/'))
                 || path.starts_with(PROVIDERS);

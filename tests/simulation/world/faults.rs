@@ -145,12 +145,14 @@ impl World {
                 process.paused = Duration::ZERO;
                 process.absent_until = cluster.now + duration;
             }
-            Fault::Stop => process.replica.iter().for_each(|it| it.ask_to_stop()),
+            Fault::Stop => process.replica.iter().for_each(|replica| replica.ask_to_stop()),
             Fault::Api(access) => cluster.kubernetes.set_access(replica, access),
-            Fault::ApiForAll(access) => all.for_each(|it| cluster.kubernetes.set_access(it, access)),
+            Fault::ApiForAll(access) => {
+                all.for_each(|replica| cluster.kubernetes.set_access(replica, access))
+            }
             Fault::WrongList => cluster.kubernetes.falsify_next_list(replica),
             Fault::ZookeeperDown => cluster.zookeeper.stop(),
-            Fault::Lose(loss) => cluster.zookeeper.losses = all.map(|it| (it, loss)).collect(),
+            Fault::Lose(loss) => cluster.zookeeper.losses = all.map(|replica| (replica, loss)).collect(),
             Fault::Hang => cluster.zookeeper.hang(replica, cluster.random.usize(..64)),
             Fault::Reset => cluster.zookeeper.reset(replica),
             Fault::ClockStep => cluster.skew_ms += cluster.random.i64(-10_000_000..10_000_000),
@@ -173,7 +175,9 @@ impl World {
             Fault::Partition(_) => cluster.zookeeper.set_link(replica, OPEN),
             Fault::Pause => self.processes[replica].is_paused = false,
             Fault::Api(_) => cluster.kubernetes.set_access(replica, Access::Open),
-            Fault::ApiForAll(_) => all.for_each(|it| cluster.kubernetes.set_access(it, Access::Open)),
+            Fault::ApiForAll(_) => {
+                all.for_each(|replica| cluster.kubernetes.set_access(replica, Access::Open))
+            }
             Fault::ZookeeperDown if !cluster.zookeeper.serves() => cluster.zookeeper.start(),
             Fault::Accident(accident) => {
                 self.workloads.iter_mut().for_each(|(workload, _)| workload.recover(accident, cluster));

@@ -237,8 +237,12 @@ impl BindingState {
         let is_running = |name: &str| self.shared.names().contains(name);
         inherit(&mut history, &sides, &session, self.shared.pool.own(), is_running, self.has_resumed).await?;
         self.has_resumed &= !history.inherited.is_empty();
-        let confirmed = self.shared.holds.confirmed().find(|it| it.hold.subject == self.spec.binding.name);
-        let confirmed = confirmed.map(|it| it.hold.fingerprint);
+        let confirmed = self
+            .shared
+            .holds
+            .confirmed()
+            .find(|confirmation| confirmation.hold.subject == self.spec.binding.name);
+        let confirmed = confirmed.map(|confirmation| confirmation.hold.fingerprint);
         let observed = Observed { confirmed: confirmed.as_deref(), ..sides.observed(&history, written) };
         let mut decision = blocking(|| reconcile(observed, &mut self.memory));
         let written_object =

@@ -43,7 +43,7 @@ impl Binder {
         pool: watch::Receiver<Option<Pool>>,
         stop: CancellationToken,
     ) -> Result<(), BindingPanicked> {
-        let name = self.bindings.first().map(|it| it.ensemble.clone()).unwrap_or_default();
+        let name = self.bindings.first().map(|binding| binding.ensemble.clone()).unwrap_or_default();
         self.run_in(name, None, pool, stop).await
     }
 
@@ -148,10 +148,9 @@ impl Reconciler<'_> for Controller {
                 self.tasks.no_later_than(Task::Resolve, now);
             }
             Event::HoldsChanged => {
-                self.shared
-                    .holds
-                    .confirmed()
-                    .for_each(|it| self.slots.confirmed(&it.hold.subject, it.token()));
+                self.shared.holds.confirmed().for_each(|confirmation| {
+                    self.slots.confirmed(&confirmation.hold.subject, confirmation.token())
+                });
             }
             Event::Attempted(name, state, outcome) => {
                 self.slots.attempted(name, state, outcome, &self.shared, now);
@@ -200,7 +199,10 @@ impl Controller {
         driver.watch("rules", changes(binder.rules.clone()).map(|_| Event::RulesChanged));
         driver.watch("holds", holds.changes().map(|()| Event::HoldsChanged));
         if place.is_some() {
-            driver.watch("requests", requests::watch(&binder.client).map(|it| Event::Request(Box::new(it))));
+            driver.watch(
+                "requests",
+                requests::watch(&binder.client).map(|observation| Event::Request(Box::new(observation))),
+            );
         }
         let mut tasks = Deadlines::default();
         tasks.set(Task::Resolve, Some(Duration::ZERO));

@@ -15,7 +15,9 @@ const MAX_CHARACTERS: usize = 1_000;
 /// failure.
 pub(super) fn summary(binding: &str, problems: &BTreeMap<Subject, String>, is_read: bool) -> Option<String> {
     let mut first = BTreeMap::new();
-    for (subject, text) in problems.iter().filter(|(it, _)| !(is_read && it.reason == Reason::Missing)) {
+    for (subject, text) in
+        problems.iter().filter(|(problem, _)| !(is_read && problem.reason == Reason::Missing))
+    {
         if STORED.contains(&subject.name()) {
             first.entry((subject.name(), subject.key.is_some(), subject.cause)).or_insert((text, 0)).1 += 1;
         }

@@ -90,10 +90,10 @@ pub(super) async fn read(client: &Client, binding: &Binding) -> Result<Option<Re
     let reading = async {
         Ok(if binding.is_secret() {
             let secret = secrets(client, binding).get_opt(name).await?;
-            secret.map(|it| object(it.metadata, None, it.data))
+            secret.map(|secret| object(secret.metadata, None, secret.data))
         } else {
             let config_map = config_maps(client, binding).get_opt(name).await?;
-            config_map.map(|it| object(it.metadata, it.data, it.binary_data))
+            config_map.map(|config_map| object(config_map.metadata, config_map.data, config_map.binary_data))
         })
     };
     in_time(reading).await?.map_err(|error| failure(&error, said(&error)))

@@ -74,7 +74,7 @@ pub(super) async fn prune(
             Err(error) => return Err(error.into()),
         };
         let new: BTreeSet<_> =
-            texts_of(&recorded.revision).chain([recorded.text]).filter(|it| !used.contains(it)).collect();
+            texts_of(&recorded.revision).chain([recorded.text]).filter(|text| !used.contains(text)).collect();
         bytes += new.iter().filter_map(|digest| sizes.get(digest)).sum::<usize>();
         if bytes > KEPT_BYTES && !required.contains(&number) {
             break;

@@ -48,7 +48,7 @@ impl BindingReporter {
     /// Sets the object that Events are about.
     pub(super) fn observed(&mut self, object: Option<&Object>) {
         self.is_changed |= self.object.as_ref().zip(object).is_some_and(|((uid, _), it)| *uid != it.uid);
-        self.object = object.map(|it| (it.uid.clone(), it.resource_version.clone()));
+        self.object = object.map(|object| (object.uid.clone(), object.resource_version.clone()));
     }
 
     /// The binding has changed, so it gets the Event `Synced` when it next has no problem.

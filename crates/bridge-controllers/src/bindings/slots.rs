@@ -186,7 +186,7 @@ impl Slots {
         slot.is_urgent |= is_urgent;
         slot.is_changed = true;
         if !self.queue.is_in_flight(&name.to_owned())
-            && !slot.state.as_ref().is_some_and(|it| it.is_suspended())
+            && !slot.state.as_ref().is_some_and(|state| state.is_suspended())
         {
             self.queue.deadlines().no_later_than(name.to_owned(), now + slot.batch_delay);
         }
@@ -265,7 +265,8 @@ impl Slots {
             self.push(name);
         }
         while let Some(name) = self.next() {
-            let Some((spec, slot)) = self.slots.get_mut(&name).and_then(|it| Some((it.spec()?, it))) else {
+            let Some((spec, slot)) = self.slots.get_mut(&name).and_then(|slot| Some((slot.spec()?, slot)))
+            else {
                 continue;
             };
             // The old state clears its problems when it is dropped.

@@ -105,7 +105,8 @@ pub(super) async fn others(session: &Session, own: &Own, path: &ZnodePath) -> Op
             continue;
         };
         let overlaps = |other: &PathClaim| {
-            ZnodePath::new(&other.path).is_ok_and(|it| it == *path || it.is_below(path) || path.is_below(&it))
+            ZnodePath::new(&other.path)
+                .is_ok_and(|written| written == *path || written.is_below(path) || path.is_below(&written))
         };
         let Writes { bindings } = serde_json::from_slice(&data).unwrap_or_default();
         let named = |PathClaim { name, .. }| {

@@ -166,7 +166,7 @@ impl World {
 
     /// Replaces the instances in a directory.
     fn set(&mut self, service: &str, instances: &[&str]) {
-        self.set_all([(service.to_owned(), instances.iter().map(|&it| it.to_owned()).collect())]);
+        self.set_all([(service.to_owned(), instances.iter().map(|&instance| instance.to_owned()).collect())]);
     }
 
     fn set_all(&mut self, directories: impl IntoIterator<Item = (String, BTreeSet<String>)>) {
@@ -201,7 +201,7 @@ impl World {
                 let mut answers = Vec::new();
                 let done = changes
                     .iter()
-                    .try_for_each(|change| self.execute(&key, change).map(|it| answers.push(it)));
+                    .try_for_each(|change| self.execute(&key, change).map(|answer| answers.push(answer)));
                 let answers = answers.into_iter().map(|answer| answer.decode(&owner())).collect();
                 self.planner.written(key, answers, done.err());
                 assert!(self.requests < before + 50_000, "it writes in a hot loop");
@@ -282,8 +282,11 @@ impl World {
         let slices =
             self.objects.iter().filter(|((kind, name), _)| *kind == SLICE && name.starts_with(beginning));
         let endpoints = slices.flat_map(|(_, slice)| {
-            let addresses =
-                slice["endpoints"].as_array().unwrap().iter().map(|it| it["addresses"][0].as_str().unwrap());
+            let addresses = slice["endpoints"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|item| item["addresses"][0].as_str().unwrap());
             addresses.map(|ip| format!("{ip}:{}", slice["ports"][0]["port"]))
         });
         endpoints.collect()
@@ -425,7 +428,10 @@ fn a_service_that_a_webhook_reverts_is_written_with_backoff() {
     world.wait(600);
     assert!(world.requests < 25, "{} requests", world.requests);
     assert_eq!(world.events("Reverted").len(), 1);
-    assert_eq!(world.problems.values().map(|it| it.kind).collect::<Vec<_>>(), [ProblemKind::Reverted]);
+    assert_eq!(
+        world.problems.values().map(|problem| problem.kind).collect::<Vec<_>>(),
+        [ProblemKind::Reverted]
+    );
     world.set("carts", &["10.0.0.2:80"]);
     assert_eq!(world.endpoints("carts"), ["10.0.0.2:80"]);
     world.admission = |_, _| Ok(());

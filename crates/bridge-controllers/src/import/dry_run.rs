@@ -269,13 +269,13 @@ impl ImportDryRun {
                 serde_json::from_value(released).ok().map(Answer::Service)
             }
             Change::Service { was, .. } => {
-                self.written(key, change, was.as_ref()).map(|it| Answer::Service(Box::new(it)))
+                self.written(key, change, was.as_ref()).map(|written| Answer::Service(Box::new(written)))
             }
             Change::Slice { was, .. } => {
-                self.written(key, change, was.as_ref()).map(|it| Answer::Slice(Box::new(it)))
+                self.written(key, change, was.as_ref()).map(|written| Answer::Slice(Box::new(written)))
             }
             Change::Endpoints { was, .. } => {
-                self.written(key, change, was.as_ref()).map(|it| Answer::Endpoints(Box::new(it)))
+                self.written(key, change, was.as_ref()).map(|written| Answer::Endpoints(Box::new(written)))
             }
             Change::DeleteService { was } => {
                 self.planner.observed(

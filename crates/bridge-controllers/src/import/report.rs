@@ -57,7 +57,8 @@ pub(super) fn report(
             subject: import,
             expires_ms: Some(ms_after(now_ms(), until.saturating_sub(now))),
         };
-        let service = planner.state(&example).service.filter(|it| !matches!(it, ServiceThere::Foreign(_)));
+        let service =
+            planner.state(&example).service.filter(|service| !matches!(service, ServiceThere::Foreign(_)));
         holds.set(&hold, [service_reference(&example, service.as_ref())]);
     }
 }

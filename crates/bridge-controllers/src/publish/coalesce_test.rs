@@ -123,7 +123,7 @@ impl World {
             let outcome = write(&self.tree, change, None).now_or_never().unwrap();
             self.planner.written(&owner, outcome, self.now, |_| true);
             let is_large =
-                |it: &Write| matches!(it, Write::Leaf(_, path) if path.as_str().starts_with(LARGE));
+                |write: &Write| matches!(write, Write::Leaf(_, path) if path.as_str().starts_with(LARGE));
             self.herds += usize::from(self.tree.take_writes().iter().any(is_large));
         }
     }
@@ -157,7 +157,7 @@ fn roll(window: Duration) -> usize {
         assert_eq!(world.listed(SMALL), addresses(ready(step)));
         // The list is one that was correct within the last window.
         let listed = world.listed(LARGE);
-        assert!((step.saturating_sub(10)..=step).any(|it| listed == addresses(ready(it))), "step {step}");
+        assert!((step.saturating_sub(10)..=step).any(|step| listed == addresses(ready(step))), "step {step}");
         world.pass(STEP);
     }
     world.pass(window);

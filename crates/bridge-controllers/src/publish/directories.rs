@@ -92,16 +92,16 @@ impl Directories {
     /// The state of a directory, as input to a Service's plan. `has_ours` says whether we have a leaf there now.
     pub(super) fn beside(&self, key: &ServiceKey, directory: &ZnodePath, has_ours: bool) -> Beside<'_> {
         let known = self.directories.get(directory);
-        let filled = match known.and_then(|it| it.format) {
-            Some(format) if known.is_some_and(|it| it.is_wanted_by_another_than(key, format)) => {
+        let filled = match known.and_then(|known| known.format) {
+            Some(format) if known.is_some_and(|known| known.is_wanted_by_another_than(key, format)) => {
                 FilledAs::Only(format)
             }
             None if has_ours && !self.all_planned => FilledAs::NotKnown,
             Some(_) | None => FilledAs::Any,
         };
         Beside {
-            is_held: has_ours || known.is_some_and(|it| it.is_held),
-            others: known.filter(|it| it.is_known).map(|it| &it.others),
+            is_held: has_ours || known.is_some_and(|known| known.is_held),
+            others: known.filter(|known| known.is_known).map(|known| &known.others),
             filled,
         }
     }
@@ -253,7 +253,9 @@ impl Directories {
         };
         self.settle(&path, instance);
         let Some(parent) = path.parent() else { return };
-        if let Some(unseen) = self.directories.get_mut(&parent).and_then(|it| it.unseen.as_mut()) {
+        if let Some(unseen) =
+            self.directories.get_mut(&parent).and_then(|directory| directory.unseen.as_mut())
+        {
             unseen.remove(&path);
             self.mark_known(&parent);
         }

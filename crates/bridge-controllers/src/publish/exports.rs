@@ -69,8 +69,9 @@ impl Exports {
                 Vec::new()
             }
             RegistrationEvent::Found(found) => {
-                let addresses =
-                    found.into_iter().flat_map(|(path, it)| self.tracker.registrations.set(&path, it));
+                let addresses = found
+                    .into_iter()
+                    .flat_map(|(path, registration)| self.tracker.registrations.set(&path, registration));
                 let addresses: BTreeSet<_> = addresses.collect();
                 let services = addresses.into_iter().flat_map(|ip| self.tracker.changed(ip)).collect();
                 if self.tracker.registrations.is_complete() { services } else { Vec::new() }

@@ -184,7 +184,10 @@ impl Gates {
                 elsewhere.entry(*id).or_default().extend(publishing.iter().copied().cloned());
             }
         }
-        let done = here.iter().filter(|(_, it)| **it == Registration::Registered).map(|(pod, _)| *pod);
+        let done = here
+            .iter()
+            .filter(|(_, registration)| **registration == Registration::Registered)
+            .map(|(pod, _)| *pod);
         let mut registered = self.registered.0.lock().unwrap_or_else(PoisonError::into_inner);
         registered.insert(self.ensemble.clone(), done.collect());
         let is_at = |ensemble, pod| registered.get(ensemble).is_some_and(|pods| pods.contains(&pod));

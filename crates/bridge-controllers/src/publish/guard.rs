@@ -152,7 +152,7 @@ impl Guard {
     }
 
     fn inherited(&self, kind: HoldKind, subject: &str) -> Option<&ActiveHold> {
-        self.inherited.iter().find(|it| it.hold.kind == kind && it.hold.subject == subject)
+        self.inherited.iter().find(|record| record.hold.kind == kind && record.hold.subject == subject)
     }
 
     /// Converts a stored time to the planner's clock. Regardless of clock skew between leaders, it is not later than a

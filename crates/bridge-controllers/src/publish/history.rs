@@ -37,8 +37,10 @@ impl Notes {
             long if long.len() > NAME_BYTES => {
                 let data = changes.creates.get(path).or_else(|| changes.sets.get(path));
                 let registered = roots.registered(path, data.map(|data| &**data).unwrap_or_default());
-                registered
-                    .map_or_else(|| zoobridge_core::format::shortened(long), |it| it.host.with_port(it.port))
+                registered.map_or_else(
+                    || zoobridge_core::format::shortened(long),
+                    |registration| registration.host.with_port(registration.port),
+                )
             }
             short => short.to_owned(),
         };

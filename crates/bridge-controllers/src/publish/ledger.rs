@@ -210,7 +210,7 @@ impl Ledger {
     /// The source of a group's member at this path.
     fn source_of(&self, path: &CompactPath) -> Option<&Owner> {
         let directory = path.directory();
-        self.groups.get(directory.strip_suffix('/').filter(|it| !it.is_empty()).unwrap_or(directory))
+        self.groups.get(directory.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or(directory))
     }
 
     /// The owners that wait for a plan.

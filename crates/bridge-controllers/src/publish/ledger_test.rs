@@ -481,7 +481,8 @@ fn an_endpoint_keeps_its_old_leaf_while_the_new_one_is_dirty() {
 fn providers_of_a_service_share_their_url_in_every_state() {
     let wanted: Vec<_> = (1..=100).map(|last| (last, 1)).collect();
     let stored = |ledger: &Ledger| {
-        let of_owners = ledger.owners.values().flat_map(|it| [&it.leaves, &it.waits, &it.missing]).flatten();
+        let of_owners =
+            ledger.owners.values().flat_map(|owner| [&owner.leaves, &owner.waits, &owner.missing]).flatten();
         let lost = ledger.lost.values().flat_map(BTreeMap::keys);
         let all = ledger.leaves.keys().chain(ledger.waiting.keys()).chain(&ledger.dirty_paths);
         stored_bytes(all.chain(of_owners).chain(lost))
@@ -823,7 +824,7 @@ impl World {
             is_lost |= !acknowledged;
             note(path, result, carried_out, acknowledged, &mut settled);
         }
-        let is_complete = carried_out && !settled.values().any(|it| *it == Settled::Moved);
+        let is_complete = carried_out && !settled.values().any(|outcome| *outcome == Settled::Moved);
         let gone = changes.gone.iter().chain(changes.replaced.iter().filter(|_| is_complete));
         let mut events = Vec::new();
         for path in gone.filter(|_| !is_lost) {
@@ -852,7 +853,7 @@ impl World {
         let going: BTreeSet<_> = self
             .writes
             .iter()
-            .flat_map(|(_, it)| it.changes.gone.iter().chain(&it.changes.replaced))
+            .flat_map(|(_, write)| write.changes.gone.iter().chain(&write.changes.replaced))
             .collect();
         let leaves = |last: u8| [variant(last), variant(last + 4)];
         let holds = |who: u8, path: &ZnodePath| {

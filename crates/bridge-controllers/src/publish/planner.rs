@@ -404,7 +404,7 @@ impl Planner {
         let found = service.map(|service| (service, self.resolve(store, service, &slices, now)));
         let resolution = found.as_ref().map(|(_, resolution)| resolution);
         let is_recreated =
-            service.is_some_and(|it| self.ledger.replace_uid(Owner::Service(key.clone()), &it.uid));
+            service.is_some_and(|service| self.ledger.replace_uid(Owner::Service(key.clone()), &service.uid));
         if self.guard.planned(key, resolution) || is_recreated {
             self.requested(key, resolution);
         }
@@ -456,8 +456,9 @@ impl Planner {
     /// Records the new request of a Service, which may no longer exist.
     fn requested(&mut self, key: &ServiceKey, resolution: Option<&Resolution>) {
         let wanted = resolution.into_iter().flat_map(Resolution::wanted);
-        let directories =
-            wanted.filter_map(|it| it.target.directory(self.roots.0.get(&it.viewed.format)?).ok());
+        let directories = wanted.filter_map(|publication| {
+            publication.target.directory(self.roots.0.get(&publication.viewed.format)?).ok()
+        });
         let directories: BTreeSet<_> = directories.map(|directory| directory.to_string()).collect();
         if directories.is_empty() || (self.is_upgraded && !self.ledger.all_planned()) {
             self.unannounced.remove(key);

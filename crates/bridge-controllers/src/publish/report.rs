@@ -108,8 +108,9 @@ impl Reporter {
 
     /// Stores ZooKeeper's error if it rejects znodes of this owner.
     fn rejected_znodes(&self, owner: &Owner, refusals: &BTreeSet<Refusal>) {
-        let refused =
-            refusals.iter().find(|it| matches!(it, Refusal::Rejected { .. } | Refusal::OverBudget { .. }));
+        let refused = refusals
+            .iter()
+            .find(|refusal| matches!(refusal, Refusal::Rejected { .. } | Refusal::OverBudget { .. }));
         self.pool.failures().set(FailedWrite::Znode, &owner.to_string(), refused.map(Refusal::to_string));
     }
 
@@ -127,7 +128,10 @@ impl Reporter {
             holds.retain(|subject| current.clone().any(|(hold, _)| hold.subject == subject));
             for (hold, keys) in current {
                 let services = keys.iter().filter_map(|key| store.service(key));
-                holds.set(hold, services.map(|it| reference(&it.key, &it.uid, &it.resource_version)));
+                holds.set(
+                    hold,
+                    services.map(|service| reference(&service.key, &service.uid, &service.resource_version)),
+                );
             }
         }
     }

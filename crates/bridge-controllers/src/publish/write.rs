@@ -255,8 +255,10 @@ impl<S: Sessions> Writer<S> {
                     }
                 }
                 Err(WriteError::Culprit { index, code }) => {
-                    let paths =
-                        ops.iter().enumerate().flat_map(|(op, it)| it.op.paths().map(move |path| (op, path)));
+                    let paths = ops
+                        .iter()
+                        .enumerate()
+                        .flat_map(|(op, planned)| planned.op.paths().map(move |path| (op, path)));
                     let Some((index, path)) = paths.map(|(op, path)| (op, path.clone())).nth(index) else {
                         return Err(Stop(End::Again));
                     };
@@ -355,7 +357,9 @@ impl<S: Sessions> Writer<S> {
             ErrorCode::NoNode if op.creates() == Some(&path) && op.needs() != Some(&path) => {
                 // Another client has deleted the directory. Create it again, but only once.
                 let directory = path.parent().map(SharedZnode::directory);
-                if let Some(directory) = directory.filter(|it| !self.outcome.shared_znodes.contains(it)) {
+                if let Some(directory) =
+                    directory.filter(|directory| !self.outcome.shared_znodes.contains(directory))
+                {
                     self.ensure(directory).await?;
                     if !self.is_blocked(&path) {
                         return Ok(Some(Placed { op, version }));

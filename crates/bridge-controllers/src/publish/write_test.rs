@@ -419,8 +419,9 @@ fn multis_are_bounded_in_bytes_and_ops_and_lose_nothing() {
 /// Shows a record as `Create Ready c`, for each group of writes.
 fn describe_note(note: &Note) -> String {
     let record: crate::report::HistoryEntry = serde_json::from_slice(&note.data).unwrap();
-    let one =
-        |it: &crate::report::HistoryWrite| format!("{:?} {:?} {}", it.op, it.cause, it.znodes.join("+"));
+    let one = |history_write: &crate::report::HistoryWrite| {
+        format!("{:?} {:?} {}", history_write.op, history_write.cause, history_write.znodes.join("+"))
+    };
     record.writes.iter().map(one).collect::<Vec<_>>().join("; ")
 }
 

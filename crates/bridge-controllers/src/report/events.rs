@@ -170,7 +170,9 @@ impl Events {
             message.push('…');
         }
         let references = std::iter::once(subject).chain(related);
-        let identity = references.flat_map(|it| [&it.kind, &it.name, &it.uid, &it.field_path]).flatten();
+        let identity = references
+            .flat_map(|reference| [&reference.kind, &reference.name, &reference.uid, &reference.field_path])
+            .flatten();
         let hash = fingerprint(identity.map(String::as_str).chain([*reason, &message]));
         let object = format!("{:.200}", subject.name.as_deref().unwrap_or(CONTROLLER));
         let name = format!("{}.{hash}", object.trim_end_matches(['.', '-']));

@@ -65,7 +65,8 @@ impl<K: Ord> Problems<K> {
             Subject { all, failed, _task: AbortOnDropHandle::new(tokio::spawn(task)) }
         });
         let before = subject.all.send_replace(all);
-        let uids: BTreeMap<_, _> = before.iter().map(|it| (&it.subject.name, &it.subject.uid)).collect();
+        let uids: BTreeMap<_, _> =
+            before.iter().map(|previous| (&previous.subject.name, &previous.subject.uid)).collect();
         let is_recreated = |Problem { subject, .. }: &Problem| {
             subject.uid.is_some() && uids.get(&subject.name).is_some_and(|uid| **uid != subject.uid)
         };

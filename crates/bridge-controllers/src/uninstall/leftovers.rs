@@ -91,7 +91,9 @@ impl Leftovers {
     ) -> Result<Leftovers, RequestError> {
         let mut tree = Tree::read(session, [own.root.clone()]).await?;
         let recorded = tree.recorded(&own.created);
-        let about = recorded.iter().flat_map(|it| [Some(it.record.path.clone()), it.record.leaves.clone()]);
+        let about = recorded
+            .iter()
+            .flat_map(|recorded| [Some(recorded.record.path.clone()), recorded.record.leaves.clone()]);
         let there = Tree::read(session, about.flatten().collect::<BTreeSet<_>>()).await?;
         tree.znodes.extend(there.znodes);
         tree.unreadable.extend(there.unreadable);
@@ -125,7 +127,7 @@ impl Leftovers {
         // Leaves come first, since other znodes stay as long as a leaf needs them, and children come before their
         // parents.
         let (leaves, rest): (Vec<_>, Vec<_>) =
-            about.iter().rev().partition(|(_, records)| records.iter().any(|it| it.record.is_leaf));
+            about.iter().rev().partition(|(_, records)| records.iter().any(|record| record.record.is_leaf));
         for (&path, records) in leaves.into_iter().chain(rest) {
             match tree.judge(path, records, &going) {
                 Ok(Some(what)) => {
@@ -215,10 +217,10 @@ impl TreeAfterClose<'_> {
     ) -> Result<Option<What>, Kept> {
         let Some(znode) = self.tree.znodes.get(path) else { return Ok(None) };
         let (items, itself): (Vec<&Recorded>, Vec<&Recorded>) =
-            records.iter().copied().partition(|it| it.record.item.is_some());
-        let itself = itself.iter().find(|it| it.czxid == znode.stat.czxid);
+            records.iter().copied().partition(|record| record.record.item.is_some());
+        let itself = itself.iter().find(|stat| stat.czxid == znode.stat.czxid);
         let version = znode.stat.version;
-        let records = records.iter().map(|it| it.place.clone()).collect();
+        let records = records.iter().map(|record| record.place.clone()).collect();
         let whole = What { path: path.clone(), version, items: None, records };
         if items.is_empty() {
             let made = itself.ok_or(Kept::NotOurs)?;
@@ -232,7 +234,7 @@ impl TreeAfterClose<'_> {
         }
         let list = znode.data.as_ref().ok_or(Kept::Unreadable)?;
         let mut used = None;
-        let unused = items.into_iter().filter(|it| match self.unused(it.record.leaves.as_ref(), going) {
+        let unused = items.into_iter().filter(|item| match self.unused(item.record.leaves.as_ref(), going) {
             Ok(()) => true,
             Err(why) => {
                 used = Some(why);
@@ -240,7 +242,8 @@ impl TreeAfterClose<'_> {
             }
         });
         let unused: Vec<_> = unused.collect();
-        let names: BTreeSet<_> = unused.iter().filter_map(|it| it.record.item.as_deref()).collect();
+        let names: BTreeSet<_> =
+            unused.iter().filter_map(|recorded| recorded.record.item.as_deref()).collect();
         let rest = Bytes::from(without(list, &names));
         if rest.is_empty() && itself.is_some() && self.unused(Some(path), going).is_ok() {
             return Ok(Some(whole));
@@ -248,7 +251,7 @@ impl TreeAfterClose<'_> {
         if rest == list {
             return used.map_or(Ok(None), Err);
         }
-        let records = unused.iter().map(|it| it.place.clone()).collect();
+        let records = unused.iter().map(|recorded| recorded.place.clone()).collect();
         let names = names.into_iter().map(str::to_owned).collect();
         Ok(Some(What { items: Some((names, rest)), records, ..whole }))
     }

@@ -25,10 +25,11 @@ pub(super) fn describe(providers: &[&Provider<'_>], preferred: Option<Source>) -
     let has_only_dubbo = exports().all(|export| matches!(export.format, Format::Dubbo | Format::Dubbo3));
     let by_registration = preferred.map_or(has_only_dubbo, |source| source == Source::Registration);
     // A pod that starts or stops may have registered only a part.
-    let has_ready = providers.iter().any(|it| it.pod.is_ready);
-    let providers: Vec<_> = providers.iter().copied().filter(|it| it.pod.is_ready || !has_ready).collect();
+    let has_ready = providers.iter().any(|provider| provider.pod.is_ready);
+    let providers: Vec<_> =
+        providers.iter().copied().filter(|provider| provider.pod.is_ready || !has_ready).collect();
     let mut valid = BTreeSet::new();
-    for export in providers.iter().flat_map(|it| &it.exports).collect::<BTreeSet<_>>() {
+    for export in providers.iter().flat_map(|provider| &provider.exports).collect::<BTreeSet<_>>() {
         match claims(export, Source::Registration) {
             Ok(Grants { names, parameters }) => {
                 let grants = adopted.grants.entry(export.format).or_default();
@@ -41,7 +42,11 @@ pub(super) fn describe(providers: &[&Provider<'_>], preferred: Option<Source>) -
             }
         }
     }
-    let first = providers.iter().take(1).flat_map(|it| &it.exports).filter(|it| valid.contains(it));
+    let first = providers
+        .iter()
+        .take(1)
+        .flat_map(|provider| &provider.exports)
+        .filter(|provider| valid.contains(provider));
     let listed = why_pods_differ(&providers).map_or_else(|| listed(&Vec::from_iter(first)), Err);
     match listed {
         Ok(annotations) if !by_registration => adopted.annotations = annotations,
@@ -55,14 +60,14 @@ pub(super) fn describe(providers: &[&Provider<'_>], preferred: Option<Source>) -
             adopted.needs_staging = true;
             adopted.annotations.insert(ANNOTATION.to_owned(), Source::Registration.name().to_owned());
             if adopted.grants.contains_key(&Format::Dubbo3) {
-                adopted.annotations.extend(adopted.grants.keys().map(|it| (it.to_string(), String::new())));
+                adopted.annotations.extend(adopted.grants.keys().map(|key| (key.to_string(), String::new())));
             }
         }
     }
     if adopted.has_host_ports {
         adopted.annotations.insert(ADDRESS_ANNOTATION.to_owned(), "node".to_owned());
     }
-    let hosts = || providers.iter().flat_map(|it| &it.hosts);
+    let hosts = || providers.iter().flat_map(|provider| &provider.hosts);
     if hosts().any(Host::is_ipv6) {
         adopted.annotations.insert("families".to_owned(), "prefer-ipv6".to_owned());
         if adopted.grants.contains_key(&Format::Dubbo) {
@@ -102,7 +107,9 @@ fn why_pods_differ(providers: &[&Provider<'_>]) -> Option<String> {
                 // With `token=true`, Dubbo generates a UUID at each start.
                 let is_random = name == "token" && value.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
                 let mut words = value.split(|c: char| !c.is_alphanumeric() && !"-.".contains(c));
-                if is_random || name != "application" && words.any(|word| own.iter().any(|it| it == word)) {
+                if is_random
+                    || name != "application" && words.any(|word| own.iter().any(|own_word| own_word == word))
+                {
                     return Some(format!(
                         "{} of {} is specific to a pod",
                         shortened(&name),
@@ -145,9 +152,9 @@ fn listed(exports: &[&Export]) -> Result<Annotations, String> {
 /// Like [`annotations_of`], and also for the interfaces of Dubbo 3 applications.
 fn sets(exports: &[&Export]) -> Vec<(Format, Annotations)> {
     let (dubbo3, others): (Vec<&Export>, Vec<&Export>) =
-        exports.iter().partition(|it| it.format == Format::Dubbo3);
+        exports.iter().partition(|export| export.format == Format::Dubbo3);
     let dubbo3: Vec<_> =
-        dubbo3.into_iter().map(|it| Export { format: Format::Dubbo, ..it.clone() }).collect();
+        dubbo3.into_iter().map(|export| Export { format: Format::Dubbo, ..export.clone() }).collect();
     let mut sets = annotations_of(others, Some);
     for (_, set) in annotations_of(&dubbo3, Some) {
         let set = set.into_iter().map(|(name, value)| (name.replacen("dubbo", "dubbo3", 1), value));

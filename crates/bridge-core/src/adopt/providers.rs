@@ -37,8 +37,8 @@ impl Provider<'_> {
 
     /// The name that equal providers share.
     pub(super) fn application(&self) -> Option<&str> {
-        let dubbo = self.exports.iter().find_map(|it| it.setting("application"));
-        dubbo.or_else(|| self.exports.first().map(|it| &*it.name))
+        let dubbo = self.exports.iter().find_map(|export| export.setting("application"));
+        dubbo.or_else(|| self.exports.first().map(|export| &*export.name))
     }
 }
 
@@ -67,8 +67,8 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec
             }
             _ => continue,
         };
-        let format = exports.first().map_or(Format::Dubbo3, |it| it.format);
-        let port = root.instance(&service, path.name(), data).map_or(0, |it| it.port);
+        let format = exports.first().map_or(Format::Dubbo3, |export| export.format);
+        let port = root.instance(&service, path.name(), data).map_or(0, |instance| instance.port);
         let is_below = |root: &ZnodePath| path.is_below(root);
         users.entry(service.clone()).or_default();
         let application =
@@ -104,7 +104,7 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec
                 }
                 provider.hosts.insert(host.clone());
                 let (disabled, enabled): (Vec<_>, Vec<_>) =
-                    exports.into_iter().partition(|it| it.is_disabled);
+                    exports.into_iter().partition(|export| export.is_disabled);
                 provider.exports.extend(enabled);
                 if disabled.is_empty() {
                     continue;
@@ -120,9 +120,9 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec
     }
     for provider in providers.values_mut() {
         let Some(application) = provider.local_application.take() else { continue };
-        let interfaces = provider.exports.iter().filter(|it| it.format == Format::Dubbo);
+        let interfaces = provider.exports.iter().filter(|export| export.format == Format::Dubbo);
         let mut interfaces: Vec<_> =
-            interfaces.map(|it| Export { format: Format::Dubbo3, ..it.clone() }).collect();
+            interfaces.map(|interface| Export { format: Format::Dubbo3, ..interface.clone() }).collect();
         if interfaces.is_empty() {
             interfaces = application.exports(mapping.get(&*application.name).map_or(&[], Vec::as_slice));
             provider.lacks_parameters = !interfaces.is_empty();

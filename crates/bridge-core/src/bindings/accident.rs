@@ -66,11 +66,12 @@ impl Accident {
 pub(super) fn of_object(terms: &Terms, last: Option<Last<'_>>, object: Option<&Object>) -> Option<Accident> {
     let name = &terms.binding.name;
     let is_marked = terms.binding.direction != Direction::ToZookeeper;
-    let mark = object.and_then(|it| it.mark.as_deref());
+    let mark = object.and_then(|object| object.mark.as_deref());
     let Some(Last { number, revision, written, checkpoint, .. }) = last else {
         return mark.and_then(|mark| parse(mark, name)).filter(|_| is_marked).map(|_| Accident::HistoryLost);
     };
-    let Some(object) = object.filter(|it| checkpoint.uid.as_ref().is_none_or(|uid| *uid == it.uid)) else {
+    let Some(object) = object.filter(|object| checkpoint.uid.as_ref().is_none_or(|uid| *uid == object.uid))
+    else {
         return Some(Accident::ObjectRecreated);
     };
     let recorded = checkpoint.version.as_ref().and_then(|version| version.parse::<u64>().ok());

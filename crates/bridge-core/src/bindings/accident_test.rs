@@ -89,7 +89,7 @@ impl World {
 
     pub(super) fn values(&self, side: Side) -> Values {
         match side {
-            Side::Kubernetes => self.object.as_ref().map(|it| it.values.clone()),
+            Side::Kubernetes => self.object.as_ref().map(|object| object.values.clone()),
             Side::Zookeeper => self.zookeeper.path.as_ref().map(|(_, values)| values.clone()),
         }
         .unwrap_or_default()
@@ -237,14 +237,14 @@ fn reasons(decision: &Decision) -> Vec<&'static str> {
 fn strike(world: &mut World, rng: &mut Rng, backup: &(Option<Object>, Zookeeper)) -> Option<Side> {
     let (old_object, old_zookeeper) = backup.clone();
     let old_values = old_object.clone().unwrap_or_default().values;
-    let mark = world.object.as_ref().and_then(|it| it.mark.clone());
+    let mark = world.object.as_ref().and_then(|object| object.mark.clone());
     match rng.u8(0..9) {
         0 => world.object = None,
         1 => world.create_object(old_values),
         2 => world.object = old_object,
         3 => {
             // `kubectl replace` with a manifest, or with an old export.
-            let old_mark = old_object.and_then(|it| it.mark).filter(|_| rng.bool());
+            let old_mark = old_object.and_then(|object| object.mark).filter(|_| rng.bool());
             let object = world.object.as_mut()?;
             object.values = old_values;
             object.mark = old_mark.clone();

@@ -28,7 +28,8 @@ pub struct PathClaim {
 impl PathClaim {
     /// `None` if the binding writes no znode.
     pub(super) fn of(spec: &Spec) -> Option<PathClaim> {
-        let texts = |patterns: &Vec<Pattern>| patterns.iter().map(|it| it.text().to_owned()).collect();
+        let texts =
+            |patterns: &Vec<Pattern>| patterns.iter().map(|pattern| pattern.text().to_owned()).collect();
         (spec.refusal.is_none() && spec.binding.direction != Direction::ToKubernetes).then(|| PathClaim {
             name: spec.binding.name.clone(),
             path: spec.binding.path.to_string(),
@@ -39,7 +40,7 @@ impl PathClaim {
 
     /// A labelled binding that would write these znodes.
     pub(super) fn spec(&self) -> Option<Spec> {
-        let patterns = |texts: &Vec<String>| texts.iter().flat_map(|it| it.clone().try_into()).collect();
+        let patterns = |texts: &Vec<String>| texts.iter().flat_map(|text| text.clone().try_into()).collect();
         let mut spec = Spec::labelled(&self.name)?;
         spec.binding.path = ZnodePath::new(&self.path).ok()?;
         spec.keys.asked = self.keys.as_ref().map(patterns);

@@ -28,7 +28,11 @@ impl Contention {
     /// Counts the changes that a revision has replaced.
     pub(super) fn record(&mut self, revision: &Revision, now_ms: i64) {
         for change in revision.losses() {
-            let before = self.0.get(&change.key).filter(|it| it.value == change.now).map_or(0, |it| it.count);
+            let before = self
+                .0
+                .get(&change.key)
+                .filter(|entry| entry.value == change.now)
+                .map_or(0, |entry| entry.count);
             let attempts =
                 Attempts { value: change.now, count: before + 1, at_ms: now_ms, is_yielded: false };
             self.0.insert(change.key.clone(), attempts);
@@ -37,16 +41,16 @@ impl Contention {
 
     /// Forgets old attempts.
     pub(super) fn expire(&mut self, now_ms: i64) {
-        self.0.retain(|_, it| it.is_yielded || now_ms.abs_diff(it.at_ms) <= WINDOW_MS);
+        self.0.retain(|_, entry| entry.is_yielded || now_ms.abs_diff(entry.at_ms) <= WINDOW_MS);
     }
 
     /// Whether the bridge must not write this value over a change again.
     pub(super) fn is_contested(&self, key: &str, value: Option<Digest>) -> bool {
-        self.0.get(key).is_some_and(|it| it.value == value && it.count >= ATTEMPTS)
+        self.0.get(key).is_some_and(|entry| entry.value == value && entry.count >= ATTEMPTS)
     }
 
     /// Records which keys the last plan has left to the other writer.
     pub(super) fn yielded(&mut self, is_yielded: impl Fn(&str) -> bool) {
-        self.0.iter_mut().for_each(|(key, it)| it.is_yielded = is_yielded(key));
+        self.0.iter_mut().for_each(|(key, entry)| entry.is_yielded = is_yielded(key));
     }
 }

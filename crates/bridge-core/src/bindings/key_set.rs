@@ -48,8 +48,9 @@ impl KeySet {
     /// Without the patterns that are only asked for, or only granted.
     fn effective(&self) -> KeySet {
         let (Some(asked), Some(granted)) = (&self.asked, &self.granted) else { return self.clone() };
-        let keep =
-            |all: &[Pattern], other| all.iter().filter(|it| intersects_any(it, other)).cloned().collect();
+        let keep = |all: &[Pattern], other| {
+            all.iter().filter(|pattern| intersects_any(pattern, other)).cloned().collect()
+        };
         KeySet { asked: Some(keep(asked, granted)), granted: Some(keep(granted, asked)) }
     }
 }
@@ -198,7 +199,7 @@ mod tests {
         fn no_common_name_is_missed(one in r"(\*?([ab?]|\[!?[ab]\])){0,3}\*?", other in r"(\*?[ab?]){0,3}\*?") {
             let patterns = [&one, &other].map(|text| glob::Pattern::new(text).unwrap());
             let name = |bits: u32| format!("{bits:b}")[1..].replace('0', "a").replace('1', "b");
-            let exists = (1..128).map(name).any(|name| patterns.iter().all(|it| it.matches(&name)));
+            let exists = (1..128).map(name).any(|name| patterns.iter().all(|pattern| pattern.matches(&name)));
             prop_assert_eq!(intersect(&one, &other), exists);
         }
     }

@@ -134,7 +134,7 @@ pub(super) fn plan_within(
         may_set: true,
     };
     planner.report_unbindable_keys();
-    let of_map = object.into_iter().flat_map(|it| it.values.keys());
+    let of_map = object.into_iter().flat_map(|object| object.values.keys());
     let names: BTreeSet<&String> = agreed.keys().chain(of_map).chain(keys.values.keys()).collect();
     let mut compared: Vec<_> = names.into_iter().filter_map(|key| planner.compare(key)).collect();
     planner.check_count(&mut compared);
@@ -173,7 +173,7 @@ impl<'a> Planner<'a> {
     fn report_unbindable_keys(&mut self) {
         let root = &self.binding.path;
         let Keys { twice, ephemeral, nameless, .. } = self.keys;
-        let has_key = |key: &String| self.object.is_some_and(|it| it.values.contains_key(key));
+        let has_key = |key: &String| self.object.is_some_and(|object| object.values.contains_key(key));
         let mut unbindable: Vec<(String, String)> = Vec::new();
         for (key, [one, other]) in twice {
             unbindable.push((
@@ -201,7 +201,7 @@ impl<'a> Planner<'a> {
             return None;
         }
         let znode = self.keys.values.get(key).copied();
-        let value = self.object.and_then(|it| it.values.get(key));
+        let value = self.object.and_then(|object| object.values.get(key));
         let data = znode.map(|(_, znode)| &znode.data);
         let longest = [value, data].into_iter().flatten().map(Bytes::len).max().unwrap_or_default();
         if longest > MAX_VALUE && value != data {
@@ -218,11 +218,12 @@ impl<'a> Planner<'a> {
 
     /// Skips all new keys if the binding would have too many. The agreed ones are still updated and deleted.
     fn check_count(&mut self, compared: &mut Vec<Compared<'a>>) {
-        let new = || compared.iter().filter(|it| it.is_new());
-        let znodes = self.znodes.map_or(0, Znodes::len) + new().filter(|it| it.znode.is_none()).count();
+        let new = || compared.iter().filter(|comparison| comparison.is_new());
+        let znodes =
+            self.znodes.map_or(0, Znodes::len) + new().filter(|change| change.znode.is_none()).count();
         let keys = self.agreed.len() + new().count();
-        let bytes =
-            self.revision_bytes - HEADER_BYTES + new().map(|it| KEY_BYTES + it.key.len()).sum::<usize>();
+        let bytes = self.revision_bytes - HEADER_BYTES
+            + new().map(|change| KEY_BYTES + change.key.len()).sum::<usize>();
         let excess = match keys.max(znodes) {
             _ if keys == self.agreed.len() => return,
             total if total > MAX_KEYS => {
@@ -235,16 +236,18 @@ impl<'a> Planner<'a> {
         };
         let why = format!("no key is added: {excess}; split the binding into several");
         self.plan.problems.insert(Subject::caused(Cause::KeyCount, None), why);
-        compared.retain(|it| !it.is_new());
+        compared.retain(|comparison| !comparison.is_new());
     }
 
     /// Blocks writing values to the object if Kubernetes would not accept them.
     fn check_object(&mut self, compared: &[Compared<'a>]) {
-        let copied = || compared.iter().filter(|it| it.comes_from(Side::Zookeeper));
-        let written = || copied().filter(|it| it.znode.is_some() || !self.limits.holds_deletions);
-        let there: usize = self.object.iter().flat_map(|it| it.values.values()).map(Bytes::len).sum();
-        let added: usize = written().filter_map(|it| it.znode).map(|(_, znode)| znode.data.len()).sum();
-        let bytes = there + added - written().filter_map(|it| it.value).map(Bytes::len).sum::<usize>();
+        let copied = || compared.iter().filter(|comparison| comparison.comes_from(Side::Zookeeper));
+        let written = || copied().filter(|read| read.znode.is_some() || !self.limits.holds_deletions);
+        let there: usize = self.object.iter().flat_map(|object| object.values.values()).map(Bytes::len).sum();
+        let added: usize =
+            written().filter_map(|written| written.znode).map(|(_, znode)| znode.data.len()).sum();
+        let bytes =
+            there + added - written().filter_map(|written| written.value).map(Bytes::len).sum::<usize>();
         let kind = self.binding.kind();
         let (reason, why) = match &self.refusals.object {
             _ if written().next().is_none() => return,
@@ -294,7 +297,7 @@ impl<'a> Planner<'a> {
             return;
         }
         let lost = other.map(|value| Lost { value });
-        let at = znode.map(|(path, it)| (path.to_owned(), it.version));
+        let at = znode.map(|(path, znode)| (path.to_owned(), znode.version));
         let change = Change { key: key.to_owned(), from, was, now, lost, znode: at };
         let added = if was.is_none() { KEY_BYTES + key.len() } else { 0 };
         let bytes = added + serde_json::to_vec(&change).map_or(0, |json| json.len() + 1);
@@ -318,7 +321,7 @@ impl<'a> Planner<'a> {
         if compared.comes_from(Side::Zookeeper) {
             // A directory whose children were deleted looks like a new key with an empty value.
             let is_remnant =
-                compared.was.is_none() && compared.znode.is_some_and(|(_, it)| it.data.is_empty());
+                compared.was.is_none() && compared.znode.is_some_and(|(_, znode)| znode.data.is_empty());
             let is_refused = if now.is_some() { !self.may_set } else { limits.are_removals_refused };
             if limits.defers_object || is_refused || (limits.holds_deletions && is_remnant) {
                 return true;
@@ -327,7 +330,7 @@ impl<'a> Planner<'a> {
         if now.is_none() && limits.holds_deletions {
             return true;
         }
-        if replaces && limits.contention.is_some_and(|it| it.is_contested(key, now)) {
+        if replaces && limits.contention.is_some_and(|contention| contention.is_contested(key, now)) {
             let place = match compared.comes_from(Side::Kubernetes) {
                 true => self.binding.path.to_string(),
                 false => format!("the {}", self.binding.kind()),
@@ -383,7 +386,7 @@ impl<'a> Planner<'a> {
             Some((path, znode)) => format!("{root}/{path} (version {})", znode.version),
             None => format!("{root}, where it was deleted"),
         };
-        let version = self.object.map_or("", |it| &it.resource_version);
+        let version = self.object.map_or("", |object| &object.resource_version);
         let kind = self.binding.kind();
         let subject =
             Subject { values: Some([kubernetes, zookeeper]), ..Subject::key(Reason::Undecided, key) };
@@ -448,7 +451,8 @@ impl<'a> Planner<'a> {
         // A deletion may be followed by that of each directory above the znode.
         let operations = if value.is_none() { write.path().split('/').count() } else { 1 };
         let of_path = DELETION + self.binding.path.as_str().len();
-        let of_directories: usize = directories.iter().map(|it| OPERATION + of_path + it.len()).sum();
+        let of_directories: usize =
+            directories.iter().map(|directory| OPERATION + of_path + directory.len()).sum();
         let bytes = OPERATION + operations * (of_path + write.bytes()) + of_directories;
         if self.bytes > 0 && self.bytes + bytes > MAX_TRANSACTION {
             return false;
@@ -498,7 +502,7 @@ impl<'a> Planner<'a> {
             let below = format!("{parent}/");
             let mut children = znodes.range(below.clone()..).take_while(|(path, _)| path.starts_with(&below));
             let gets_child =
-                self.created.range(below.clone()..).next().is_some_and(|it| it.starts_with(&below));
+                self.created.range(below.clone()..).next().is_some_and(|key| key.starts_with(&below));
             let is_empty = !gets_child && children.all(|(path, _)| self.gone.contains(path.as_str()));
             let may_delete = !written.contains(parent) && !self.refusals.znodes.contains_key(parent);
             if is_empty && znode.data.is_empty() && may_delete && self.gone.insert(path) {
@@ -528,7 +532,7 @@ impl<'a> Planner<'a> {
         }
         for change in changes.iter().filter(|_| !terms.binding.is_secret()) {
             let named = [change.now, change.lost.as_ref().and_then(|lost| lost.value)];
-            let value = object.and_then(|it| it.values.get(&change.key));
+            let value = object.and_then(|object| object.values.get(&change.key));
             let data = keys.values.get(&change.key).map(|(_, znode)| &znode.data);
             for value in [value, data].into_iter().flatten() {
                 let digest = Digest::of(value);
@@ -537,12 +541,12 @@ impl<'a> Planner<'a> {
                 }
             }
         }
-        let resource_version = object.map(|it| it.resource_version.clone());
+        let resource_version = object.map(|object| object.resource_version.clone());
         let revision = Revision {
             by: String::new(),
             scope: terms.scope(),
             resource_version,
-            mark: object.and_then(|it| it.mark.clone()),
+            mark: object.and_then(|object| object.mark.clone()),
             changes,
             values,
         };

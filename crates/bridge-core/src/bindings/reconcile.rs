@@ -160,8 +160,10 @@ impl Observed<'_> {
 
     /// The base of the three-way merge.
     pub fn agreed(&self) -> Agreed {
-        let mut agreed =
-            self.last.map(|it| it.revision.agreed(self.terms, it.written, self.object)).unwrap_or_default();
+        let mut agreed = self
+            .last
+            .map(|pending| pending.revision.agreed(self.terms, pending.written, self.object))
+            .unwrap_or_default();
         agreed.extend(self.inherited.clone());
         agreed
             .retain(|key, _| self.spec.covers(key) && !self.skipped().is_some_and(|keys| keys.contains(key)));
@@ -260,12 +262,16 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
             // Until a revision has the inherited keys, they must be looked up again.
             target: if is_held_whole { stored.target } else { Target::of(observed.spec) },
             confirmations: stored.confirmations + u32::from(is_confirmed_on_object && deleted > 0),
-            uid: object.map(|it| it.uid.clone()),
-            version: object.map(|it| match stored.version {
+            uid: object.map(|object| object.uid.clone()),
+            version: object.map(|object| match stored.version {
                 Some(version) if plan.revision.is_none() => version,
-                _ => it.resource_version.clone(),
+                _ => object.resource_version.clone(),
             }),
-            requested_by: observed.spec.request.as_ref().map(|it| (it.name.clone(), it.created)),
+            requested_by: observed
+                .spec
+                .request
+                .as_ref()
+                .map(|request| (request.name.clone(), request.created)),
             path_czxid: observed.path_czxid,
             removal: match verdict {
                 _ if is_held_whole => removal,

@@ -12,7 +12,7 @@ const RULES: &str = "[{formats: [], bindings: {paths: ['/config/{namespace}.*', 
 /// The request of `namespace/name`, with annotations as `key=value;…`.
 fn request(object: &str, created: i64, annotations: &str) -> Arc<Request> {
     let (namespace, name) = object.split_once('/').unwrap();
-    let pairs = annotations.split(';').filter_map(|it| it.split_once('='));
+    let pairs = annotations.split(';').filter_map(|part| part.split_once('='));
     let annotations = pairs.map(|(key, value)| (format!("zoobridge.io/{key}"), value.to_owned())).collect();
     let labels = [(LABEL.to_owned(), "true".to_owned())].into();
     Arc::new(
@@ -271,8 +271,9 @@ fn what_is_left_out_is_named() {
     let left_out = |asks, values: &[(&str, &'static str)]| {
         let mut object = object(values);
         let problems = resolved("[]", &[("shop/orders", asks)])[0].project(&mut object);
-        let problems =
-            problems.keys().map(|it| format!("{} {}", it.name(), it.key.as_deref().unwrap_or("*")));
+        let problems = problems
+            .keys()
+            .map(|binding| format!("{} {}", binding.name(), binding.key.as_deref().unwrap_or("*")));
         (object.values.into_keys().collect::<Vec<_>>().join(" "), problems.collect::<Vec<_>>().join(", "))
     };
     let file = [("application.yml", "shop: {limit: 1}\npay.limit: 2")];
@@ -312,8 +313,12 @@ fn a_tree_creates_and_deletes_its_directories() {
     let wanted =
         object(&[("a_x2F_x_x2F_1", "1"), ("a_x2F_x_x2F_2", "1"), ("b_x2F_new", "1"), ("d_x2F__x2F_e", "1")]);
     let plan = spec.plan(&terms, &agreed, &wanted, Some(&znodes));
-    let write = |it: &ZnodeWrite| {
-        format!("{}{}", if matches!(it, ZnodeWrite::Delete { .. }) { '-' } else { '+' }, it.path())
+    let write = |znode_write: &ZnodeWrite| {
+        format!(
+            "{}{}",
+            if matches!(znode_write, ZnodeWrite::Delete { .. }) { '-' } else { '+' },
+            znode_write.path()
+        )
     };
     let writes: Vec<_> = plan.znodes.iter().map(write).collect();
     assert_eq!(writes, ["-a", "+a", "+a/x", "+a/x/1", "+a/x/2", "+b/new", "-b/old", "-c/old", "-c"]);

@@ -116,7 +116,8 @@ impl Revision {
             return Agreed::new();
         }
         let mut agreed = self.values.clone();
-        for Change { key, was, now, .. } in self.changes.iter().filter(|it| it.from == Some(Side::Zookeeper))
+        for Change { key, was, now, .. } in
+            self.changes.iter().filter(|change| change.from == Some(Side::Zookeeper))
         {
             let has = there.and_then(|there| there.values.get(key)).map(|value| terms.hasher.of(value));
             let before = match written {

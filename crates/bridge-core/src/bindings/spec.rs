@@ -192,7 +192,7 @@ impl Spec {
         }
         match self.keys.asked.as_deref() {
             Some([]) => Err(("keys", String::new(), "has no pattern; leave it out to bind all keys")),
-            asked => match asked.unwrap_or_default().iter().find(|it| it.text().contains('/')) {
+            asked => match asked.unwrap_or_default().iter().find(|pattern| pattern.text().contains('/')) {
                 Some(it) => {
                     Err(("keys", it.text().to_owned(), "contains '/'; patterns name the path's children"))
                 }

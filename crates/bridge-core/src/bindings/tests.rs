@@ -156,11 +156,11 @@ impl World {
                     if change.from == Some(Side::Kubernetes) { &seen.zookeeper } else { &seen.kubernetes };
                 let lost = cell(of, &change.key);
                 assert_eq!(
-                    lost.value.map(|it| self.terms.hasher.of(it.as_bytes())),
+                    lost.value.map(|value| self.terms.hasher.of(value.as_bytes())),
                     change.lost.as_ref().unwrap().value
                 );
                 let is_kept =
-                    change.lost.as_ref().unwrap().value.is_none_or(|it| plan.texts.contains_key(&it));
+                    change.lost.as_ref().unwrap().value.is_none_or(|value| plan.texts.contains_key(&value));
                 assert!(is_kept || self.terms.binding.is_secret());
                 self.reported.insert(lost.edit);
             }

@@ -57,8 +57,10 @@ impl Comparison {
 
     /// Records what is at these paths now. Returns the Services to update.
     pub fn found(&mut self, found: Vec<(ZnodePath, Option<Registration>)>) -> BTreeSet<ServiceKey> {
-        let changed: BTreeSet<_> =
-            found.into_iter().flat_map(|(path, it)| self.registrations.set(&path, it)).collect();
+        let changed: BTreeSet<_> = found
+            .into_iter()
+            .flat_map(|(path, registration)| self.registrations.set(&path, registration))
+            .collect();
         let changed = changed.into_iter().filter(|_| self.registrations.is_complete());
         changed.flat_map(|ip| self.services_at(ip)).cloned().collect()
     }
@@ -132,7 +134,8 @@ impl Comparison {
     ) -> (Option<ExportProblem>, BTreeSet<ServiceKey>) {
         let addresses = desired.theirs.keys().filter_map(|path| roots.endpoint_of(path)?.1.ip()).collect();
         let ours = exports_at(&addresses, alone, roots);
-        let exports = ours.values().flatten().map(|it| (it.format, it.name.clone(), it.port)).collect();
+        let exports =
+            ours.values().flatten().map(|export| (export.format, export.name.clone(), export.port)).collect();
         let listed = Listed { addresses, exports };
         let mut others = BTreeSet::new();
         if self.services.get(key) != Some(&listed) {
@@ -156,19 +159,26 @@ impl Comparison {
     fn compare<'a>(&'a self, key: &ServiceKey, ip: IpAddr, ours: &[Export], all: &mut Differences<'a>) {
         // Pods in the network of their node share its address, but neither ports nor sessions.
         let stored = self.registrations.at(ip);
-        let at_our_ports = stored.iter().filter(|it| ours.iter().any(|our| our.port == it.export.port));
-        let sessions: BTreeSet<_> = at_our_ports.map(|it| it.session).collect();
-        let has_metadata = stored.iter().any(|it| it.export.format == Format::Dubbo3);
-        for theirs in stored.iter().filter(|it| sessions.contains(&it.session)).map(|it| &*it.export) {
+        let at_our_ports =
+            stored.iter().filter(|registration| ours.iter().any(|our| our.port == registration.export.port));
+        let sessions: BTreeSet<_> = at_our_ports.map(|registration| registration.session).collect();
+        let has_metadata = stored.iter().any(|registration| registration.export.format == Format::Dubbo3);
+        for theirs in stored
+            .iter()
+            .filter(|registration| sessions.contains(&registration.session))
+            .map(|registration| &*registration.export)
+        {
             let counterpart = |format| {
-                let same = ours
-                    .iter()
-                    .filter(|it| (it.format, &it.name, it.port) == (format, &theirs.name, theirs.port));
-                same.min_by_key(|it| it.setting("protocol") != theirs.setting("protocol"))
+                let same = ours.iter().filter(|export| {
+                    (export.format, &export.name, export.port) == (format, &theirs.name, theirs.port)
+                });
+                same.min_by_key(|export| export.setting("protocol") != theirs.setting("protocol"))
             };
             let is_listed_elsewhere = || {
-                let others =
-                    self.services_at(ip).filter(|it| *it != key).filter_map(|it| self.services.get(it));
+                let others = self
+                    .services_at(ip)
+                    .filter(|candidate| *candidate != key)
+                    .filter_map(|key| self.services.get(key));
                 let export = (theirs.format, theirs.name.clone(), theirs.port);
                 others.into_iter().any(|other| other.exports.contains(&export))
             };
@@ -180,7 +190,9 @@ impl Comparison {
             // An application that serves its metadata itself has the same settings there as in its URLs.
             if theirs.format == Format::Dubbo && !has_metadata {
                 changes.extend(
-                    counterpart(Format::Dubbo3).into_iter().flat_map(|it| changes_between(theirs, it)),
+                    counterpart(Format::Dubbo3)
+                        .into_iter()
+                        .flat_map(|counterpart| changes_between(theirs, counterpart)),
                 );
             }
             for change in changes {
@@ -194,8 +206,8 @@ impl Comparison {
 fn exports_at(addresses: &BTreeSet<IpAddr>, plan: &Desired, roots: &Roots) -> BTreeMap<IpAddr, Vec<Export>> {
     let readable = RegistrationRoots::real(roots);
     let mut all = BTreeMap::<_, Vec<_>>::new();
-    let contents = plan.companions.iter().filter_map(|it| match &it.holds {
-        Holds::Content { data, .. } => Some((&it.path, &data[..])),
+    let contents = plan.companions.iter().filter_map(|shared_znode| match &shared_znode.holds {
+        Holds::Content { data, .. } => Some((&shared_znode.path, &data[..])),
         _ => None,
     });
     let contents: BTreeMap<_, _> = contents.collect();

@@ -53,7 +53,8 @@ pub(super) const MAX_PROBLEMS: usize = 8;
 /// All endpoints, except terminating ones whose address a new pod has.
 pub(super) fn members<'a>(slices: &[PodSlice<'a>]) -> Vec<Member<'a>> {
     let all = slices.iter().flat_map(|(slice, _)| &slice.endpoints);
-    let current: HashSet<IpAddr> = all.filter(|it| !it.conditions.terminating).map(|it| it.ip).collect();
+    let current: HashSet<IpAddr> =
+        all.filter(|endpoint| !endpoint.conditions.terminating).map(|endpoint| endpoint.ip).collect();
     let mut members = Vec::new();
     for (number, &(slice, pods)) in slices.iter().enumerate() {
         for (index, endpoint) in slice.endpoints.iter().enumerate() {
@@ -105,10 +106,10 @@ impl Member<'_> {
 
     /// The number of the Service's port that leads to this port of the endpoint.
     pub(super) fn service_port(&self, service: &Service, port: u16) -> Option<u16> {
-        let mut tcp = service.ports.iter().filter(|it| it.protocol == Protocol::Tcp);
-        let found = tcp.find(|it| ChosenPort::Of(it).in_slice(self.slice) == Some(port));
+        let mut tcp = service.ports.iter().filter(|port| port.protocol == Protocol::Tcp);
+        let found = tcp.find(|candidate| ChosenPort::Of(candidate).in_slice(self.slice) == Some(port));
         // A headless Service need not list its ports.
-        found.map(|it| it.port).or(service.ports.is_empty().then_some(port))
+        found.map(|port| port.port).or(service.ports.is_empty().then_some(port))
     }
 }
 

@@ -232,8 +232,8 @@ impl Registrations {
         let (ip, _) = self.by_path.remove(&path)?;
         self.unusable.remove(&(ip, path));
         let Entry::Occupied(mut stored) = self.by_address.entry(ip) else { return Some(ip) };
-        let removed = stored.get_mut().extract_if(.., |it| it.path == path);
-        self.bytes -= removed.map(|it| it.export.bytes()).sum::<usize>();
+        let removed = stored.get_mut().extract_if(.., |registration| registration.path == path);
+        self.bytes -= removed.map(|registration| registration.export.bytes()).sum::<usize>();
         if stored.get().is_empty() {
             stored.remove();
         }

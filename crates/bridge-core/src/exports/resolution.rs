@@ -77,7 +77,8 @@ impl Resolution {
             published,
             withdrawn,
         };
-        let has_pods = cohorts.iter().any(|(_, members)| members.as_ref().is_some_and(|it| !it.is_empty()));
+        let has_pods =
+            cohorts.iter().any(|(_, members)| members.as_ref().is_some_and(|member| !member.is_empty()));
         for (overlay, members) in cohorts {
             let Resolved { mut asked, kept, last_good, published, withdrawn } =
                 with_slices(resolver.slices, members.as_ref(), |slices| {
@@ -85,15 +86,18 @@ impl Resolution {
                 });
             if source != Source::Service && !has_pods {
                 // Options of the Service may be for formats that only its pods request.
-                asked.refusals.retain(|it| {
+                asked.refusals.retain(|refusal| {
                     !matches!(
-                        it,
+                        refusal,
                         Refusal::BadAnnotation { reason: BadValue::Alone(_) | BadValue::EmptyView(_), .. }
                     )
                 });
             }
-            asked.refusals =
-                asked.refusals.into_iter().map(|it| locate(it, &overlay, resolver.service)).collect();
+            asked.refusals = asked
+                .refusals
+                .into_iter()
+                .map(|refusal| locate(refusal, &overlay, resolver.service))
+                .collect();
             let cohort = Cohort { overlay, members, asked, keeps_any: !kept.is_empty(), is_fallback: false };
             if cohort.lacks_parameter() {
                 all.add_fallback(resolver, &cohort);
@@ -150,16 +154,22 @@ impl Resolution {
     /// The publications at addresses that lead to several pods.
     fn at_shared_addresses(&self) -> impl Iterator<Item = &Publication> {
         let has_cohorts = self.cohorts.len() > 1;
-        self.wanted().filter(move |it| has_cohorts && it.wishes.selection.address != AddressKind::Pod)
+        self.wanted().filter(move |publication| {
+            has_cohorts && publication.wishes.selection.address != AddressKind::Pod
+        })
     }
 
     fn compare_tokens(&mut self) {
         let mut first = BTreeMap::new();
-        let differing = self.at_shared_addresses().filter(|it| {
-            let tokens = it.target.tokens();
-            *first.entry((&it.viewed, it.target.identity())).or_insert_with(|| tokens.clone()) != tokens
+        let differing = self.at_shared_addresses().filter(|publication| {
+            let tokens = publication.target.tokens();
+            *first
+                .entry((&publication.viewed, publication.target.identity()))
+                .or_insert_with(|| tokens.clone())
+                != tokens
         });
-        let problems: Vec<_> = differing.map(|it| ExportProblem::Tokens(it.viewed.clone())).collect();
+        let problems: Vec<_> =
+            differing.map(|publication| ExportProblem::Tokens(publication.viewed.clone())).collect();
         self.problems.extend(problems.into_iter().map(Refusal::Exports));
     }
 
@@ -238,7 +248,8 @@ impl Resolution {
                     let mut cache = cache.borrow_mut();
                     let all =
                         cache.entry(directory.clone()).or_insert_with(|| (context.warm_up.there)(directory));
-                    let hosts = slices.iter().flat_map(|slice| &slice.endpoints).map(|it| Host::Ip(it.ip));
+                    let hosts =
+                        slices.iter().flat_map(|slice| &slice.endpoints).map(|slice| Host::Ip(slice.ip));
                     hosts.filter_map(|host| Some((host.clone(), *all.get(&host)?))).collect()
                 };
                 // A new closure, because the lifetime in its result cannot be shortened otherwise.
@@ -257,7 +268,9 @@ impl Resolution {
                     let Registered { service, host, port, .. } = context.roots.registered(path, data)?;
                     Some((path.parent(), service, host, port))
                 };
-                desired.leaves.retain(|path, data| place(path, data).is_none_or(|it| !places.contains(&it)));
+                desired
+                    .leaves
+                    .retain(|path, data| place(path, data).is_none_or(|place| !places.contains(&place)));
                 places.extend(desired.leaves.iter().filter_map(|(path, data)| place(path, data)));
             }
             all.merge(desired);
@@ -307,7 +320,8 @@ fn keep_unknown(
     let mut hosts = ready_hosts(service, unknown.iter(), context.nodes);
     if !desired.leaves.is_empty() {
         // The other pods decide what is published at the Service's own addresses.
-        let pods: HashSet<_> = unknown.iter().flat_map(|slice| &slice.endpoints).map(|it| it.ip).collect();
+        let pods: HashSet<_> =
+            unknown.iter().flat_map(|slice| &slice.endpoints).map(|endpoint| endpoint.ip).collect();
         hosts.retain(|host| host.ip().is_some_and(|ip| pods.contains(&ip)));
     }
     if hosts.is_empty() {

@@ -180,7 +180,7 @@ impl Shop {
             let Some((location, query)) = url.split_once('?') else { return path.to_string() };
             let usual =
                 ["anyhost", "application", "deprecated", "dubbo", "dynamic", "generic", "interface", "side"];
-            let own = query.split('&').filter(|it| !usual.contains(&it.split('=').next().unwrap()));
+            let own = query.split('&').filter(|part| !usual.contains(&part.split('=').next().unwrap()));
             format!(
                 "{}?{}",
                 location.trim_start_matches("dubbo://10.0.0."),
@@ -191,7 +191,7 @@ impl Shop {
     }
 
     fn refusals(&mut self) -> Vec<String> {
-        self.plan().refusals.iter().map(|it| format!("{}: {it}", it.event_reason())).collect()
+        self.plan().refusals.iter().map(|refusal| format!("{}: {refusal}", refusal.event_reason())).collect()
     }
 
     #[track_caller]
@@ -312,10 +312,17 @@ fn a_rollout_publishes_each_pod_with_its_own_annotations() {
     });
     assert!(revisions[0] == revisions[1] && revisions[1] != revisions[2]);
     let desired = shop.plan();
-    assert_eq!(desired.companions.iter().filter(|it| matches!(it.holds, Holds::Content { .. })).count(), 2);
+    assert_eq!(
+        desired
+            .companions
+            .iter()
+            .filter(|shared_znode| matches!(shared_znode.holds, Holds::Content { .. }))
+            .count(),
+        2
+    );
     assert_eq!(desired.leaves.len(), 7);
     let kept: BTreeSet<_> =
-        desired.undetermined.values().flat_map(|it| &it.hosts).map(ToString::to_string).collect();
+        desired.undetermined.values().flat_map(|format| &format.hosts).map(ToString::to_string).collect();
     assert_eq!(kept, ["10.0.0.4".to_owned()].into());
 }
 

@@ -86,7 +86,10 @@ impl Tracker {
         let mut sets = BTreeMap::<&str, Box<[Arc<Export>]>>::new();
         for (&name, data) in records.iter().filter(|(name, _)| !name.is_empty()) {
             let exports: Vec<Export> = serde_json::from_slice(data).unwrap_or_default();
-            sets.insert(name, exports.into_iter().map(|it| self.registrations.exports.intern(it)).collect());
+            sets.insert(
+                name,
+                exports.into_iter().map(|export| self.registrations.exports.intern(export)).collect(),
+            );
             tracked.sets.insert(name.to_owned());
         }
         for (&id, PodRecord { set, sessions, node }) in &tracked.index {
@@ -109,7 +112,9 @@ impl Tracker {
     pub fn changed(&mut self, ip: IpAddr) -> Vec<ServiceKey> {
         if self.registrations.is_complete() {
             let all = (ip, SessionId(i64::MIN))..=(ip, SessionId(i64::MAX));
-            let is_gone = |session| self.registrations.at(ip).iter().all(|it| it.session != session);
+            let is_gone = |session| {
+                self.registrations.at(ip).iter().all(|registration| registration.session != session)
+            };
             self.owners.extract_if(all, |&(_, session), _| is_gone(session)).for_each(drop);
         }
         self.services_at(ip).cloned().collect()
@@ -128,8 +133,9 @@ impl Tracker {
     /// A full read of the staging root is complete. All Services must be updated.
     pub fn complete(&mut self) {
         self.registrations.complete();
-        self.owners
-            .retain(|&(ip, session), _| self.registrations.at(ip).iter().any(|it| it.session == session));
+        self.owners.retain(|&(ip, session), _| {
+            self.registrations.at(ip).iter().any(|registration| registration.session == session)
+        });
     }
 
     /// The exports of a pod, as of the last update.
@@ -151,7 +157,10 @@ impl Tracker {
 
     /// Whether the pod has registered so recently that more may follow.
     pub fn is_registering(&self, key: &ServiceKey, pod: PodId, now: Duration) -> bool {
-        self.services.get(key).and_then(|it| it.pods.get(&pod)).is_some_and(|pod| now < pod.changed + QUIET)
+        self.services
+            .get(key)
+            .and_then(|service| service.pods.get(&pod))
+            .is_some_and(|pod| now < pod.changed + QUIET)
     }
 
     /// Forgets a Service that does not publish registrations.
@@ -217,7 +226,9 @@ impl Tracker {
             // The next leader must not attribute the session of a deleted pod to a new pod at its address either.
             for (&id, record) in &tracked.index {
                 let is_its = |(ip, session): &&(IpAddr, i64)| {
-                    self.owners.get(&(*ip, SessionId(*session))).is_some_and(|it| it.pod.to_bits() == id)
+                    self.owners
+                        .get(&(*ip, SessionId(*session)))
+                        .is_some_and(|owner| owner.pod.to_bits() == id)
                 };
                 let sessions = record.sessions.iter().filter(is_its).copied().collect();
                 index.entry(id).or_insert(PodRecord { set: String::new(), sessions, node: None });

@@ -612,7 +612,8 @@ impl Provider {
         let encode = |(name, value): (&str, &str)| (name.to_owned(), encode_parameter(name, value));
         let shared = self.encoded.get_or_init(|| self.parameters().into_iter().map(encode).collect());
         let own: Vec<_> = more.iter().copied().map(encode).collect();
-        let mut all: Vec<_> = shared.iter().filter(|(name, _)| more.iter().all(|it| it.0 != name)).collect();
+        let mut all: Vec<_> =
+            shared.iter().filter(|(name, _)| more.iter().all(|parameter| parameter.0 != name)).collect();
         for one in &own {
             all.insert(all.partition_point(|(name, _)| *name < one.0), one);
         }
@@ -735,7 +736,7 @@ fn first_ready(name: &str) -> Option<i64> {
 fn host(name: &str) -> Option<Host> {
     // The bridge's own URLs are long, and need not be decoded as a whole.
     let mut slashes =
-        name.as_bytes().windows(3).enumerate().filter(|(_, it)| matches!(it, [b'%', b'2', b'F']));
+        name.as_bytes().windows(3).enumerate().filter(|(_, bytes)| matches!(bytes, [b'%', b'2', b'F']));
     let name = slashes.nth(2).map_or(name, |(path, _)| &name[..path]);
     let url = percent_decode_str(name).decode_utf8().ok()?;
     let authority = url.split_once(':')?.1.strip_prefix("//")?.split('/').next()?;

@@ -353,7 +353,8 @@ impl Dubbo3 {
 
     /// The protocols of an instance at this port, as JSON. Their names need no escaping.
     fn endpoints(&self, port: u16) -> String {
-        let protocols: BTreeSet<_> = self.providers.values().map(|it| &it.location.protocol).collect();
+        let protocols: BTreeSet<_> =
+            self.providers.values().map(|provider| &provider.location.protocol).collect();
         let each = protocols.iter().map(|protocol| format!(r#"{{"port":{port},"protocol":"{protocol}"}}"#));
         format!("[{}]", each.collect::<Vec<_>>().join(","))
     }

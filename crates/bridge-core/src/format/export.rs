@@ -215,9 +215,11 @@ impl Export {
                 settings.insert("payload".to_owned(), exact.unwrap_or_else(|| payload.to_string()));
             }
         }
-        let uri_spec = record.remove("uriSpec").and_then(|it| serde_json::from_value::<UriSpec>(it).ok());
         let uri_spec =
-            uri_spec.map(|it| it.text()).filter(|text| text != DEFAULT_URI_SPEC && !text.is_empty());
+            record.remove("uriSpec").and_then(|value| serde_json::from_value::<UriSpec>(value).ok());
+        let uri_spec = uri_spec
+            .map(|uri_spec| uri_spec.text())
+            .filter(|text| text != DEFAULT_URI_SPEC && !text.is_empty());
         settings.extend(uri_spec.map(|text| ("uri-spec".to_owned(), text)));
         Ok(settings)
     }

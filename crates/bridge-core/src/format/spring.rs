@@ -109,7 +109,7 @@ impl Target for Spring {
 
     fn without(&self, names: &BTreeSet<&str>, parameters: &BTreeSet<&str>) -> Option<Box<dyn Target>> {
         let is_needed =
-            |name: &&str| is_essential(name) || self.options.claim.is_some_and(|it| it.name == *name);
+            |name: &&str| is_essential(name) || self.options.claim.is_some_and(|claim| claim.name == *name);
         if !names.is_empty() || parameters.iter().any(is_needed) {
             return None;
         }

@@ -34,7 +34,7 @@ impl World {
         self.signs = signs;
         self.there = desired.leaves.keys().cloned().collect();
         let data = |data: &Bytes| String::from_utf8(data.to_vec()).unwrap();
-        let leaves = desired.leaves.iter().map(|(path, it)| format!("{path} {}", data(it)));
+        let leaves = desired.leaves.iter().map(|(path, leaf)| format!("{path} {}", data(leaf)));
         (leaves.collect(), desired.wake.map(|wake| wake.as_secs()))
     }
 }

@@ -167,10 +167,13 @@ impl WriteBackoff {
         for Write { object, verb, content, .. } in sent.by_ref().take(done) {
             history.failures.remove(&(object.clone(), verb));
             let before = history.written.get(&object).filter(|before| before.content == content);
-            let count = before.map_or(1, |it| it.count.saturating_add(1));
+            let count = before.map_or(1, |previous| previous.count.saturating_add(1));
             let is_deletion = verb == Verb::Delete;
             if is_deletion && count == 1 {
-                history.failures.values_mut().for_each(|it| it.retry = it.retry.min(now + AFTER_DELETION));
+                history
+                    .failures
+                    .values_mut()
+                    .for_each(|failure| failure.retry = failure.retry.min(now + AFTER_DELETION));
             }
             // The watch has not reported the deletion.
             self.is_cache_stale |= is_deletion && count == REPEATS;
@@ -239,7 +242,7 @@ impl RecentWrites {
         let plan: Vec<_> = plan.into_iter().map(|change| (Write::of(&change), change)).collect();
         let planned: BTreeMap<_, _> = plan.iter().map(|(write, _)| (&write.object, write.verb)).collect();
         self.failures.retain(|(object, verb), _| {
-            planned.get(object).is_some_and(|it| it == verb || *verb == Verb::Shrink)
+            planned.get(object).is_some_and(|planned_verb| planned_verb == verb || *verb == Verb::Shrink)
         });
         self.written
             .retain(|object, written| now < written.at + STABLE_AFTER || planned.contains_key(object));
@@ -295,8 +298,10 @@ impl RecentWrites {
 
     /// When the backoff of a repeated identical write ends. The first repetition is not delayed.
     fn after_repeat(&self, write: &Write, now: Duration) -> Option<Duration> {
-        let written =
-            self.written.get(&write.object).filter(|it| it.content == write.content && it.count > 1)?;
+        let written = self
+            .written
+            .get(&write.object)
+            .filter(|written| written.content == write.content && written.count > 1)?;
         Some(written.at + BACKOFF.delay(written.count - 1)).filter(|retry| *retry > now)
     }
 }

@@ -519,7 +519,7 @@ impl ImportPlanner {
         let (kept, held_until) = self.kept_endpoints(key, &state);
         let mut planned = self.planned(key, &state, &kept);
         let claim = self.claims.first(key).map(|(claim, _)| claim.import);
-        let is_full = planned.refused.iter().any(|it| it.reason() == Reason::TooManyServices);
+        let is_full = planned.refused.iter().any(|refusal| refusal.reason() == Reason::TooManyServices);
         self.idle.set_waiting(key, claim.filter(|_| is_full));
         if planned.stays.is_some() && !self.idle.is_idle(key) {
             self.report_renaming(key, &state);

@@ -107,7 +107,11 @@ impl Leaf {
                 let protocols = import.format.protocols(name, data);
                 let service = registered.service.clone();
                 let admitted = import.admit(registered, protocols, is_static);
-                Some(admitted.map_err(|it| Denied { service, reason: it.reason(), why: it.to_string() }))
+                Some(admitted.map_err(|error| Denied {
+                    service,
+                    reason: error.reason(),
+                    why: error.to_string(),
+                }))
             }
         };
         Leaf { owner: stat.ephemeral_owner, czxid: stat.czxid, instance }
@@ -470,7 +474,8 @@ impl Registry {
     #[must_use]
     pub fn has_other_than(&self, source: &Source) -> bool {
         let Known::Known(directories) = &self.directories else { return false };
-        let leaves = directories.get(&source.directory).into_iter().flat_map(|it| it.leaves.values());
+        let leaves =
+            directories.get(&source.directory).into_iter().flat_map(|directory| directory.leaves.values());
         let mut instances = leaves.filter_map(|leaf| leaf.instance.as_ref()?.as_ref().ok());
         instances.any(|instance| instance.registered.service != source.service)
     }

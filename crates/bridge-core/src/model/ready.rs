@@ -305,7 +305,7 @@ fn add<'s>(
     slice: &'s Slice,
     number: u16,
 ) {
-    let rank = |it: Conditions| (!it.terminating, it.is_up(), it.serving);
+    let rank = |conditions: Conditions| (!conditions.terminating, conditions.is_up(), conditions.serving);
     ignored.extend(slice.has_more_addresses.then_some(Ignored::MoreAddresses));
     for endpoint in &slice.endpoints {
         let entry = Entry { conditions: endpoint.conditions, placement: &endpoint.placement };

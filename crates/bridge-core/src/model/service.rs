@@ -137,8 +137,9 @@ impl Service {
     /// Whether the Service selects this pod. An ExternalName Service never does, even if it has a selector.
     #[must_use]
     pub fn selects(&self, pod: &GatedPod) -> bool {
-        let has =
-            |(name, value): &(Box<str>, Box<str>)| pod.labels.get(&**name).is_some_and(|it| **it == **value);
+        let has = |(name, value): &(Box<str>, Box<str>)| {
+            pod.labels.get(&**name).is_some_and(|label| **label == **value)
+        };
         let is_here = self.key.namespace == pod.key.namespace && !self.is_external_name();
         is_here && !self.selector.is_empty() && self.selector.iter().all(has)
     }

@@ -110,7 +110,9 @@ mod tests {
             .into_iter()
             .collect();
         let (outside, _) = ViewName::of("outside.x").unwrap();
-        let said = |view: &ViewName, name| view.said(&annotations, name).map(|it| (it.annotation, it.value));
+        let said = |view: &ViewName, name| {
+            view.said(&annotations, name).map(|setting| (setting.annotation, setting.value))
+        };
         assert_eq!(said(&outside, "address"), Some(("outside.address".to_owned(), "node")));
         assert_eq!(said(&outside, "port"), Some(("port".to_owned(), "http")));
         assert_eq!(said(&ViewName::UNNAMED, "address"), Some(("address".to_owned(), "pod")));

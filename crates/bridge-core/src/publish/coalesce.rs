@@ -65,7 +65,7 @@ impl Coalescer {
         let mut changed = BTreeMap::<ZnodePath, usize>::new();
         if !self.window.is_zero() && held.len() >= ONE_IN {
             let paths = changes.creates.keys().chain(&changes.gone).chain(&changes.replaced);
-            paths.filter_map(ZnodePath::parent).for_each(|it| *changed.entry(it).or_default() += 1);
+            paths.filter_map(ZnodePath::parent).for_each(|path| *changed.entry(path).or_default() += 1);
         }
         let mut deferred = BTreeMap::new();
         for (directory, changed) in changed {
@@ -89,7 +89,7 @@ impl Coalescer {
         if !failpoints::is_active("forgets-coalesced") {
             self.waiting.no_later_than(owner.clone(), until);
         }
-        let waits = |path: &ZnodePath| path.parent().is_some_and(|it| deferred.contains_key(&it));
+        let waits = |path: &ZnodePath| path.parent().is_some_and(|parent| deferred.contains_key(&parent));
         changes.gone.retain(|path| !waits(path));
         changes.swaps.retain(|old, _| !waits(old));
         // The replacement of a leaf that is not swapped may be in a directory that waits.

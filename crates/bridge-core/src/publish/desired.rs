@@ -351,7 +351,7 @@ impl Desired {
                 .ready
                 .into_keys()
                 .chain(secure.draining.into_keys())
-                .map(|it| (it.host, it.port))
+                .map(|endpoint| (endpoint.host, endpoint.port))
                 .collect(),
             warm_up: given.warm_up,
             roots: given.roots,

@@ -105,8 +105,9 @@ pub fn diff<L: Held>(
     let mut unwanted = unwanted.filter(|path| !may_still_be_ready(desired, roots, path)).peekable();
     if unwanted.peek().is_some() {
         let ready = endpoints(desired.leaves.keys(), roots);
-        let (replaced, gone) =
-            unwanted.cloned().partition(|path| roots.endpoint_of(path).is_some_and(|it| ready.contains(&it)));
+        let (replaced, gone) = unwanted
+            .cloned()
+            .partition(|path| roots.endpoint_of(path).is_some_and(|endpoint| ready.contains(&endpoint)));
         changes.replaced = replaced;
         changes.gone = gone;
         changes.swaps = swaps(&changes.replaced, &changes.creates, roots);
@@ -152,7 +153,7 @@ fn may_still_be_ready(desired: &Desired, roots: &Roots, path: &ZnodePath) -> boo
     let Some((format, host)) = roots.endpoint_of(path) else { return false };
     // A denied directory is still published while the deletion guard holds a rule change.
     let is_published =
-        || path.parent().is_some_and(|it| desired.companions.contains(&SharedZnode::directory(it)));
+        || path.parent().is_some_and(|parent| desired.companions.contains(&SharedZnode::directory(parent)));
     if desired.denied.iter().any(|directory| path.is_below(directory)) && !is_published() {
         return false;
     }

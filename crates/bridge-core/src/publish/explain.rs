@@ -115,7 +115,8 @@ fn of_publication(
     });
     let ready = refused.map_or(ready, |reason| Err(reason.to_owned()));
     // If several services share the directory, each has its own leaves there.
-    let service_of = |path: &ZnodePath, data: &[u8]| roots.registered(path, data).map(|it| it.service);
+    let service_of =
+        |path: &ZnodePath, data: &[u8]| roots.registered(path, data).map(|registration| registration.service);
     let is_its = |path: &ZnodePath, data: &[u8]| {
         refused.is_none() && service_of(path, data).is_none_or(|service| service == target.service())
     };
@@ -220,7 +221,8 @@ mod tests {
             "[{services: [other], formats: [curator]}, {formats: [curator], names: [orders]}]",
         )
         .unwrap();
-        let roots = Roots(Format::ALL.map(|it| (it, ZnodePath::new(it.default_root()).unwrap())).into());
+        let roots =
+            Roots(Format::ALL.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into());
         let slices = [
             slice(Family::Ipv4, "http", &[("10.0.0.1", true, false), ("10.0.0.2", false, false)]),
             slice(Family::Ipv4, "http", &[("10.0.0.3", false, true), ("10.0.0.1", false, true)]),

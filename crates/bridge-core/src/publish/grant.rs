@@ -113,7 +113,8 @@ impl<'a> GrantCheck<'a> {
 
     fn parameter_refusal(&self, name: &str, parameter: &str, annotation: Option<String>) -> Refusal {
         let shared = self.viewed.format.parameters_annotation();
-        let shared = shared.and_then(|it| self.viewed.view.said(&self.service.annotations, it));
+        let shared =
+            shared.and_then(|annotation| self.viewed.view.said(&self.service.annotations, annotation));
         let annotation = annotation.or(shared.map(|said| said.annotation));
         Refusal::ParameterNotGranted {
             key: self.service.key.clone(),

@@ -48,7 +48,8 @@ impl Rule {
     fn validation_errors(&self, refusals: Vec<Refusal>) -> BTreeMap<String, (String, bool)> {
         let mut errors = BTreeMap::new();
         for refusal in refusals {
-            let Some(annotation) = refusal.annotation().filter(|it| self.annotations.contains_key(it)) else {
+            let Some(annotation) = refusal.annotation().filter(|name| self.annotations.contains_key(name))
+            else {
                 continue;
             };
             let (reason, is_new) = match refusal {

@@ -104,7 +104,8 @@ impl LastGood {
 
     /// The source of exports with which the Service was published.
     pub(crate) fn source(&self) -> Source {
-        let mut recorded = self.0.values().flatten().filter_map(|it| it.annotations.get(exports::ANNOTATION));
+        let mut recorded =
+            self.0.values().flatten().filter_map(|request| request.annotations.get(exports::ANNOTATION));
         recorded.next().and_then(|value| Source::parse(value).ok()).unwrap_or(Source::Service)
     }
 
@@ -125,7 +126,7 @@ impl LastGood {
                 continue;
             };
             for request in requests {
-                match known.iter_mut().find(|it| it.annotations == request.annotations) {
+                match known.iter_mut().find(|known| known.annotations == request.annotations) {
                     Some(same) => same.names.extend(request.names),
                     None => known.push(request),
                 }
@@ -156,7 +157,7 @@ impl Resolver<'_> {
             self.service,
             self.overlay,
             self.rules,
-            &self.last_good.views(self.rules).map(|it| it.view).collect(),
+            &self.last_good.views(self.rules).map(|viewed| viewed.view).collect(),
         );
         for viewed in self.last_good.views(self.rules) {
             reading.each.entry(viewed).or_default();
@@ -199,19 +200,22 @@ impl Resolver<'_> {
             } else {
                 blocked.push(publication);
             }
-            asked
-                .refusals
-                .extend(obstacle.filter(|it| !recorded.is_empty() && asked.refusals.last() != Some(it)));
+            asked.refusals.extend(
+                obstacle.filter(|obstacle| !recorded.is_empty() && asked.refusals.last() != Some(obstacle)),
+            );
         }
         let mut requests = Vec::from_iter(self.request(viewed, &asked.wanted));
-        let refused =
-            asked.denied.iter().map(|(_, target)| target).chain(blocked.iter().map(|it| &it.target));
+        let refused = asked
+            .denied
+            .iter()
+            .map(|(_, target)| target)
+            .chain(blocked.iter().map(|publication| &publication.target));
         let refused: BTreeSet<_> = refused.map(|target| target.identity().into_owned()).collect();
         if !recorded.is_empty() && (is_misspelled || !asked.refusals.is_empty()) {
             for request in recorded.iter().take(MAX_REQUESTS) {
                 let (mut old, mut old_refusals) = self.evaluate(request, viewed, self.rules);
                 let is_invalid = is_misspelled
-                    || old_refusals.iter().any(|it| matches!(it, Refusal::BadAnnotation { .. }));
+                    || old_refusals.iter().any(|refusal| matches!(refusal, Refusal::BadAnnotation { .. }));
                 if old.is_empty() && is_invalid && self.overlay.source() == Source::Pod {
                     // Otherwise a typo in a pod template would empty the registry as the rollout proceeds.
                     let overlay = &Overlay::Pod(request.pod.clone().into());
@@ -253,7 +257,9 @@ impl Resolver<'_> {
             asked.unclear.clear();
         }
         let now: BTreeSet<_> = by_service(asked.wanted.iter()).into_keys().collect();
-        asked.wanted.extend(blocked.into_iter().filter(|it| !now.contains(&*it.target.identity())));
+        asked
+            .wanted
+            .extend(blocked.into_iter().filter(|publication| !now.contains(&*publication.target.identity())));
         requests
     }
 
@@ -291,10 +297,11 @@ impl Resolver<'_> {
         counts: &mut Resolved,
     ) -> bool {
         let Some(previous) = self.previous else { return false };
-        let still_asked = by_service(before.iter().filter(|it| it.viewed == *viewed));
+        let still_asked = by_service(before.iter().filter(|previous| previous.viewed == *viewed));
         // Newer requests replace older ones.
         let recorded = self.last_good.of(viewed).iter().take(MAX_REQUESTS).rev();
-        let mut kept: ByService = recorded.flat_map(|it| self.evaluate(it, viewed, previous).0).collect();
+        let mut kept: ByService =
+            recorded.flat_map(|recorded| self.evaluate(recorded, viewed, previous).0).collect();
         kept.retain(|service, _| still_asked.contains_key(service));
         let now = by_service(asked.wanted.iter());
         kept.retain(|service, old| {
@@ -322,8 +329,11 @@ impl Resolver<'_> {
         let asked = read_one(&service, self.overlay, rules, viewed);
         let usable = asked.wanted.into_iter().filter_map(|mut publication| {
             let claims = publication.target.claims();
-            let new: BTreeSet<_> =
-                claims.iter().map(|it| it.name).filter(|it| !request.names.contains(*it)).collect();
+            let new: BTreeSet<_> = claims
+                .iter()
+                .map(|claim| claim.name)
+                .filter(|claim| !request.names.contains(*claim))
+                .collect();
             if !new.is_empty() {
                 publication.target = publication.target.without(&new, &BTreeSet::new())?;
             }
@@ -394,13 +404,16 @@ impl Resolver<'_> {
             Overlay::Pod(pod) => pod.iter().filter_map(concerning).collect(),
             _ => Annotations::new(),
         };
-        let names = published.iter().flat_map(|it| it.target.claims()).map(|claim| claim.name.to_owned());
+        let names = published
+            .iter()
+            .flat_map(|publication| publication.target.claims())
+            .map(|claim| claim.name.to_owned());
         Some(Request { annotations, pod, names: names.collect(), port })
     }
 }
 
 fn by_service<'p>(publications: impl Iterator<Item = &'p Publication>) -> BTreeMap<String, &'p Publication> {
-    publications.map(|it| (it.target.identity().into_owned(), it)).collect()
+    publications.map(|publication| (publication.target.identity().into_owned(), publication)).collect()
 }
 
 impl Resolved {

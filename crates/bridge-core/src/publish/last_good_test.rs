@@ -86,11 +86,13 @@ impl History {
         let desired = desired_for(&service, std::iter::once(&slice), asked, &given);
         self.last_good = last_good;
         let leaves = desired.leaves.iter().map(|(path, data)| roots.registered(path, data).unwrap());
-        let mapped =
-            desired.companions.iter().filter_map(|it| it.path.as_str().strip_prefix("/dubbo/mapping/"));
+        let mapped = desired
+            .companions
+            .iter()
+            .filter_map(|shared_znode| shared_znode.path.as_str().strip_prefix("/dubbo/mapping/"));
         Published {
             names: leaves
-                .map(|it| format!("{} {}", it.service, it.port))
+                .map(|leaf| format!("{} {}", leaf.service, leaf.port))
                 .chain(mapped.map(str::to_owned))
                 .collect(),
             text: format!(
@@ -99,7 +101,7 @@ impl History {
                 desired
                     .companions
                     .iter()
-                    .filter(|it| it.path.as_str().contains("metadata"))
+                    .filter(|shared_znode| shared_znode.path.as_str().contains("metadata"))
                     .collect::<Vec<_>>()
             ),
             reasons: desired.refusals.iter().map(Refusal::reason).collect(),

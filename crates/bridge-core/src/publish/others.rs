@@ -64,9 +64,9 @@ impl Others {
 
     /// The path of the instance for each endpoint and service. If there are several instances, the first path wins.
     pub(super) fn by_endpoint(&self) -> HashMap<(&str, &Host, u16), &ZnodePath> {
-        let readable = self.instances.iter().filter_map(|(path, it)| Some((path, it.as_ref()?)));
+        let readable = self.instances.iter().filter_map(|(path, instance)| Some((path, instance.as_ref()?)));
         // The iterator is reversed because the last insertion wins.
-        readable.rev().map(|(path, it)| (endpoint(it), path)).collect()
+        readable.rev().map(|(path, instance)| (endpoint(instance), path)).collect()
     }
 }
 

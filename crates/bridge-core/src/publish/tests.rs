@@ -618,8 +618,10 @@ fn an_application_is_published_only_with_the_interfaces_that_are_granted() {
         let desired = desire(Some(&service), &[slice(&[(1, true)])], &rules);
         assert_eq!(desired.refusals.len(), refused, "{names}");
         assert_eq!(desired.leaves.len(), usize::from(!mapped.is_empty()), "{names}");
-        let mappings =
-            desired.companions.iter().filter_map(|it| it.path.as_str().strip_prefix("/dubbo/mapping/"));
+        let mappings = desired
+            .companions
+            .iter()
+            .filter_map(|shared_znode| shared_znode.path.as_str().strip_prefix("/dubbo/mapping/"));
         assert_eq!(mappings.collect::<Vec<_>>(), mapped);
         assert_eq!(format!("{:?}", desired.companions).contains("a.C"), refused == 0);
     }
@@ -632,8 +634,11 @@ fn an_application_is_published_only_with_the_interfaces_that_are_granted() {
 fn metadata_is_created_before_the_instances_that_refer_to_it() {
     let service = service(&[("port", "http"), ("dubbo3", "a.B")]);
     let (desired, changes) = plan(&service, &[slice(&[(1, true)])], &Leaves::new());
-    let companions: Vec<_> =
-        changes.companions.iter().map(|it| (it.path.as_str(), it.needed_below())).collect();
+    let companions: Vec<_> = changes
+        .companions
+        .iter()
+        .map(|shared_znode| (shared_znode.path.as_str(), shared_znode.needed_below()))
+        .collect();
     let directory = ZnodePath::new("/services/orders").unwrap();
     let [(_, None), (metadata, Some(needed)), (_, Some(_))] = &*companions else { panic!("{companions:?}") };
     assert_eq!(**needed, directory);

@@ -122,13 +122,16 @@ fn alone(service: &Service, view: &str) -> Service {
         _ => None,
     };
     let all = service.annotations.iter();
-    let own: Texts = all.clone().filter_map(|(it, value)| Some((of_view(it)?, value.clone()))).collect();
+    let own: Texts =
+        all.clone().filter_map(|(annotation, value)| Some((of_view(annotation)?, value.clone()))).collect();
     let is_format = |annotation: &str| Format::ALL.iter().any(|format| format.name() == annotation);
     // A view's general annotation takes precedence over an annotation for one format without a view.
     let is_overridden =
         |annotation: &str| annotation.ends_with("address") && own.contains_key("address") && !view.is_empty();
-    let common = all.filter(|(it, _)| !it.contains('.') && !is_format(it) && !is_overridden(it));
-    let common = common.map(|(it, value)| (it.clone(), value.clone()));
+    let common = all.filter(|(annotation, _)| {
+        !annotation.contains('.') && !is_format(annotation) && !is_overridden(annotation)
+    });
+    let common = common.map(|(annotation, value)| (annotation.clone(), value.clone()));
     Service { annotations: common.chain(own.clone()).collect(), ..service.clone() }
 }
 
@@ -150,7 +153,7 @@ proptest! {
             for op in steps(changes(&desired, &leaves)).steps.iter().flat_map(|step| &step.ops) {
                 carry_out(op, &mut leaves);
                 let now = seen(leaves.keys());
-                let missing = before.intersection(&after).find(|it| !now.contains(*it));
+                let missing = before.intersection(&after).find(|path| !now.contains(*path));
                 prop_assert_eq!(missing, None, "after {:?}", op);
             }
             for path in desired.leaves.keys() {

@@ -75,8 +75,11 @@ impl TryFrom<Entry> for BindingGrant {
                 let join = |key: &Pattern| Pattern::try_from(format!("{}{KEY}{}", path.text(), key.text()));
                 keys.iter().map(join).collect::<Vec<_>>()
             };
-            paths =
-                paths.iter().flat_map(with_keys).collect::<Result<_, _>>().map_err(|it| it.to_string())?;
+            paths = paths
+                .iter()
+                .flat_map(with_keys)
+                .collect::<Result<_, _>>()
+                .map_err(|value| value.to_string())?;
         }
         Ok(BindingGrant { paths, directions, secrets })
     }
@@ -84,13 +87,13 @@ impl TryFrom<Entry> for BindingGrant {
 
 impl From<BindingGrant> for Entry {
     fn from(BindingGrant { paths, directions, secrets }: BindingGrant) -> Entry {
-        let pairs: Option<Vec<_>> = paths.iter().map(|it| it.text().rsplit_once(KEY)).collect();
+        let pairs: Option<Vec<_>> = paths.iter().map(|pattern| pattern.text().rsplit_once(KEY)).collect();
         let Some(pairs) = pairs.filter(|pairs| !pairs.is_empty()) else {
             return Entry { paths, keys: None, directions, secrets };
         };
         let (paths, keys): (BTreeSet<_>, BTreeSet<_>) = pairs.into_iter().unzip();
         let patterns =
-            |texts: BTreeSet<&str>| texts.into_iter().flat_map(|it| it.to_owned().try_into()).collect();
+            |texts: BTreeSet<&str>| texts.into_iter().flat_map(|text| text.to_owned().try_into()).collect();
         Entry { paths: patterns(paths), keys: Some(patterns(keys)), directions, secrets }
     }
 }
@@ -121,15 +124,16 @@ impl Rules {
         let rules = self
             .list
             .iter()
-            .filter(|it| it.ensembles.contains(ensemble) && matches(&it.namespaces, namespace));
+            .filter(|rule| rule.ensembles.contains(ensemble) && matches(&rule.namespaces, namespace));
         let grants = rules.filter_map(|rule| rule.bindings.as_ref()).filter(|grant| {
-            grant.directions.iter().any(|it| [Direction::Both, direction].contains(it))
-                && secret.is_none_or(|name| grant.secrets.iter().any(|it| it == name))
+            grant.directions.iter().any(|candidate| [Direction::Both, direction].contains(candidate))
+                && secret.is_none_or(|name| grant.secrets.iter().any(|secret| secret == name))
         });
         // Names in Kubernetes have no character that is special in a pattern.
         let fill =
             |text: &str| Pattern::try_from(text.replace("{namespace}", namespace).replace("{name}", name));
-        let grants_path = |text, path: &ZnodePath| fill(text).is_ok_and(|it| matches(&[it], path.as_str()));
+        let grants_path =
+            |text, path: &ZnodePath| fill(text).is_ok_and(|pattern| matches(&[pattern], path.as_str()));
         let mut keys = Vec::new();
         for text in grants.flat_map(|grant| &grant.paths).map(Pattern::text) {
             let mut above = std::iter::successors(Some(path.clone()), ZnodePath::parent);

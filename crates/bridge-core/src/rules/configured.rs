@@ -50,10 +50,14 @@ impl Rules {
     ) -> Vec<Spec> {
         let Configured { specs, is_reloaded, .. } = &self.bindings;
         if *is_reloaded {
-            return specs.iter().filter(|it| it.binding.ensemble == *ensemble).cloned().collect();
+            return specs.iter().filter(|spec| spec.binding.ensemble == *ensemble).cloned().collect();
         }
         let with_options = |binding: &Binding| {
-            specs.iter().find(|it| it.binding == *binding).cloned().unwrap_or_else(|| binding.clone().into())
+            specs
+                .iter()
+                .find(|spec| spec.binding == *binding)
+                .cloned()
+                .unwrap_or_else(|| binding.clone().into())
         };
         started_with.into_iter().map(with_options).collect()
     }

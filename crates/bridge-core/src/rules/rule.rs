@@ -376,7 +376,7 @@ impl Rules {
         name: impl Into<Claim<'n>>,
     ) -> Option<Grant> {
         let parameters = viewed.format.parameters_annotation();
-        let parameters = parameters.and_then(|it| viewed.view.said(&by.annotations, it));
+        let parameters = parameters.and_then(|parameter| viewed.view.said(&by.annotations, parameter));
         let mut grant: Option<Grant> = None;
         for (index, rule) in self.all_granting(service, by, viewed, name.into()) {
             let grant = grant.get_or_insert_with(|| Grant {

@@ -309,9 +309,14 @@ pub fn pod(object: &PodObject) -> Result<Option<GatedPod>, Malformed> {
 
 /// Whether the pod has the condition `Ready` with a status other than `True`.
 pub(super) fn is_not_ready(pod: &PodObject) -> bool {
-    let is = |field: &Field<String>, text| field.get("").is_ok_and(|it| it.is_some_and(|it| it == text));
+    let is = |field: &Field<String>, text| {
+        field.get("").is_ok_and(|field| field.is_some_and(|value| value == text))
+    };
     let conditions = pod.status.get("").ok().flatten().and_then(|status| status.conditions.items("").ok());
-    conditions.into_iter().flatten().any(|it| is(&it.r#type, "Ready") && !is(&it.status, "True"))
+    conditions
+        .into_iter()
+        .flatten()
+        .any(|condition| is(&condition.r#type, "Ready") && !is(&condition.status, "True"))
 }
 
 fn read_pod(PodObject { metadata, spec, status }: &PodObject) -> Read<Option<GatedPod>> {

@@ -256,7 +256,7 @@ fn every_type_of_service_is_read() {
     assert_eq!(balanced.ports[0].node_port, Some(30080));
     let shown = |service: &Service| -> Vec<String> {
         let host = |point: &Point| {
-            point.host.as_ref().map_or_else(|it| format!("{}!", it.text), |it| it.to_string())
+            point.host.as_ref().map_or_else(|host| format!("{}!", host.text), |host| host.to_string())
         };
         let points = service.points.iter();
         points

@@ -349,7 +349,9 @@ impl Store {
         let services = match (was_synced, self.is_synced()) {
             (_, false) => BTreeSet::new(),
             (false, true) => self.keys().collect(),
-            (true, true) => self.services().filter(has_node_ports).map(|it| it.key.clone()).collect(),
+            (true, true) => {
+                self.services().filter(has_node_ports).map(|service| service.key.clone()).collect()
+            }
         };
         Ok((self.are_nodes_members.then_some(MemberSource::Nodes), services))
     }

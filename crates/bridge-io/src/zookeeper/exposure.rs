@@ -98,7 +98,8 @@ impl Exposure {
     /// Whether `other` has the same kinds of exposure, possibly for other znodes.
     pub(super) fn is_like(&self, other: &Exposure) -> bool {
         let kinds = |open: &Open| open.counts.map(|count| count > 0);
-        let all = |it: &Exposure| (kinds(&it.directories), kinds(&it.leaves), it.fence);
+        let all =
+            |exposure: &Exposure| (kinds(&exposure.directories), kinds(&exposure.leaves), exposure.fence);
         all(self) == all(other)
     }
 

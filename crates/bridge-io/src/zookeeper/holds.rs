@@ -57,7 +57,8 @@ impl Holds<'_> {
 
     /// Begins or updates a hold. Returns whether it is new.
     pub fn set(&self, hold: Hold) -> bool {
-        let before = self.get(hold.kind, &hold.subject).filter(|it| it.hold.fingerprint == hold.fingerprint);
+        let before =
+            self.get(hold.kind, &hold.subject).filter(|record| record.hold.fingerprint == hold.fingerprint);
         let is_new = before.is_none();
         let active = match before {
             Some(before) if before.hold == hold => return false,
@@ -102,7 +103,7 @@ impl Holds<'_> {
             let of_kind =
                 holds.values().filter(|active| active.hold.kind == kind && active.hold.needs_attention());
             // A hold is visible even if it holds nothing at the moment.
-            self.0.metrics.held_deletions.set(kind, of_kind.map(|it| it.hold.held.max(1)).sum());
+            self.0.metrics.held_deletions.set(kind, of_kind.map(|record| record.hold.held.max(1)).sum());
         }
     }
 }

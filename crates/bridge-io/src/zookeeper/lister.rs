@@ -98,7 +98,7 @@ impl Shared {
 
     async fn forget_lister(&self, session: &Arc<Session>) {
         let mut place = self.lister.session.lock().await;
-        if place.as_ref().is_some_and(|it| Arc::ptr_eq(it, session)) {
+        if place.as_ref().is_some_and(|current| Arc::ptr_eq(current, session)) {
             *place = None;
         }
     }

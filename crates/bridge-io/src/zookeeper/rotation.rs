@@ -74,24 +74,27 @@ impl Rotation {
         let is_in =
             |ids: &BTreeSet<String>, entry: &Acl| entry.id.scheme == "digest" && ids.contains(&entry.id.id);
         let is_ours = |entry: &Acl| self.ours.contains(&(entry.id.scheme.clone(), entry.id.id.clone()));
-        let others: Vec<_> = acl.iter().filter(|it| !is_ours(it) && !is_in(&self.retired, it)).collect();
+        let others: Vec<_> =
+            acl.iter().filter(|entry| !is_ours(entry) && !is_in(&self.retired, entry)).collect();
         let is_from = |template: &&[Acl]| {
-            let named: Vec<_> = template.iter().filter(|it| it.id.scheme != "auth" && !is_ours(it)).collect();
+            let named: Vec<_> =
+                template.iter().filter(|entry| entry.id.scheme != "auth" && !is_ours(entry)).collect();
             named.len() < template.len()
                 && named.len() == others.len()
-                && named.iter().all(|it| others.contains(it))
+                && named.iter().all(|identity| others.contains(identity))
         };
         let retires = templates.is_none_or(|templates| templates.iter().any(is_from));
         let mut new: Vec<_> =
-            acl.iter().filter(|it| !(retires && is_in(&self.retired, it))).cloned().collect();
-        let perms_of =
-            |is: &dyn Fn(&Acl) -> bool| acl.iter().filter(|it| is(it)).fold(0, |all, it| all | it.perms);
-        let counts = |it: &Acl| is_in(&self.current, it) || (retires && is_in(&self.retired, it));
+            acl.iter().filter(|entry| !(retires && is_in(&self.retired, entry))).cloned().collect();
+        let perms_of = |is: &dyn Fn(&Acl) -> bool| {
+            acl.iter().filter(|entry| is(entry)).fold(0, |all, entry| all | entry.perms)
+        };
+        let counts = |acl: &Acl| is_in(&self.current, acl) || (retires && is_in(&self.retired, acl));
         for id in &self.current {
             let perms = perms_of(&|it| counts(it) && user(&it.id.id) == user(id));
             let id = Id { scheme: "digest".to_owned(), id: id.clone() };
             if perms_of(&|it| it.id == id) != perms {
-                new.retain(|it| it.id != id);
+                new.retain(|entry| entry.id != id);
                 new.push(Acl { perms, id });
             }
         }
@@ -220,7 +223,7 @@ impl Pool {
         session.request(Request::SetAcl(acl)).await?;
         let proven = read_acl(session, &own.bindings).await?.unwrap_or_default().0;
         rotation.current =
-            proven.into_iter().filter(|it| it.id.scheme == "digest").map(|it| it.id.id).collect();
+            proven.into_iter().filter(|entry| entry.id.scheme == "digest").map(|entry| entry.id.id).collect();
         rotation.retired.retain(|id| !rotation.current.contains(id));
         let json = |ids: Vec<&String>| serde_json::to_vec(&ids).unwrap_or_default();
         session.set(record, json(rotation.current.union(&rotation.retired).collect()), -1).await?;

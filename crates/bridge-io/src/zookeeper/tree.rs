@@ -74,10 +74,11 @@ impl Tree {
     /// The connection was lost.
     pub async fn with_statics(mut self, session: &Session, own: &Own) -> Result<Tree, RequestError> {
         let records = Tree::read(session, [own.created.clone()]).await?;
-        let leaves = records.recorded(&own.created).into_iter().filter(|it| it.record.is_leaf);
-        let there = leaves
-            .filter(|it| self.znodes.get(&it.record.path).is_some_and(|znode| znode.stat.czxid == it.czxid));
-        self.statics = there.map(|it| it.record.path).collect();
+        let leaves = records.recorded(&own.created).into_iter().filter(|recorded| recorded.record.is_leaf);
+        let there = leaves.filter(|leaf| {
+            self.znodes.get(&leaf.record.path).is_some_and(|znode| znode.stat.czxid == leaf.czxid)
+        });
+        self.statics = there.map(|recorded| recorded.record.path).collect();
         Ok(self)
     }
 

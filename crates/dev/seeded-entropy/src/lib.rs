@@ -19,7 +19,8 @@ pub fn with_seed<T: Send>(seed: u64, work: impl FnOnce() -> T + Send) -> T {
         SEEDED.set(Some(fastrand::Rng::with_seed(seed)));
         work()
     };
-    std::thread::scope(|scope| scope.spawn(seeded).join()).unwrap_or_else(|it| std::panic::resume_unwind(it))
+    std::thread::scope(|scope| scope.spawn(seeded).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// # Safety

@@ -446,20 +446,20 @@ mod tests {
     fn a_value_means_what_it_does_on_apaches_server() {
         type IsSo = fn(&ServerConfig) -> bool;
         let cases: [(&str, IsSo); 14] = [
-            ("skipACL=true", |it| !it.security.rules.skip_acl),
-            ("skipACL=yes", |it| it.security.rules.skip_acl),
-            ("forceSync=false", |it| it.force_sync),
-            ("forceSync=no", |it| !it.force_sync),
-            ("clientPortAddress=Localhost", |it| it.client_address.ip().is_loopback()),
-            ("maxClientCnxns=-1", |it| it.max_client_connections == 0),
-            ("snapCount=1", |it| it.snap_count == 2),
-            ("autopurge.purgeInterval=-1", |it| !it.storage.is_purging),
-            ("autopurge.snapRetainCount=-1", |it| it.snapshots_retained == 3),
-            ("jute.maxbuffer=0x400000", |it| it.max_buffer == 4 << 20),
-            ("extendedTypesEnabled=1", |it| it.extended_types),
-            ("readonlymode.enabled=true", |it| it.force_sync),
-            ("requireClientAuthScheme=sasl", |it| !it.security.rules.requires_sasl()),
-            ("aWordAlone", |it| it.force_sync),
+            ("skipACL=true", |config| !config.security.rules.skip_acl),
+            ("skipACL=yes", |config| config.security.rules.skip_acl),
+            ("forceSync=false", |config| config.force_sync),
+            ("forceSync=no", |config| !config.force_sync),
+            ("clientPortAddress=Localhost", |config| config.client_address.ip().is_loopback()),
+            ("maxClientCnxns=-1", |config| config.max_client_connections == 0),
+            ("snapCount=1", |config| config.snap_count == 2),
+            ("autopurge.purgeInterval=-1", |config| !config.storage.is_purging),
+            ("autopurge.snapRetainCount=-1", |config| config.snapshots_retained == 3),
+            ("jute.maxbuffer=0x400000", |config| config.max_buffer == 4 << 20),
+            ("extendedTypesEnabled=1", |config| config.extended_types),
+            ("readonlymode.enabled=true", |config| config.force_sync),
+            ("requireClientAuthScheme=sasl", |config| !config.security.rules.requires_sasl()),
+            ("aWordAlone", |config| config.force_sync),
         ];
         for (line, is_so) in cases {
             let config = config(&format!("dataDir=/x\n{line}"));

@@ -49,13 +49,16 @@ impl Cluster {
             .get(&workload)
             .filter(|_| matches!(kind, "ReplicaSet" | "Deployment"))
             .and_then(|found| found.spec.as_ref());
-        let addresses = status.pod_ips.iter().flatten().map(|it| &it.ip).chain(&status.pod_ip);
+        let addresses = status.pod_ips.iter().flatten().map(|pod_ip| &pod_ip.ip).chain(&status.pod_ip);
         let addresses: BTreeSet<_> = addresses.filter_map(|ip| ip.parse().ok()).collect();
-        let ports = spec.containers.iter().flat_map(|it| it.ports.iter().flatten());
+        let ports = spec.containers.iter().flat_map(|container| container.ports.iter().flatten());
         let host_ports = ports.clone().filter_map(|port| port.host_port?.try_into().ok()).collect();
         let ports = ports.filter_map(|port| port.container_port.try_into().ok());
-        let is_ready =
-            status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
+        let is_ready = status
+            .conditions
+            .iter()
+            .flatten()
+            .any(|condition| condition.type_ == "Ready" && condition.status == "True");
         Some(adopt::Pod {
             workload,
             hostname: spec.hostname.clone().unwrap_or_else(|| key.name.to_string()),
@@ -66,7 +69,7 @@ impl Cluster {
             is_ready: is_ready && pod.metadata.deletion_timestamp.is_none(),
             ports: ports.collect(),
             labels: pod.labels().clone(),
-            selected_by: deployment.and_then(|it| it.selector.match_labels.clone()),
+            selected_by: deployment.and_then(|spec| spec.selector.match_labels.clone()),
         })
     }
 
@@ -133,7 +136,7 @@ where
             page = listed
                 .metadata
                 .continue_
-                .filter(|it| !it.is_empty())
+                .filter(|token| !token.is_empty())
                 .map(|token| params.continue_token(&token));
         }
     }

@@ -155,7 +155,7 @@ pub(super) async fn ensemble(
     let known = match opened {
         Err(why) => Err(why),
         Ok((session, found)) => {
-            let directories = published.as_ref().map(|it| &it.directories);
+            let directories = published.as_ref().map(|published| &published.directories);
             let wanted = wanted(config, directories.into_iter().flatten())?;
             let read = within(async { read_acls(config, &session, wanted).await }).await;
             let _ = session.close().await;

@@ -412,11 +412,12 @@ fn failing_writes(answers: &[String]) -> Option<Check> {
 
 fn access(directories: &[Directory]) -> Check {
     let short = |directory: &&Directory, may: fn(&Directory) -> i32| directory.needed & !may(directory) != 0;
-    let sure = |it: &Directory| it.acl.as_ref().map_or(0, |(_, access)| access.sure);
-    let perhaps =
-        |it: &Directory| it.acl.as_ref().map_or(perms::ALL, |(_, access)| access.sure | access.perhaps);
-    let closed: Vec<_> = directories.iter().filter(|it| short(it, perhaps)).collect();
-    let unclear: Vec<_> = directories.iter().filter(|it| short(it, sure)).collect();
+    let sure = |directory: &Directory| directory.acl.as_ref().map_or(0, |(_, access)| access.sure);
+    let perhaps = |directory: &Directory| {
+        directory.acl.as_ref().map_or(perms::ALL, |(_, access)| access.sure | access.perhaps)
+    };
+    let closed: Vec<_> = directories.iter().filter(|directory| short(directory, perhaps)).collect();
+    let unclear: Vec<_> = directories.iter().filter(|directory| short(directory, sure)).collect();
     let (verdict, which) = match (closed.is_empty(), unclear.is_empty()) {
         (false, _) => (Verdict::Problem, closed),
         (true, false) => (Verdict::CannotTell, unclear),

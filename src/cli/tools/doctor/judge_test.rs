@@ -55,10 +55,14 @@ fn directory(path: &str, acl: &[&str]) -> Directory {
 fn failed(checks: &[Check]) -> Vec<String> {
     let failed = checks.iter().filter(|check| check.verdict != Verdict::Ok);
     failed
-        .inspect(|it| {
-            assert!(it.remedy.is_some() || it.verdict == Verdict::CannotTell, "{} has no remedy", it.check)
+        .inspect(|check| {
+            assert!(
+                check.remedy.is_some() || check.verdict == Verdict::CannotTell,
+                "{} has no remedy",
+                check.check
+            )
         })
-        .map(|it| format!("{:?}: {}: {}", it.verdict, it.check, it.found))
+        .map(|check| format!("{:?}: {}: {}", check.verdict, check.check, check.found))
         .collect()
 }
 
@@ -76,30 +80,30 @@ fn each_fault_has_its_check() {
     type Fault = fn(&mut Ensemble);
     let cases: [(Fault, &str); 19] = [
         (
-            |it| it.servers[1].srvr = Err("Connection refused".to_owned()),
+            |facts| facts.servers[1].srvr = Err("Connection refused".to_owned()),
             "Warning: server zk-1:2181: does not respond: Connection refused",
         ),
         (
-            |it| {
-                it.servers[1].srvr =
+            |facts| {
+                facts.servers[1].srvr =
                     Ok("This ZooKeeper instance is not currently serving requests\n".to_owned())
             },
             "Problem: server zk-1:2181: running, but not serving: it has no quorum",
         ),
         (
-            |it| {
-                it.servers[1].srvr =
+            |facts| {
+                facts.servers[1].srvr =
                     Ok("srvr is not executed because it is not in the whitelist.\n".to_owned())
             },
             "CannotTell: server zk-1:2181: responds, but does not report its version",
         ),
         (
-            |it| it.servers[1].srvr = Ok(SRVR.replace("3.8.4", "3.4.14")),
+            |facts| facts.servers[1].srvr = Ok(SRVR.replace("3.8.4", "3.4.14")),
             "Problem: server zk-1:2181: 3.4.14, follower: zoobridge needs 3.6 or newer",
         ),
         (
-            |it| {
-                it.session = Ok(Session {
+            |facts| {
+                facts.session = Ok(Session {
                     granted: Duration::from_secs(30),
                     leads: None,
                     expired: None,
@@ -114,43 +118,43 @@ fn each_fault_has_its_check() {
             "Problem: leader: no replica is the leader, so no change is published",
         ),
         (
-            |it| it.session.as_mut().unwrap().expired = Some(Duration::from_secs(9)),
+            |facts| facts.session.as_mut().unwrap().expired = Some(Duration::from_secs(9)),
             "Warning: expired sessions: ZooKeeper expired a session 9 s ago, and its endpoints were written again",
         ),
         (
-            |it| it.needs.session_timeout = Duration::from_secs(40),
+            |facts| facts.needs.session_timeout = Duration::from_secs(40),
             "Warning: session timeout: 30 s, which ZooKeeper grants instead of 40 s",
         ),
         (
-            |it| {
-                (it.needs.session_timeout, it.needs.lease_duration) =
+            |facts| {
+                (facts.needs.session_timeout, facts.needs.lease_duration) =
                     (Duration::from_secs(60), Duration::from_secs(20))
             },
             "Problem: session timeout: 30 s, which ZooKeeper grants instead of 60 s",
         ),
         (
-            |it| it.acls.push(directory("/services/payments", &["world:anyone:r", "digest:a:b:c"])),
+            |facts| facts.acls.push(directory("/services/payments", &["world:anyone:r", "digest:a:b:c"])),
             "Problem: ACLs: /services/payments: cd is missing in world:anyone:r, digest:a:b:c",
         ),
         (
-            |it| it.acls.push(directory("/a", &["ip:10.0.0.0/8:cdrwa"])),
+            |facts| facts.acls.push(directory("/a", &["ip:10.0.0.0/8:cdrwa"])),
             "CannotTell: ACLs: /a: cd is missing in ip:10.0.0.0/8:cdrwa",
         ),
         (
-            |it| it.servers[1].conf = Some("maxClientCnxns=3\n".to_owned()),
+            |facts| facts.servers[1].conf = Some("maxClientCnxns=3\n".to_owned()),
             "Problem: maxClientCnxns: 3, and the bridge needs 4",
         ),
         (
-            |it| it.servers[1].conf = Some("maxClientCnxns=10\n".to_owned()),
+            |facts| facts.servers[1].conf = Some("maxClientCnxns=10\n".to_owned()),
             "Warning: maxClientCnxns: 10; the bridge needs 4 now, and up to 53 with more endpoints",
         ),
         (
-            |it| {
+            |facts| {
                 let waiting = vec![(
                     Some("shop/payments".to_owned()),
                     "create /services/payments/10.1.2.3:80".to_owned(),
                 )];
-                it.published = Ok(Published { sessions: 1, waiting, ..Published::default() });
+                facts.published = Ok(Published { sessions: 1, waiting, ..Published::default() });
             },
             "Problem: endpoints: not written yet: create /services/payments/10.1.2.3:80",
         ),
@@ -187,8 +191,9 @@ fn each_fault_has_its_check() {
             "Warning: member lists: zk-0:2181 has the voters 1; zk-1:2181 has the voters 1,2",
         ),
         (
-            |it| {
-                it.published = Ok(Published { sessions: 1, servers_ahead_ms: 60_000, ..Published::default() })
+            |facts| {
+                facts.published =
+                    Ok(Published { sessions: 1, servers_ahead_ms: 60_000, ..Published::default() })
             },
             "Warning: clock of ZooKeeper: this machine's clock is 60 s behind ZooKeeper's",
         ),
@@ -206,7 +211,10 @@ fn unknown_facts_are_not_reported_as_problems() {
     facts.servers.iter_mut().for_each(|server| server.conf = None);
     facts.published = Err("it took too long".to_owned());
     let findings = failed(&ensemble(&facts));
-    assert!(findings.iter().all(|it| it.starts_with("CannotTell: ")) && findings.len() == 2, "{findings:?}");
+    assert!(
+        findings.iter().all(|finding| finding.starts_with("CannotTell: ")) && findings.len() == 2,
+        "{findings:?}"
+    );
     // A server without a limit has the value 0.
     facts = healthy();
     facts.servers.iter_mut().for_each(|server| server.conf = Some("maxClientCnxns=0\n".to_owned()));

@@ -70,7 +70,9 @@ pub(in crate::cli) async fn run(Args { common: args, full }: Args) -> anyhow::Re
             for (config, facts) in ensembles.iter().zip(of_ensembles) {
                 let name = (!is_alone).then(|| config.ensemble.to_string());
                 checks.extend(
-                    judge::ensemble(&facts).into_iter().map(|it| Check { ensemble: name.clone(), ..it }),
+                    judge::ensemble(&facts)
+                        .into_iter()
+                        .map(|ensemble| Check { ensemble: name.clone(), ..ensemble }),
                 );
             }
         }

@@ -63,10 +63,12 @@ async fn srvr(config: &Config, servers: &[Server], voter: &Member) -> Known<Stri
         known.max_by_key(|(host, _)| *host == voter.host).and_then(|(_, port)| port.parse().ok());
     let connect_port = connect_port.unwrap_or(CLIENT_PORT);
     let address = |client: &Option<Place>| -> Known<ConnectString> {
-        let named =
-            client.as_ref().map(|it| &it.host).filter(|host| !["0.0.0.0", "::"].contains(&host.as_str()));
+        let named = client
+            .as_ref()
+            .map(|address| &address.host)
+            .filter(|host| !["0.0.0.0", "::"].contains(&host.as_str()));
         let host = named.unwrap_or(&voter.host).clone();
-        let port = client.as_ref().map_or(connect_port, |it| it.port);
+        let port = client.as_ref().map_or(connect_port, |address| address.port);
         Place { host, port }.to_string().parse().map_err(|error| format!("{error}"))
     };
     within(async {

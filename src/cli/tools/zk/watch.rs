@@ -181,7 +181,9 @@ impl Known {
         let children: BTreeSet<_> = result.children.iter().filter_map(|name| path.child(name).ok()).collect();
         let gone: Vec<_> = self
             .below(path)
-            .filter(|it| it.parent().as_ref() == Some(path) && !children.contains(*it))
+            .filter(|descendant| {
+                descendant.parent().as_ref() == Some(path) && !children.contains(*descendant)
+            })
             .cloned()
             .collect();
         changes.extend(gone.iter().flat_map(|path| self.forget(path)));
@@ -191,7 +193,8 @@ impl Known {
     fn below<'k>(&'k self, path: &'k ZnodePath) -> impl Iterator<Item = &'k ZnodePath> {
         // Names like `a-b` come between `a` and its children.
         let from = self.0.range(path.clone()..).map(|(path, _)| path);
-        from.take_while(|it| it.as_str().starts_with(path.as_str())).filter(|it| it.is_below(path))
+        from.take_while(|known| known.as_str().starts_with(path.as_str()))
+            .filter(|known| known.is_below(path))
     }
 
     /// Removes a znode and everything below it; the deepest comes first, as it was deleted.

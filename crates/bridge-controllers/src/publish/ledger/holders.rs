@@ -59,8 +59,8 @@ impl Ledger {
         });
         let is_absent = |path: &&ZnodePath| {
             let leaf = self.leaves.get(path.key());
-            leaf.is_some_and(|it| {
-                it.there == Cached::Nothing && it.holder.as_ref().is_none_or(|it| it == owner)
+            leaf.is_some_and(|leaf| {
+                leaf.there == Cached::Nothing && leaf.holder.as_ref().is_none_or(|holder| holder == owner)
             })
         };
         desired.withheld.extend(unknown.iter().filter(is_absent).cloned());

@@ -25,7 +25,7 @@ impl Ledger {
             let endpoint = |path: &ZnodePath| Some((path.parent()?, self.roots.endpoint_of(path)?));
             let others = held.keys().filter(|path| !desired.leaves.contains_key(*path));
             let seen: BTreeSet<_> = others.filter_map(endpoint).collect();
-            missing.retain(|path| endpoint(path).is_none_or(|it| !seen.contains(&it)));
+            missing.retain(|path| endpoint(path).is_none_or(|endpoint| !seen.contains(&endpoint)));
         }
         let Some(state) = self.owners.get_mut(owner) else { return };
         // At the first start, all leaves of all Services are missing at once.

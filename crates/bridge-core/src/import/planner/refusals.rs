@@ -169,11 +169,11 @@ impl Refusals {
             let groups = self.denied.entry(of.0.clone()).or_default();
             groups
                 .entry((*reason, index, directory.clone()))
-                .and_modify(|it| it.more += 1)
+                .and_modify(|entry| entry.more += 1)
                 .or_insert_with(group);
             if !before.contains_key(&of) {
                 let groups = self.unreported.entry(of.0.clone()).or_default();
-                groups.entry(*reason).and_modify(|it| it.more += 1).or_insert_with(group);
+                groups.entry(*reason).and_modify(|entry| entry.more += 1).or_insert_with(group);
                 new.insert(of.0.clone());
             }
             now.entry(of).or_default().insert(path, denied);

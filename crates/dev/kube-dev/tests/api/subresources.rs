@@ -74,7 +74,7 @@ async fn scale_reads_and_writes_the_replicas() {
     api.create(&PostParams::default(), &object(deployment())).await.unwrap();
     let (_, listed) = cluster.send(Method::GET, "/apis/apps/v1", "application/json", "").await;
     let listed = listed["resources"].as_array().unwrap();
-    let scale = listed.iter().find(|it| it["name"] == "deployments/scale").unwrap();
+    let scale = listed.iter().find(|resource| resource["name"] == "deployments/scale").unwrap();
     assert_eq!((&scale["group"], &scale["version"]), (&json!("autoscaling"), &json!("v1")));
     let mut scale = api.get_scale("d").await.unwrap();
     assert_eq!(scale.spec.as_ref().unwrap().replicas, Some(1));
