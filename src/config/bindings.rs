@@ -28,11 +28,12 @@ impl Config {
         if *ensemble != self.ensemble {
             let is_known =
                 ensemble.is_default() || self.rules.list.iter().any(|rule| rule.ensembles.contains(ensemble));
-            return match is_known || !self.ensemble.is_default() {
-                true => Placement::Elsewhere,
-                false => Placement::Invalid(format!(
+            return if is_known || !self.ensemble.is_default() {
+                Placement::Elsewhere
+            } else {
+                Placement::Invalid(format!(
                     "no rule names the ensemble {ensemble}; correct zoobridge.io/ensemble"
-                )),
+                ))
             };
         }
         let mut roots = self.paths.all();

@@ -317,9 +317,10 @@ impl Node {
             Content::Map(map) => {
                 for (name, node) in map {
                     let key = join(key, name);
-                    match is_unreadable(name) {
-                        true => errors.push(ValidationError::unreadable(node.place, key)),
-                        false => node.find_unreadable(&key, errors),
+                    if is_unreadable(name) {
+                        errors.push(ValidationError::unreadable(node.place, key))
+                    } else {
+                        node.find_unreadable(&key, errors)
                     }
                 }
             }

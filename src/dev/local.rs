@@ -85,9 +85,12 @@ impl RunningBridge {
     ) -> anyhow::Result<Self> {
         let stop = CancellationToken::new();
         let rules = watch::Sender::new(config.rules.clone());
-        let store_of = |one: &Config| match one.ensemble == config.ensemble {
-            true => store.clone(),
-            false => CredentialStore::secret(client.clone(), NAMESPACE, one.sessions.secret()),
+        let store_of = |one: &Config| {
+            if one.ensemble == config.ensemble {
+                store.clone()
+            } else {
+                CredentialStore::secret(client.clone(), NAMESPACE, one.sessions.secret())
+            }
         };
         let ensembles = Ensembles::new(config, &rules.subscribe(), &client, NAMESPACE, store_of)?;
         let instruments = ensembles.instruments().collect();

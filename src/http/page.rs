@@ -47,15 +47,13 @@ pub(super) fn router<S: Shown>(address: SocketAddr, shown: Arc<S>) -> Router {
 }
 
 async fn guarded(address: SocketAddr, request: Request, next: Next) -> Response {
-    let response = match is_allowed_host(request.headers(), address.ip()) {
-        true => next.run(request).await,
-        false => {
-            let port = address.port();
-            let message = format!(
-                "open this page at an address of the bridge's host, such as http://localhost:{port}/\n"
-            );
-            (StatusCode::MISDIRECTED_REQUEST, message).into_response()
-        }
+    let response = if is_allowed_host(request.headers(), address.ip()) {
+        next.run(request).await
+    } else {
+        let port = address.port();
+        let message =
+            format!("open this page at an address of the bridge's host, such as http://localhost:{port}/\n");
+        (StatusCode::MISDIRECTED_REQUEST, message).into_response()
     };
     let headers = [
         (CONTENT_SECURITY_POLICY, POLICY),

@@ -207,10 +207,7 @@ impl Ensembles {
             }
             // A sole replica that was replaced, or a single ensemble that failed, ends the process: its
             // supervisor starts a new one. With several ensembles the others keep running.
-            let ends_all = match was_replaced {
-                true => leadership.is_sole(),
-                false => self.0.len() == 1,
-            };
+            let ends_all = if was_replaced { leadership.is_sole() } else { self.0.len() == 1 };
             if stop.is_cancelled() || ends_all {
                 return Err(ended);
             }

@@ -83,9 +83,8 @@ impl MonitoredBridges {
 
 impl Monitored for MonitoredBridges {
     async fn live(&self) -> Result<(), Reason> {
-        self.all(|bridge| match bridge.instruments.goes_on() {
-            true => Ok(()),
-            false => Err("the bridge's main loop is stuck".into()),
+        self.all(|bridge| {
+            if bridge.instruments.goes_on() { Ok(()) } else { Err("the bridge's main loop is stuck".into()) }
         })
     }
 

@@ -71,9 +71,10 @@ impl Bridged {
         let status = *instruments.status().borrow();
         let Status { leading, services, znodes, refused, missing, pending, skipped, .. } = status;
         let (overview, without_endpoints) = overview.filter(|_| leading).unzip();
-        let trouble = match instruments.goes_on() {
-            true => instruments.ready().err(),
-            false => Some("the bridge's main loop is stuck".into()),
+        let trouble = if instruments.goes_on() {
+            instruments.ready().err()
+        } else {
+            Some("the bridge's main loop is stuck".into())
         };
         Ensemble {
             name: &instruments.ensemble,

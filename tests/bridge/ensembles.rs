@@ -231,9 +231,12 @@ async fn a_service_is_published_only_in_the_ensembles_of_its_rules() {
         rule.ensembles = rule
             .ensembles
             .iter()
-            .map(|name| match name.is_default() {
-                true => "legacy".parse().unwrap(),
-                false => zoobridge_core::model::EnsembleName::default(),
+            .map(|name| {
+                if name.is_default() {
+                    "legacy".parse().unwrap()
+                } else {
+                    zoobridge_core::model::EnsembleName::default()
+                }
             })
             .collect();
         rule

@@ -90,9 +90,10 @@ async fn a_pod_works_with_injected_proxy_variables_and_with_a_proxy_that_it_need
             .env("HTTP_PROXY", proxy)
             .env_remove("NO_PROXY")
             .env_remove("no_proxy");
-        match is_in_a_pod {
-            true => command.env("KUBERNETES_SERVICE_HOST", "127.0.0.1"),
-            false => command.env_remove("KUBERNETES_SERVICE_HOST"),
+        if is_in_a_pod {
+            command.env("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+        } else {
+            command.env_remove("KUBERNETES_SERVICE_HOST")
         };
         let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
         assert_eq!(output.status.success(), works, "{proxy}: {}", String::from_utf8_lossy(&output.stderr));

@@ -102,9 +102,10 @@ fn a_variant_of_the_configuration_is_understood_or_refused_with_its_line() {
                 let is_there =
                     |told: &str| (line..line + 2).any(|line| told.contains(&format!("yaml:{line}:")));
                 let is_named = |told: &str| is_there(told) || line > 0 && told.contains(&key);
-                match told.lines().all(is_named) {
-                    true => refused += 1,
-                    false => wrong.push(format!("{what} in line {line} is told so: {told}")),
+                if told.lines().all(is_named) {
+                    refused += 1
+                } else {
+                    wrong.push(format!("{what} in line {line} is told so: {told}"))
                 }
             }
         }

@@ -48,9 +48,10 @@ pub fn verify_handshake(
     let (_, candidates) = scheme.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
     let (kind, point) = key_parts(&key).ok_or(CertificateError::BadEncoding)?;
     let mut candidates = candidates.iter().filter(|algorithm| algorithm.public_key_alg_id().as_ref() == kind);
-    match candidates.any(|algorithm| algorithm.verify_signature(point, message, signed.signature()).is_ok()) {
-        true => Ok(HandshakeSignatureValid::assertion()),
-        false => Err(CertificateError::BadSignature.into()),
+    if candidates.any(|algorithm| algorithm.verify_signature(point, message, signed.signature()).is_ok()) {
+        Ok(HandshakeSignatureValid::assertion())
+    } else {
+        Err(CertificateError::BadSignature.into())
     }
 }
 

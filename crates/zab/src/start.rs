@@ -340,9 +340,10 @@ pub(crate) fn open(config: &ServerConfig, tally: &Tally) -> Result<(DiskStorage,
             None => first_snapshot = Some(snapshot),
         }
     }
-    let is_snapshot_due = match had_snapshot {
-        true => replayed >= u64::from(config.snap_count / 2).max(1),
-        false => config.ensemble.is_some() && replayed > 0,
+    let is_snapshot_due = if had_snapshot {
+        replayed >= u64::from(config.snap_count / 2).max(1)
+    } else {
+        config.ensemble.is_some() && replayed > 0
     };
     let before = storage.purged_before().map_err(failed)?;
     let retention = config.storage.retention(config.snapshots_retained, before);

@@ -109,9 +109,10 @@ impl fmt::Display for ConnectString {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, (host, port)) in self.servers.iter().enumerate() {
             let comma = if index == 0 { "" } else { "," };
-            match host.contains(':') {
-                true => write!(f, "{comma}[{host}]:{port}")?,
-                false => write!(f, "{comma}{host}:{port}")?,
+            if host.contains(':') {
+                write!(f, "{comma}[{host}]:{port}")?
+            } else {
+                write!(f, "{comma}{host}:{port}")?
             }
         }
         f.write_str(&self.chroot)

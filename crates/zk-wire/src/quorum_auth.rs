@@ -40,9 +40,10 @@ impl LoginMessage {
     pub fn is_next(received: &[u8]) -> Option<bool> {
         let magic = MAGIC.to_be_bytes();
         let length = received.len().min(magic.len());
-        match received[..length] == magic[..length] {
-            false => Some(false),
-            true => (length == magic.len()).then_some(true),
+        if received[..length] == magic[..length] {
+            (length == magic.len()).then_some(true)
+        } else {
+            Some(false)
         }
     }
 

@@ -180,9 +180,10 @@ pub(crate) fn client(mut config: Config) -> anyhow::Result<Client> {
 fn files() -> Vec<PathBuf> {
     let named = std::env::var_os("KUBECONFIG").unwrap_or_default();
     let named: Vec<_> = std::env::split_paths(&named).filter(|path| !path.as_os_str().is_empty()).collect();
-    match named.is_empty() {
-        true => std::env::home_dir().map(|home| home.join(".kube/config")).into_iter().collect(),
-        false => named,
+    if named.is_empty() {
+        std::env::home_dir().map(|home| home.join(".kube/config")).into_iter().collect()
+    } else {
+        named
     }
 }
 

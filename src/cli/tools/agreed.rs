@@ -75,12 +75,11 @@ impl BindingArgs {
         let mut names = Vec::new();
         for config in &each {
             // The history of a binding in the file can be read without Kubernetes.
-            let specs = match self.binding.contains('.') {
-                true => bindings::specs(config, &config.rules, &kubernetes().await?.0).await?,
-                false => {
-                    let specs = config.rules.bindings(&config.ensemble, config.bound());
-                    specs.into_iter().map(|spec| spec.granted_by(&config.rules)).collect()
-                }
+            let specs = if self.binding.contains('.') {
+                bindings::specs(config, &config.rules, &kubernetes().await?.0).await?
+            } else {
+                let specs = config.rules.bindings(&config.ensemble, config.bound());
+                specs.into_iter().map(|spec| spec.granted_by(&config.rules)).collect()
             };
             for spec in specs.into_iter().filter(|spec| !bindings::is_superseded(spec)) {
                 if spec.binding.name == self.binding {

@@ -38,9 +38,12 @@ pub(in crate::cli) async fn run(
         let is_alone = ensembles.len() == 1;
         let span = if is_alone { Span::none() } else { tracing::info_span!("dry run", ensemble = %name) };
         let running = run_ensemble(config, rules.clone(), client, namespace).instrument(span);
-        running.map(move |ended| match is_alone {
-            true => ended,
-            false => ended.with_context(|| format!("ensemble {name} (--ensemble NAME skips the others)")),
+        running.map(move |ended| {
+            if is_alone {
+                ended
+            } else {
+                ended.with_context(|| format!("ensemble {name} (--ensemble NAME skips the others)"))
+            }
         })
     });
     futures::future::try_join_all(running).await.map(drop)

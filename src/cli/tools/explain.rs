@@ -87,10 +87,10 @@ pub(in crate::cli) async fn run(Args { of: args, full }: Args) -> anyhow::Result
             bail!(
                 "no binding has {}; {}",
                 args.service.name,
-                match meant.iter().any(|config| config.rules.binds_by_label()) {
-                    true =>
-                        "check that it exists and has the label (not the annotation) zoobridge.io/bind=true",
-                    false => "add it to `bindings` in the configuration, or set `bindByLabel` and label it",
+                if meant.iter().any(|config| config.rules.binds_by_label()) {
+                    "check that it exists and has the label (not the annotation) zoobridge.io/bind=true"
+                } else {
+                    "add it to `bindings` in the configuration, or set `bindByLabel` and label it"
                 }
             );
         }
@@ -152,9 +152,10 @@ fn explain(
                     .get(&(explained.directory.clone(), Some(ip.clone())))
                     .map_or(&[][..], Vec::as_slice);
                 let ip = ip.to_string();
-                let state = match waiting.contains(&ip) {
-                    true => "it is ready except for the readiness gate zoobridge.io/registered",
-                    false => "it is ready",
+                let state = if waiting.contains(&ip) {
+                    "it is ready except for the readiness gate zoobridge.io/registered"
+                } else {
+                    "it is ready"
                 };
                 let status = match fate {
                     Fate::Not(_) if !kept.is_empty() => kept

@@ -117,9 +117,10 @@ pub(super) async fn last_expiry(
 
 fn human(service: &str, is_whole: bool, history: &[Entry]) -> std::io::Result<()> {
     if history.is_empty() {
-        let why = match is_whole {
-            true => "the bridge has written nothing for it, or the record has been pruned",
-            false => "the bridge has written nothing for it in this period",
+        let why = if is_whole {
+            "the bridge has written nothing for it, or the record has been pruned"
+        } else {
+            "the bridge has written nothing for it in this period"
         };
         super::terminal::line(&format!("there is no record of {service}: {why}"))?;
     }

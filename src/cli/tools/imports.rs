@@ -191,9 +191,10 @@ impl Imported {
         let Imported { import, directory, registered, ports, .. } = self;
         let text = |text: &Option<String>| text.clone().unwrap_or_else(|| "nothing".to_owned());
         let ports: Vec<_> = ports.iter().map(|port| port.port.to_string()).collect();
-        let ports = match ports.is_empty() {
-            true => "without a Service".to_owned(),
-            false => format!("port {}", ports.join(", ")),
+        let ports = if ports.is_empty() {
+            "without a Service".to_owned()
+        } else {
+            format!("port {}", ports.join(", "))
         };
         format!("import {}: {} in {}, {ports}", text(import), text(registered), text(directory))
     }

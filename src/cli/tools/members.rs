@@ -59,9 +59,10 @@ pub(super) fn explain_members(
             .iter()
             .filter_map(|(id, is, is_not)| {
                 let (path, _) = group.leaf(id, Bytes::new())?;
-                let (published, because, znode) = match desired.leaves.contains_key(&path) {
-                    true => there(observed, path, is),
-                    false => (Some(false), (*is_not).to_owned(), None),
+                let (published, because, znode) = if desired.leaves.contains_key(&path) {
+                    there(observed, path, is)
+                } else {
+                    (Some(false), (*is_not).to_owned(), None)
                 };
                 Some(Endpoint { address: id.to_string(), published, because, znode })
             })

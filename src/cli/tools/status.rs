@@ -317,13 +317,14 @@ impl SessionTimeout {
     fn human(&self) -> String {
         let SessionTimeout { configured_ms, granted_ms } = *self;
         let seconds = |ms: u64| Duration::from_millis(ms).as_secs_f64();
-        match granted_ms == configured_ms {
-            true => format!("{} s", seconds(granted_ms)),
-            false => format!(
+        if granted_ms == configured_ms {
+            format!("{} s", seconds(granted_ms))
+        } else {
+            format!(
                 "{} s, which ZooKeeper grants instead of {} s",
                 seconds(granted_ms),
                 seconds(configured_ms)
-            ),
+            )
         }
     }
 }

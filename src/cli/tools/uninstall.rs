@@ -94,9 +94,10 @@ async fn remove(args: &Args, config: &Config, client: &Client, namespace: &str) 
     let mut changed = BTreeMap::new();
     let mut forbidden = BTreeMap::new();
     if args.yes {
-        let remover = match left.is_nothing() {
-            true => None,
-            false => Some(Remover::begin(&session, &own, &config.zookeeper.ensemble()?.acls).await?),
+        let remover = if left.is_nothing() {
+            None
+        } else {
+            Some(Remover::begin(&session, &own, &config.zookeeper.ensemble()?.acls).await?)
         };
         for credentials in kept {
             close(config, credentials).await?;

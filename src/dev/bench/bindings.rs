@@ -61,9 +61,10 @@ impl Application {
     fn new(index: u32) -> Application {
         let name = format!("app-{index}");
         let is_dubbo = index % 2 == 1;
-        let (path, key) = match is_dubbo {
-            true => (SHARED.to_owned(), format!("{name}.configurators")),
-            false => (format!("/config/{name}"), "service.limit".to_owned()),
+        let (path, key) = if is_dubbo {
+            (SHARED.to_owned(), format!("{name}.configurators"))
+        } else {
+            (format!("/config/{name}"), "service.limit".to_owned())
         };
         Application { name, is_dubbo, path, key }
     }
@@ -73,11 +74,10 @@ impl Application {
         let Application { name, path, key, .. } = self;
         let (form, direction) =
             if self.is_dubbo { ("documents", "both") } else { ("properties", "to-zookeeper") };
-        let mut data: Map<String, Value> = match self.is_dubbo {
-            true => [(format!("{name}.tag-router"), format!("{name:500}").into())].into_iter().collect(),
-            false => {
-                (1..30).map(|n| (format!("service.property-{n}"), format!("{name}-{n}").into())).collect()
-            }
+        let mut data: Map<String, Value> = if self.is_dubbo {
+            [(format!("{name}.tag-router"), format!("{name:500}").into())].into_iter().collect()
+        } else {
+            (1..30).map(|n| (format!("service.property-{n}"), format!("{name}-{n}").into())).collect()
         };
         data.insert(key.clone(), self.value(0).into());
         let annotations = json!({"zoobridge.io/path": path, "zoobridge.io/form": form, "zoobridge.io/direction": direction});
@@ -106,11 +106,10 @@ impl Application {
             api.patch(&self.name, &PatchParams::default(), &patch).await?;
         }
         loop {
-            let has_arrived = match is_from_zookeeper {
-                true => {
-                    api.get(&self.name).await?.data.is_some_and(|data| data.get(&self.key) == Some(&value))
-                }
-                false => session.get(&self.znode()).await?.is_some_and(|(data, _)| data == value),
+            let has_arrived = if is_from_zookeeper {
+                api.get(&self.name).await?.data.is_some_and(|data| data.get(&self.key) == Some(&value))
+            } else {
+                session.get(&self.znode()).await?.is_some_and(|(data, _)| data == value)
             };
             if has_arrived {
                 return Ok(began.elapsed());

@@ -51,9 +51,10 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     for (name, is_published) in [("self_registered", false), ("bridge", true)] {
         let stage = args.setting.stage().await?;
         let (session, events) = stage.session().await?;
-        let mut pods = match is_published {
-            true => Pods::published(&stage, args.pods).await?,
-            false => Pods::registering(&stage, &session, args.pods).await?,
+        let mut pods = if is_published {
+            Pods::published(&stage, args.pods).await?
+        } else {
+            Pods::registering(&stage, &session, args.pods).await?
         };
         let herd = Herd::start(&stage.zookeeper, &providers(0), args.consumers).await?;
         let before = herd.received();
@@ -96,9 +97,10 @@ async fn roll(
     }));
     for change in 0..changes {
         sleep_until(due(change).into()).await;
-        match change.is_multiple_of(2) {
-            true => pods.start(stage, changed(change)).await?,
-            false => pods.stop_oldest().await?,
+        if change.is_multiple_of(2) {
+            pods.start(stage, changed(change)).await?
+        } else {
+            pods.stop_oldest().await?
         }
     }
     tokio::time::timeout(VISIBLE, watching).await.context("some changes did not reach ZooKeeper")??

@@ -49,12 +49,13 @@ impl Population {
             let slices = slices.clone();
             async move {
                 let name = name(number);
-                let annotations = match is_dubbo(number, dubbo_percent) {
-                    true => json!({
+                let annotations = if is_dubbo(number, dubbo_percent) {
+                    json!({
                         "zoobridge.io/dubbo": format!("{}:1.0.0", interface(number)),
                         "zoobridge.io/dubbo-parameters": PARAMETERS,
-                    }),
-                    false => json!({"zoobridge.io/curator": name}),
+                    })
+                } else {
+                    json!({"zoobridge.io/curator": name})
                 };
                 let service = json!({
                     "metadata": {"name": name, "annotations": annotations},

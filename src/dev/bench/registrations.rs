@@ -104,9 +104,10 @@ impl Registrations {
         let path = path(service, &address);
         let data = data(service, &address);
         self.requests.spawn(async move {
-            match is_there {
-                true => session.create(&path, data, Acl::open(), CreateMode::Ephemeral).await.map(drop),
-                false => session.delete(&path, -1).await,
+            if is_there {
+                session.create(&path, data, Acl::open(), CreateMode::Ephemeral).await.map(drop)
+            } else {
+                session.delete(&path, -1).await
             }
         });
         Change { address, is_there }

@@ -63,14 +63,13 @@ const PORT: u16 = 8080;
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let dir = tempfile::tempdir().context("a temporary directory for the server")?;
     let server = Server::start(ServerConfig::local(dir.path().to_owned())).await?;
-    let (kube, client) = match args.cluster {
-        true => (None, cluster().await?),
-        false => {
-            let options = kube_dev::Options { workloads: false, ..kube_dev::Options::default() };
-            let kube = KubeDev::start(options).await?;
-            let client = client_of(&kube)?;
-            (Some(kube), client)
-        }
+    let (kube, client) = if args.cluster {
+        (None, cluster().await?)
+    } else {
+        let options = kube_dev::Options { workloads: false, ..kube_dev::Options::default() };
+        let kube = KubeDev::start(options).await?;
+        let client = client_of(&kube)?;
+        (Some(kube), client)
     };
     let namespace = format!("zoobridge-bench-{}", Uuid::new_v4());
     let measured = measure(&args, &server, &client, &namespace).await;

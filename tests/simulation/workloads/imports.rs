@@ -216,9 +216,10 @@ impl Imports {
         // Only a process that has seen the earlier data can detect a wipe.
         let times = cluster.replicas[by].first_commit.zip(cluster.time_of(Accident::ZookeeperWiped));
         let has_seen_wipe = times.is_some_and(|(first_commit, wipe)| first_commit < wipe);
-        match has_seen_wipe && service != ELECTION && after.is_empty() {
-            true => Err(format!("{service} loses its last endpoints to a wipe")),
-            false => Ok(()),
+        if has_seen_wipe && service != ELECTION && after.is_empty() {
+            Err(format!("{service} loses its last endpoints to a wipe"))
+        } else {
+            Ok(())
         }
     }
 }

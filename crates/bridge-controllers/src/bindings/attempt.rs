@@ -308,9 +308,10 @@ impl BindingState {
         let mut checkpoint = last.checkpoint.clone();
         let mut problem = None;
         if let Some((number, earlier)) = checkpoint.unreported.take() {
-            let (recorded, written) = match number == last.number {
-                true => (Some(last.clone()), written),
-                false => (history.revision_if_intact(session, number).await?, earlier),
+            let (recorded, written) = if number == last.number {
+                (Some(last.clone()), written)
+            } else {
+                (history.revision_if_intact(session, number).await?, earlier)
             };
             if let Some(recorded) = recorded
                 && let Err(why) = self.reporter.losses(number, &recorded.revision, written).await

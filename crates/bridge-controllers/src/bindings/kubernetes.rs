@@ -186,11 +186,10 @@ pub(super) async fn release(client: &Client, binding: &Binding, there: &Object, 
     );
     let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
     let writing = async {
-        match binding.is_secret() {
-            true => secrets(client, binding).patch(binding.object_name(), &params, &body).await.map(drop),
-            false => {
-                config_maps(client, binding).patch(binding.object_name(), &params, &body).await.map(drop)
-            }
+        if binding.is_secret() {
+            secrets(client, binding).patch(binding.object_name(), &params, &body).await.map(drop)
+        } else {
+            config_maps(client, binding).patch(binding.object_name(), &params, &body).await.map(drop)
         }
     };
     let answer = match in_time(writing).await {

@@ -35,9 +35,12 @@ impl Ownership {
             json!({"f:metadata": {"f:annotations": {format!("f:{}", mark_annotation()): {}}}}),
         ));
         let owns_more = |entry: &ManagedFieldsEntry| is_ours(entry) && entry.fields_v1 != mark;
-        let release = |entry: &ManagedFieldsEntry| match is_ours(entry) {
-            true => ManagedFieldsEntry { fields_v1: mark.clone(), ..entry.clone() },
-            false => entry.clone(),
+        let release = |entry: &ManagedFieldsEntry| {
+            if is_ours(entry) {
+                ManagedFieldsEntry { fields_v1: mark.clone(), ..entry.clone() }
+            } else {
+                entry.clone()
+            }
         };
         Ownership {
             manager: last.and_then(|entry| entry.manager.clone()),

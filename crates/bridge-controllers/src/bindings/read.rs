@@ -164,9 +164,10 @@ async fn read_one(
     let Some((data, stat)) = session.get(&absolute).await? else { return Ok(None) };
     let Some(acl) = read_acl(session, binding, &absolute).await? else { return Ok(None) };
     let has_children = stat.num_children > 0;
-    let children = match with_children && has_children {
-        true => children(session, binding, &absolute, stat.num_children, MAX_KEYS).await?,
-        false => Vec::new(),
+    let children = if with_children && has_children {
+        children(session, binding, &absolute, stat.num_children, MAX_KEYS).await?
+    } else {
+        Vec::new()
     };
     let is_ephemeral = stat.ephemeral_owner != zk_wire::ids::SessionId::NONE;
     let znode =

@@ -242,11 +242,10 @@ impl Sides {
 
     /// Whether the object was written as the last revision says.
     pub(super) fn written(&self, Recorded { number, is_open, revision, .. }: &Recorded) -> Written {
-        match is_open {
-            true => {
-                revision.written(&revision.new_mark(&self.terms.binding.name, *number), self.object.as_ref())
-            }
-            false => Written::Yes,
+        if is_open {
+            revision.written(&revision.new_mark(&self.terms.binding.name, *number), self.object.as_ref())
+        } else {
+            Written::Yes
         }
     }
 

@@ -339,9 +339,10 @@ impl Slots {
         slot.is_idle = wait.or(pause).is_none() && state.is_current();
         slot.batch_delay = pause.map_or(BATCH_DELAY, |pause| pause.min(MAX_BATCH_DELAY));
         slot.state = Some(state);
-        let delay = match slot.is_changed {
-            true => slot.batch_delay,
-            false => wait.or(pause).unwrap_or_else(|| with_jitter(shared.binder.audit)) + BATCH_DELAY,
+        let delay = if slot.is_changed {
+            slot.batch_delay
+        } else {
+            wait.or(pause).unwrap_or_else(|| with_jitter(shared.binder.audit)) + BATCH_DELAY
         };
         self.queue.deadlines().set(name, Some(now + delay));
     }

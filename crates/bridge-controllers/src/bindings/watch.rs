@@ -81,9 +81,10 @@ async fn update_watches(
 ) -> Result<BTreeSet<String>, WatchError> {
     let wanted = paths.borrow_and_update().clone();
     for path in watched.symmetric_difference(&wanted) {
-        let updated = match wanted.contains(path) {
-            true => session.add_watch(path.as_str(), AddWatchMode::PersistentRecursive).await,
-            false => session.remove_watch(path.as_str(), AddWatchMode::PersistentRecursive).await,
+        let updated = if wanted.contains(path) {
+            session.add_watch(path.as_str(), AddWatchMode::PersistentRecursive).await
+        } else {
+            session.remove_watch(path.as_str(), AddWatchMode::PersistentRecursive).await
         };
         match updated {
             // A refused watch must not stop the other bindings. After any other error, a new session tries again.
@@ -113,9 +114,10 @@ pub(super) fn watch_objects(client: &Client, bindings: &[Binding]) -> impl Strea
 fn changes(client: &Client, binding: &Binding) -> BoxStream<'static, ()> {
     // An RBAC permission with `resourceNames` covers only requests that name the object.
     let one = watcher::Config::default().fields(&format!("metadata.name={}", binding.object_name()));
-    match binding.is_secret() {
-        true => versions(secrets(client, binding), one),
-        false => versions(config_maps(client, binding), one),
+    if binding.is_secret() {
+        versions(secrets(client, binding), one)
+    } else {
+        versions(config_maps(client, binding), one)
     }
 }
 

@@ -403,9 +403,8 @@ fn a_rejected_slice_does_not_block_the_deletion_that_makes_room_for_it() {
 #[test]
 fn an_endpoint_is_removed_although_its_slice_takes_no_addition_or_cannot_be_deleted() {
     let mut world = World::new(json!({}));
-    world.admission = |_, new| match new.is_null() || new.to_string().contains("10.6.6.6") {
-        true => Err("denied".to_owned()),
-        false => Ok(()),
+    world.admission = |_, new| {
+        if new.is_null() || new.to_string().contains("10.6.6.6") { Err("denied".to_owned()) } else { Ok(()) }
     };
     world.set("carts", &["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:81"]);
     world.set("carts", &["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:81", "10.6.6.6:80"]);

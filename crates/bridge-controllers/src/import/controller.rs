@@ -178,9 +178,10 @@ impl Reconciler<'_> for Controller {
             Event::WatchEnded => return ControlFlow::Break(Err(ImportError::WatchesEnded)),
             Event::Leading(Some(pool)) => {
                 self.leader = Some((pool.clone(), Holds::new(HoldKind::Import, &pool, events)));
-                match importing.deletes_leftovers && !self.is_active {
-                    true => self.deadlines.set(Timer::Leftovers, Some(driver.now())),
-                    false => self.lead(driver),
+                if importing.deletes_leftovers && !self.is_active {
+                    self.deadlines.set(Timer::Leftovers, Some(driver.now()))
+                } else {
+                    self.lead(driver)
                 }
             }
             Event::Leftovers(Ok(leftovers)) => {

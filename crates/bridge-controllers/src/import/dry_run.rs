@@ -124,9 +124,10 @@ impl ImportDryRun {
         let mut planner = ImportPlanner::new(imports.clone(), Arc::clone(&owner.elsewhere));
         planner.use_for_dry_run();
         // Without imports, only the Services of former ones matter.
-        let mut services = match imports.is_empty() {
-            true => ListParams::default().labels(&owner.selector()),
-            false => ListParams::default(),
+        let mut services = if imports.is_empty() {
+            ListParams::default().labels(&owner.selector())
+        } else {
+            ListParams::default()
         };
         let mut slices = format!("{MANAGED_BY}={OUR_SLICES}");
         if let Some(key) = only {

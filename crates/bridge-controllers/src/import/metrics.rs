@@ -105,10 +105,7 @@ impl ImportInstruments {
         if !self.status.send_if_modified(|before| std::mem::replace(before, status) != status) {
             return;
         }
-        let size = |size: usize| match status.leading {
-            true => i64::try_from(size).unwrap_or(i64::MAX),
-            false => 0,
-        };
+        let size = |size: usize| if status.leading { i64::try_from(size).unwrap_or(i64::MAX) } else { 0 };
         self.synced.set(size(usize::from(status.known && !status.stale)));
         self.services.set(size(status.imported));
         self.endpoints.set(size(status.endpoints));

@@ -163,9 +163,10 @@ impl ImportOwner {
             has_selector: has_selector(object),
             is_terminating: metadata.deletion_timestamp.is_some(),
         };
-        match self.elsewhere.contains_key(import) {
-            true => ServiceThere::Elsewhere(service),
-            false => ServiceThere::Ours(service),
+        if self.elsewhere.contains_key(import) {
+            ServiceThere::Elsewhere(service)
+        } else {
+            ServiceThere::Ours(service)
         }
     }
 

@@ -362,9 +362,10 @@ impl<O> Leader<O> {
         // If another plan follows, it also covers this event.
         let received = if waits { None } else { self.received.remove(&owner) };
         // A coalesced change keeps its origin for the history. Its delay is intended, and is not measured.
-        let news = match waits || self.planner.limits.coalescer.is_waiting(&owner) {
-            true => self.origins.get(&owner).cloned(),
-            false => self.origins.remove(&owner),
+        let news = if waits || self.planner.limits.coalescer.is_waiting(&owner) {
+            self.origins.get(&owner).cloned()
+        } else {
+            self.origins.remove(&owner)
         };
         self.instruments.apply.plans.inc();
         self.self_registered.remove(&owner);

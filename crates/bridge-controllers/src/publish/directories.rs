@@ -116,9 +116,10 @@ impl Directories {
 
     /// Records what a Service wants now, and the directories in which it has ready endpoints.
     pub(super) fn planned(&mut self, key: &ServiceKey, desired: &Desired, serving: &BTreeSet<ZnodePath>) {
-        match desired.waits {
-            true => self.waiting.insert(key.clone()),
-            false => self.waiting.remove(key),
+        if desired.waits {
+            self.waiting.insert(key.clone())
+        } else {
+            self.waiting.remove(key)
         };
         let directories =
             desired.companions.iter().filter(|shared_znode| shared_znode.holds == Holds::Anything);

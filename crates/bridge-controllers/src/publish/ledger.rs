@@ -462,10 +462,7 @@ impl Ledger {
                 unknown.push((session, before.clone()));
                 rest.split_off_first();
             }
-            match rest.first() == Some(path) {
-                true => *rest = &rest[1..],
-                false => missing.push(path.clone()),
-            }
+            if rest.first() == Some(path) { *rest = &rest[1..] } else { missing.push(path.clone()) }
         }
         for (session, rest) in unmatched {
             unknown.extend(rest.iter().map(|path| (session, path.clone())));

@@ -442,13 +442,15 @@ impl Planner {
         if let Some(request) = self.unannounced.get_mut(key) {
             request.waits = desired.waits;
         }
-        match desired.draining.is_empty() {
-            true => drop(self.draining.remove(key)),
-            false => drop(self.draining.insert(key.clone(), desired.draining.clone())),
+        if desired.draining.is_empty() {
+            drop(self.draining.remove(key))
+        } else {
+            drop(self.draining.insert(key.clone(), desired.draining.clone()))
         }
-        match desired.first_ready.is_empty() {
-            true => drop(self.first_ready.remove(key)),
-            false => drop(self.first_ready.insert(key.clone(), std::mem::take(&mut desired.first_ready))),
+        if desired.first_ready.is_empty() {
+            drop(self.first_ready.remove(key))
+        } else {
+            drop(self.first_ready.insert(key.clone(), std::mem::take(&mut desired.first_ready)))
         }
         Some((desired, kept))
     }

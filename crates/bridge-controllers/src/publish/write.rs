@@ -215,10 +215,8 @@ impl<S: Sessions> Writer<S> {
             self.is_complete = false;
             return None;
         }
-        let placed = match self.statics.contains(path) {
-            true => Ok(SessionId::NONE),
-            false => self.sessions.place(path).await,
-        };
+        let placed =
+            if self.statics.contains(path) { Ok(SessionId::NONE) } else { self.sessions.place(path).await };
         match placed {
             Ok(session) => {
                 self.reserved.insert(path.clone(), session);

@@ -47,9 +47,10 @@ impl Sessions for &Script {
 
     async fn ensure(&self, shared_znode: &SharedZnode) -> Result<Ensured, WriteError> {
         self.log_call(format!("ensure {}", shared_znode.path));
-        match self.refused.contains(shared_znode) {
-            true => Err(WriteError::Refused(RequestError::Refused(ErrorCode::NoAuth))),
-            false => Ok(Ensured::default()),
+        if self.refused.contains(shared_znode) {
+            Err(WriteError::Refused(RequestError::Refused(ErrorCode::NoAuth)))
+        } else {
+            Ok(Ensured::default())
         }
     }
 
@@ -285,9 +286,10 @@ async fn a_persistent_leaf_becomes_an_ephemeral_if_a_session_has_room() {
         change.held.insert(path("s"), Owned::new(&persistent, Some(b"old")));
         let script = Script { full, ..script(&change) };
         let (calls, outcome) = run_change(&script, change).await;
-        match full {
-            false => assert_eq!(calls, ["ensure /s", "multi -/s/s v0, +/s/s", "release /s/s"]),
-            true => assert_eq!(calls, ["ensure /s"], "the endpoint stays as it is"),
+        if full {
+            assert_eq!(calls, ["ensure /s"], "the endpoint stays as it is")
+        } else {
+            assert_eq!(calls, ["ensure /s", "multi -/s/s v0, +/s/s", "release /s/s"])
         }
         assert_eq!(outcome.end, if full { End::Again } else { End::Done });
     }

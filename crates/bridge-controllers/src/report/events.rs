@@ -63,10 +63,7 @@ const CONTROLLER: &str = "zoobridge";
 impl Events {
     /// Events for the first ensemble do not mention its name.
     pub fn new(client: Client, ensemble: &EnsembleName, metrics: ReportMetrics) -> Self {
-        let ensemble = match ensemble.is_default() {
-            true => String::new(),
-            false => format!("ensemble {ensemble}: "),
-        };
+        let ensemble = if ensemble.is_default() { String::new() } else { format!("ensemble {ensemble}: ") };
         let instance = std::env::var("POD_NAME").unwrap_or_else(|_| CONTROLLER.to_owned());
         Events(Arc::new(Shared {
             client,

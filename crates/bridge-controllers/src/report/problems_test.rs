@@ -24,11 +24,13 @@ impl World {
         let router = kube_dev::router(&kube_dev::Options::default());
         let client = |is_rejecting: Arc<AtomicBool>| {
             let router = router.clone();
-            let answer =
-                move |request: Request<kube::client::Body>| match is_rejecting.load(Ordering::Relaxed) {
-                    true => router.clone().oneshot(Request::post("/nowhere").body(Body::empty()).unwrap()),
-                    false => router.clone().oneshot(request.map(Body::new)),
-                };
+            let answer = move |request: Request<kube::client::Body>| {
+                if is_rejecting.load(Ordering::Relaxed) {
+                    router.clone().oneshot(Request::post("/nowhere").body(Body::empty()).unwrap())
+                } else {
+                    router.clone().oneshot(request.map(Body::new))
+                }
+            };
             Client::new(tower::service_fn(answer), "default")
         };
         let is_rejecting = Arc::default();

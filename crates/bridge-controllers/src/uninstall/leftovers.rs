@@ -112,9 +112,8 @@ impl Leftovers {
     fn judge(own: &Own, tree: &Tree, closing: &BTreeSet<SessionId>) -> Leftovers {
         let mut left = Leftovers::default();
         let members = tree.children(&own.sessions);
-        let session = |(path, znode): (&ZnodePath, &Znode)| match znode.is_hidden() {
-            true => named(path.name()),
-            false => member(path.name(), &znode.stat),
+        let session = |(path, znode): (&ZnodePath, &Znode)| {
+            if znode.is_hidden() { named(path.name()) } else { member(path.name(), &znode.stat) }
         };
         left.sessions = members.filter_map(session).collect();
         let recorded = tree.recorded(&own.created);

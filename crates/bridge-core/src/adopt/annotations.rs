@@ -143,9 +143,10 @@ fn listed(exports: &[&Export]) -> Result<Annotations, String> {
         let view = if needs_view { format!("view{views}.") } else { String::new() };
         all.extend(set.iter().map(|(name, value)| (format!("{view}{name}"), value.clone())));
     }
-    match views > MAX_VIEWS || all.values().map(String::len).sum::<usize>() > MAX_BYTES {
-        true => Err("they export too much".to_owned()),
-        false => Ok(all),
+    if views > MAX_VIEWS || all.values().map(String::len).sum::<usize>() > MAX_BYTES {
+        Err("they export too much".to_owned())
+    } else {
+        Ok(all)
     }
 }
 
@@ -190,8 +191,9 @@ fn claims(export: &Export, source: Source) -> Result<Grants, String> {
         let all = target.parameters().iter().map(String::as_str).chain(own);
         grants.parameters.extend(all.map(str::to_owned));
     }
-    match grants.names.iter().any(|name| name.contains('{')) {
-        true => Err("a rule cannot name it, since '{' begins a placeholder".to_owned()),
-        false => Ok(grants),
+    if grants.names.iter().any(|name| name.contains('{')) {
+        Err("a rule cannot name it, since '{' begins a placeholder".to_owned())
+    } else {
+        Ok(grants)
     }
 }

@@ -331,9 +331,10 @@ impl<'a> Planner<'a> {
             return true;
         }
         if replaces && limits.contention.is_some_and(|contention| contention.is_contested(key, now)) {
-            let place = match compared.comes_from(Side::Kubernetes) {
-                true => self.binding.path.to_string(),
-                false => format!("the {}", self.binding.kind()),
+            let place = if compared.comes_from(Side::Kubernetes) {
+                self.binding.path.to_string()
+            } else {
+                format!("the {}", self.binding.kind())
             };
             let why = format!(
                 "another writer changed it in {place} after each of {ATTEMPTS} writes, so it is not written again \

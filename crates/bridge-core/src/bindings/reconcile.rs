@@ -255,9 +255,8 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     let deleted = changes.filter(|change| change.from.is_some() && change.now.is_none()).count();
     // The evidence of an accident must stay until a revision has dealt with it.
     let is_current = plan.revision.is_some() || (accidents.is_empty() && observed.last_in_scope().is_some());
-    let mut checkpoint = match is_current {
-        false => stored,
-        true => Checkpoint {
+    let mut checkpoint = if is_current {
+        Checkpoint {
             former: observed.spec.request.as_ref().map(|_| observed.spec.former.clone()),
             // Until a revision has the inherited keys, they must be looked up again.
             target: if is_held_whole { stored.target } else { Target::of(observed.spec) },
@@ -281,7 +280,9 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
             unreported: stored.unreported,
             metadata: observed.last_in_scope().and(stored.metadata),
             edits: observed.last_in_scope().map_or_else(Vec::new, |_| stored.edits),
-        },
+        }
+    } else {
+        stored
     };
     // The first revision, and one after an accident, only copy what a side lacks.
     let has_edits = terms.binding.direction == Direction::Both

@@ -231,9 +231,10 @@ impl Spec {
             path.is_below(root) && outer.depth().is_none() && outer.keys.has(child)
         };
         self.binding.ensemble == other.binding.ensemble
-            && match self.binding.path == other.binding.path {
-                true => self.keys.overlaps(&other.keys),
-                false => reaches(self, other) || reaches(other, self),
+            && if self.binding.path == other.binding.path {
+                self.keys.overlaps(&other.keys)
+            } else {
+                reaches(self, other) || reaches(other, self)
             }
     }
 }

@@ -50,9 +50,10 @@ const VALUES: [Option<&str>; 4] = [None, Some("1"), Some("2"), Some("")];
 const NOTHING: Cell = Cell { value: None, edit: 0 };
 
 pub(super) fn terms(direction: Direction, wins: Wins, is_secret: bool) -> Terms {
-    let (kind, hasher) = match is_secret {
-        true => ("secret", Hasher::keyed(&[1; 16]).unwrap()),
-        false => ("configMap", Hasher::default()),
+    let (kind, hasher) = if is_secret {
+        ("secret", Hasher::keyed(&[1; 16]).unwrap())
+    } else {
+        ("configMap", Hasher::default())
     };
     let yaml =
         format!("{{name: orders, namespace: shop, {kind}: orders, path: /config/orders, direction: both}}");

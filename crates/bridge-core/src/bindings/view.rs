@@ -119,8 +119,9 @@ fn looks_like_file(key: &str, value: &[u8]) -> bool {
 
 /// The znode for a new key. In a tree, its name may have several components.
 pub(super) fn znode_of(key: &str, is_tree: bool) -> Option<String> {
-    match is_tree {
-        true => name_of(key).filter(|name| name.split('/').all(|part| validate_component(part).is_ok())),
-        false => new_znode(key),
+    if is_tree {
+        name_of(key).filter(|name| name.split('/').all(|part| validate_component(part).is_ok()))
+    } else {
+        new_znode(key)
     }
 }

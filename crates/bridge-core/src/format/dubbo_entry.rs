@@ -92,8 +92,9 @@ pub(super) fn own_parameters(
             (name, _) => own.push((name, value.as_deref())),
         }
     }
-    match own.is_empty() {
-        true => Ok((location, shared)),
-        false => Ok((location, Arc::new(shared.with_own(&own).map_err(|error| error.to_string())?))),
+    if own.is_empty() {
+        Ok((location, shared))
+    } else {
+        Ok((location, Arc::new(shared.with_own(&own).map_err(|error| error.to_string())?)))
     }
 }

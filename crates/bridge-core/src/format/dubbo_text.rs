@@ -72,9 +72,10 @@ pub(super) fn breaks_calls(name: &str, value: &str, methods: Option<&str>) -> bo
     let Some(name) = Some(name).filter(is_number).or_else(|| of_method().filter(is_number)) else {
         return false;
     };
-    let number = match LONG.contains(&name) {
-        true => value.parse::<i64>().ok(),
-        false => value.parse::<i32>().ok().map(i64::from),
+    let number = if LONG.contains(&name) {
+        value.parse::<i64>().ok()
+    } else {
+        value.parse::<i32>().ok().map(i64::from)
     };
     number.is_none_or(|number| number < 0 && NOT_NEGATIVE.contains(&name))
 }

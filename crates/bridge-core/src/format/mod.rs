@@ -336,10 +336,7 @@ pub fn shortened(text: &str) -> String {
 pub fn printable(text: &str) -> String {
     let mut printable = String::with_capacity(text.len());
     for c in text.chars() {
-        match is_harmless(c) {
-            true => printable.push(c),
-            false => printable.extend(c.escape_default()),
-        }
+        if is_harmless(c) { printable.push(c) } else { printable.extend(c.escape_default()) }
     }
     printable
 }
@@ -348,9 +345,10 @@ pub fn printable(text: &str) -> String {
 pub fn printable_json(json: &str) -> String {
     let mut escaped = String::with_capacity(json.len());
     for c in json.chars() {
-        match c < ' ' || is_harmless(c) {
-            true => escaped.push(c),
-            false => escaped += &format!("\\u{:04x}", u32::from(c)),
+        if c < ' ' || is_harmless(c) {
+            escaped.push(c)
+        } else {
+            escaped += &format!("\\u{:04x}", u32::from(c))
         }
     }
     escaped

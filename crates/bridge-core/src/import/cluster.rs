@@ -397,9 +397,10 @@ impl<T: PartialEq + Clone> Cache<T> {
                 // A new object may have the same name already.
                 let is_same_object =
                     self.objects.get(&name).is_some_and(|(known, _)| known.uid == version.uid);
-                let before = match is_same_object {
-                    true => self.objects.remove(&name),
-                    false => self.objects.get(&name).cloned(),
+                let before = if is_same_object {
+                    self.objects.remove(&name)
+                } else {
+                    self.objects.get(&name).cloned()
                 };
                 // It must be planned again even if it was not known: the response to its creation may still be in
                 // flight.

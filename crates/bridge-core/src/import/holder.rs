@@ -88,8 +88,9 @@ pub(super) fn holder<'c>(
     let renamed = backends.is_some() || name != *key;
     // Many frameworks delete the directory with its last instance and create it again with the next one.
     let is_deletable = renamed || !is_there || registry.has_other_than(&claim.source);
-    match is_deletable && is_over(keep_for) {
-        true => Holder::Nobody,
-        false => Holder::Is(claim, backends, is_deletable.then_some(keep_for)),
+    if is_deletable && is_over(keep_for) {
+        Holder::Nobody
+    } else {
+        Holder::Is(claim, backends, is_deletable.then_some(keep_for))
     }
 }

@@ -70,9 +70,10 @@ impl Import {
                 let beside = self.overrides(&place.directory);
                 beside.is_some_and(|beside| *path == beside || path.is_below(&beside))
             };
-            return match is_leaf {
-                true => Some(Znode::Leaf(place, None)),
-                false => is_override().then(|| Znode::Override(place.clone())),
+            return if is_leaf {
+                Some(Znode::Leaf(place, None))
+            } else {
+                is_override().then(|| Znode::Override(place.clone()))
             };
         }
         loop {

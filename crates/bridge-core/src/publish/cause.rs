@@ -109,9 +109,12 @@ pub fn causes(changes: &Changes, evidence: &Evidence<'_>, roots: &Roots) -> BTre
         }
     };
     causes.extend(changes.gone.iter().map(|path| (path.clone(), gone(path))));
-    let replaced = |path: &ZnodePath| match evidence.theirs.contains_key(path) {
-        true => gone(path),
-        false => Because { cause: Cause::Replaced, object: service() },
+    let replaced = |path: &ZnodePath| {
+        if evidence.theirs.contains_key(path) {
+            gone(path)
+        } else {
+            Because { cause: Cause::Replaced, object: service() }
+        }
     };
     causes.extend(changes.replaced.iter().map(|path| (path.clone(), replaced(path))));
     causes

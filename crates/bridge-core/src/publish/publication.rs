@@ -357,9 +357,10 @@ impl Asked {
         }
         for annotation in annotations_in(service, view, PublishOptions::are_said_for_all_by) {
             let with_dash = annotation.replacen('.', "-", 1);
-            let reason = match is_known(&with_dash, rules) {
-                true => BadValue::Dot(with_dash),
-                false => BadValue::EmptyView(view.annotation(Format::Curator.name())),
+            let reason = if is_known(&with_dash, rules) {
+                BadValue::Dot(with_dash)
+            } else {
+                BadValue::EmptyView(view.annotation(Format::Curator.name()))
             };
             self.refusals.push(Refusal::BadAnnotation { annotation: annotation.clone(), reason });
         }

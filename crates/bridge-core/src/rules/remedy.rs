@@ -37,9 +37,12 @@ impl Rules {
     /// all its names are granted, so the rule repeats what the `selecting` rules grant other than names.
     fn further_rule(&self, service: &Service, format: Format, name: &str, selecting: &[&Rule]) -> String {
         let quoted = |text: &str| serde_json::Value::from(text).to_string();
-        let list = |key: &str, items: BTreeSet<String>| match items.is_empty() {
-            true => String::new(),
-            false => format!(", {key}: [{}]", Vec::from_iter(items).join(", ")),
+        let list = |key: &str, items: BTreeSet<String>| {
+            if items.is_empty() {
+                String::new()
+            } else {
+                format!(", {key}: [{}]", Vec::from_iter(items).join(", "))
+            }
         };
         // A pattern has no escape for the brace that begins a placeholder.
         let pattern = glob::Pattern::escape(name).replace('{', "?");

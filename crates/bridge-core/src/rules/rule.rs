@@ -335,15 +335,16 @@ impl Rules {
     #[must_use]
     pub fn complete<'s>(&self, service: &'s Service) -> Completed<'s> {
         let is_trimmed = |value: &String| trimmed(value).len() == value.len();
-        let annotations = match service.annotations.values().all(is_trimmed) {
-            true => Cow::Borrowed(&service.annotations),
-            false => Cow::Owned(
+        let annotations = if service.annotations.values().all(is_trimmed) {
+            Cow::Borrowed(&service.annotations)
+        } else {
+            Cow::Owned(
                 service
                     .annotations
                     .iter()
                     .map(|(name, value)| (name.clone(), trimmed(value).to_owned()))
                     .collect(),
-            ),
+            )
         };
         let mut completed = Completed { annotations, from: BTreeMap::new() };
         for (index, rule) in self.here() {

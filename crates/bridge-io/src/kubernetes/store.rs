@@ -367,9 +367,10 @@ impl Store {
             let entries = self.entries.iter().filter(|(_, entry)| entry.slices.values().any(has_one));
             services.extend(entries.map(|(key, _)| key.clone()));
         }
-        match self.is_synced() && !was_synced {
-            true => Ok(self.entries.keys().cloned().collect()),
-            false => Ok(services),
+        if self.is_synced() && !was_synced {
+            Ok(self.entries.keys().cloned().collect())
+        } else {
+            Ok(services)
         }
     }
 

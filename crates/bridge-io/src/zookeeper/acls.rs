@@ -38,10 +38,7 @@ impl Acls {
     /// own znodes are world-readable. If the bridge has an identity, only it may change them.
     #[must_use]
     pub fn defaults(has_identity: bool) -> Acls {
-        let own = match has_identity {
-            true => vec![auth(), Acl::world(perms::READ)],
-            false => Acl::open(),
-        };
+        let own = if has_identity { vec![auth(), Acl::world(perms::READ)] } else { Acl::open() };
         Acls { leaves: Acl::open(), parents: Acl::open(), own }
     }
 

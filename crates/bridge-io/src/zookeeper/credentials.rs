@@ -201,9 +201,10 @@ impl CredentialStore {
         let content = ByteString(encode(sessions, self.accepted_rules().latest()));
         secret.data.get_or_insert_default().insert(KEY.to_owned(), content.clone());
         lock(last).tried.push(content.clone());
-        let written = match exists {
-            true => api.replace(name, &PostParams::default(), &secret).await,
-            false => api.create(&PostParams::default(), &secret).await,
+        let written = if exists {
+            api.replace(name, &PostParams::default(), &secret).await
+        } else {
+            api.create(&PostParams::default(), &secret).await
         };
         match written {
             Ok(secret) => {

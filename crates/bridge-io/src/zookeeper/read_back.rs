@@ -99,14 +99,15 @@ impl Shared {
         let was_ours = lock(&self.ever).contains(&stat.ephemeral_owner);
         // Data that is too large for an instance is not read.
         let is_short = usize::try_from(stat.data_length).is_ok_and(|length| length <= MAX_RECORD_BYTES);
-        let data = match dirty.wants_data && !was_ours && is_short {
-            false => Bytes::new(),
-            true => match session.get(path.as_str()).await {
+        let data = if dirty.wants_data && !was_ours && is_short {
+            match session.get(path.as_str()).await {
                 Ok(Some((data, _))) => data,
                 Ok(None) => return Ok(ReadResult::Absent),
                 Err(RequestError::Refused(ErrorCode::NoAuth)) => Bytes::new(),
                 Err(error) => return Err(error),
-            },
+            }
+        } else {
+            Bytes::new()
         };
         Ok(ReadResult::Theirs(ForeignZnode { was_ours, data, ..ForeignZnode::of(&stat) }))
     }

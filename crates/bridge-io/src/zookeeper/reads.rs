@@ -25,9 +25,10 @@ pub(super) async fn read(session: &Session, path: &ZnodePath) -> Result<Option<O
         Err(RequestError::Refused(ErrorCode::NoAuth)) => {
             let Some(stat) = stat(session, path).await? else { return Ok(None) };
             let owned = Owned::new(&stat, None);
-            Ok(Some(match stat == unreadable() {
-                true => Owned { session: session.credentials().id, ..owned },
-                false => owned,
+            Ok(Some(if stat == unreadable() {
+                Owned { session: session.credentials().id, ..owned }
+            } else {
+                owned
             }))
         }
         Err(error) => Err(error),

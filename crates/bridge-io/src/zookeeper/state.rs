@@ -223,10 +223,7 @@ impl Pool {
             }
             let batch = lock(state).take_batch(&refused);
             if batch.is_empty() {
-                match lock(state).dirty.is_subset(&refused) {
-                    true => return result,
-                    false => continue,
-                }
+                if lock(state).dirty.is_subset(&refused) { return result } else { continue }
             }
             let written = self.write_batch(&batch, &mut directories).await;
             let mut inner = lock(state);

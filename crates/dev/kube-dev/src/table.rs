@@ -46,9 +46,12 @@ fn columns(kind: &Kind) -> Vec<(&'static str, Cell)> {
                 let ready = usize::from(is_ready(pod));
                 format!("{ready}/1").into()
             }),
-            ("Status", |pod| match pod["metadata"]["deletionTimestamp"].is_string() {
-                true => "Terminating".into(),
-                false => pod["status"]["phase"].clone(),
+            ("Status", |pod| {
+                if pod["metadata"]["deletionTimestamp"].is_string() {
+                    "Terminating".into()
+                } else {
+                    pod["status"]["phase"].clone()
+                }
             }),
             ("IP", |pod| pod["status"]["podIP"].clone()),
         ],

@@ -68,9 +68,10 @@ pub(super) struct Figures {
 impl Figures {
     pub(super) fn print(&self, as_json: bool) -> anyhow::Result<()> {
         let mut out = std::io::stdout().lock();
-        match as_json {
-            true => writeln!(out, "{}", self.json())?,
-            false => self.table(&mut out)?,
+        if as_json {
+            writeln!(out, "{}", self.json())?
+        } else {
+            self.table(&mut out)?
         }
         Ok(())
     }

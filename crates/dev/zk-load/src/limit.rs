@@ -137,9 +137,10 @@ impl Connection {
             && let Some((request, after)) = after.split_at_checked(u32::from_be_bytes(*length) as usize)
         {
             rest = after;
-            match std::mem::replace(&mut self.is_established, true) {
-                true => self.output.extend(responder.answer(id, request)?),
-                false => self.output.push_back(session()),
+            if std::mem::replace(&mut self.is_established, true) {
+                self.output.extend(responder.answer(id, request)?)
+            } else {
+                self.output.push_back(session())
             }
         }
         let consumed = self.input.len() - rest.len();

@@ -67,9 +67,10 @@ impl FromStr for Mix {
                 .map_err(|_| format!("{weight:?} is not a valid weight; write a number up to 65535"))?;
             kinds.push((*kind, u32::from(weight)));
         }
-        match kinds.iter().any(|(_, weight)| *weight > 0) {
-            true => Ok(Mix(kinds)),
-            false => Err("all weights are zero; at least one must be greater".to_owned()),
+        if kinds.iter().any(|(_, weight)| *weight > 0) {
+            Ok(Mix(kinds))
+        } else {
+            Err("all weights are zero; at least one must be greater".to_owned())
         }
     }
 }

@@ -131,9 +131,10 @@ impl Wire {
                     read => read.context("cannot read from the server")?,
                 };
                 let now = Instant::now();
-                frames.split(&buffer[..read], |frame| match std::mem::replace(established, true) {
-                    true => arrived(now, decode(frame, &mut session.last_zxid_seen)?),
-                    false => {
+                frames.split(&buffer[..read], |frame| {
+                    if std::mem::replace(established, true) {
+                        arrived(now, decode(frame, &mut session.last_zxid_seen)?)
+                    } else {
                         let ConnectResponse { body, .. } = Reader::new(frame).read()?;
                         ensure!(body.timeout_ms > 0, "the server refused the session");
                         session.session_id = body.session_id;

@@ -98,10 +98,7 @@ impl Faults {
 
     /// How long a message takes.
     pub fn latency(&self, chance: &mut Chance) -> Duration {
-        match chance.in_thousand(self.late) {
-            true => chance.micros(10_000, 400_000),
-            false => chance.micros(50, 2_000),
-        }
+        if chance.in_thousand(self.late) { chance.micros(10_000, 400_000) } else { chance.micros(50, 2_000) }
     }
 
     pub fn cease(&mut self) {

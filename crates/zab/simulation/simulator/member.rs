@@ -229,12 +229,11 @@ impl Member {
         }
         let mut config = configuration.of(me);
         let members = self.members(configuration);
-        let tally = match configuration.is_dynamic {
-            true => {
-                let logged = tree.members().and_then(|text| text.parse().ok());
-                Tally::recovered(members.clone(), storage.members()?, logged)
-            }
-            false => Tally::fixed(members.clone()),
+        let tally = if configuration.is_dynamic {
+            let logged = tree.members().and_then(|text| text.parse().ok());
+            Tally::recovered(members.clone(), storage.members()?, logged)
+        } else {
+            Tally::fixed(members.clone())
         };
         let quorum =
             Quorum::new(me, tally, configuration.timing(), epochs, History::recovered(last, KEPT, recent))

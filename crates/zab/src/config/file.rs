@@ -15,9 +15,10 @@ pub(super) fn parse(text: &str, file: &str) -> Result<Vec<Setting>, ConfigError>
             continue;
         };
         // Apache ZooKeeper only recognizes keys without the prefix, so those win regardless of order.
-        let (counts, other) = match setting.has_prefix() && !settings[index].has_prefix() {
-            true => (settings.remove(index), setting),
-            false => (setting, settings.remove(index)),
+        let (counts, other) = if setting.has_prefix() && !settings[index].has_prefix() {
+            (settings.remove(index), setting)
+        } else {
+            (setting, settings.remove(index))
         };
         if counts.value != other.value {
             let Setting { place, key, .. } = &counts;

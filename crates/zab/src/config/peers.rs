@@ -213,12 +213,13 @@ impl Peers {
         let server = "quorum.auth.serverRequireSasl";
         let learner = "quorum.auth.learnerRequireSasl";
         if !self.sasl {
-            return match self.server_requires || self.learner_requires {
-                true => contradiction(
+            return if self.server_requires || self.learner_requires {
+                contradiction(
                     &[server, learner],
                     "quorum SASL is required, but quorum.auth.enableSasl is not true".to_owned(),
-                ),
-                false => Ok(None),
+                )
+            } else {
+                Ok(None)
             };
         }
         if self.server_requires && !self.learner_requires {

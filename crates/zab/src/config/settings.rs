@@ -62,17 +62,18 @@ impl Setting {
     pub(super) fn counts_with_prefix(&self) -> bool {
         let Setting { place, key, .. } = self;
         let counts = !UNSAFE_KEYS.contains(&self.name());
-        match counts {
-            true => tracing::warn!(
+        if counts {
+            tracing::warn!(
                 key,
                 place,
                 "Apache ZooKeeper ignores this key in a file: write it without `zookeeper.`"
-            ),
-            false => tracing::warn!(
+            )
+        } else {
+            tracing::warn!(
                 key,
                 place,
                 "this key is ignored: in a file it must be written without `zookeeper.`"
-            ),
+            )
         }
         counts
     }

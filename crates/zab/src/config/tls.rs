@@ -267,8 +267,9 @@ fn protocols(setting: &Setting) -> Result<(bool, bool), ConfigError> {
             _ => tracing::warn!(place = setting.place, protocol = name, "this protocol is not supported"),
         }
     }
-    match tls12 || tls13 {
-        true => Ok((tls12, tls13)),
-        false => Err(setting.invalid("only TLSv1.2 and TLSv1.3 are supported")),
+    if tls12 || tls13 {
+        Ok((tls12, tls13))
+    } else {
+        Err(setting.invalid("only TLSv1.2 and TLSv1.3 are supported"))
     }
 }

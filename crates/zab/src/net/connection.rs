@@ -280,9 +280,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 return Err(ReadError::Closed);
             }
             // The buffer grows for clients that send much at once.
-            self.read_bytes = match read >= self.read_bytes {
-                true => (2 * self.read_bytes).min(MAX_READ_BYTES),
-                false => (self.read_bytes / 2).max(read).max(MIN_READ_BYTES),
+            self.read_bytes = if read >= self.read_bytes {
+                (2 * self.read_bytes).min(MAX_READ_BYTES)
+            } else {
+                (self.read_bytes / 2).max(read).max(MIN_READ_BYTES)
             };
         }
         Ok(())

@@ -231,9 +231,10 @@ impl Prep {
         let mut failed = false;
         let mut acl_bytes = 0;
         for op in ops {
-            let txn = match failed {
-                true => Txn::Error(ErrorCode::RuntimeInconsistency),
-                false => self.element(tree, asked, op).unwrap_or_else(Txn::Error),
+            let txn = if failed {
+                Txn::Error(ErrorCode::RuntimeInconsistency)
+            } else {
+                self.element(tree, asked, op).unwrap_or_else(Txn::Error)
             };
             failed |= matches!(txn, Txn::Error(_));
             acl_bytes += access::encoded_length(acl_of(&txn));

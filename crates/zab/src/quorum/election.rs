@@ -218,9 +218,10 @@ impl Election {
     ) {
         let round = self.vote.round + 1;
         self.began = now;
-        self.own = match tally.is_active_voter(self.me) {
-            true => Vote { leader: self.me, zxid: last, epoch: epoch.into(), round },
-            false => Vote { leader: Sid(i64::MIN), zxid: Zxid(i64::MIN), epoch: i64::MIN, round },
+        self.own = if tally.is_active_voter(self.me) {
+            Vote { leader: self.me, zxid: last, epoch: epoch.into(), round }
+        } else {
+            Vote { leader: Sid(i64::MIN), zxid: Zxid(i64::MIN), epoch: i64::MIN, round }
         };
         self.state = MemberState::Looking;
         self.ballots.clear();
@@ -449,9 +450,10 @@ impl Election {
     fn is_led(&self, ballots: &BTreeMap<Sid, Ballot>, by: &Ballot, tally: &Tally) -> bool {
         let leader = by.vote.leader;
         let abstains = self.abstains(tally);
-        let is_leading = match leader == self.me {
-            true => by.vote.round == self.vote.round && !abstains,
-            false => ballots.get(&leader).is_some_and(|ballot| ballot.state == MemberState::Leading),
+        let is_leading = if leader == self.me {
+            by.vote.round == self.vote.round && !abstains
+        } else {
+            ballots.get(&leader).is_some_and(|ballot| ballot.state == MemberState::Leading)
         };
         let agrees = |sid| ballots.get(&sid).is_some_and(|ballot| ballot.agrees(by));
         is_leading && tally.is_quorum(|sid| agrees(sid) && !(abstains && sid == self.me))

@@ -222,10 +222,7 @@ impl History {
         }
         let at = self.entries.partition_point(|entry| entry.zxid() <= last).min(self.done);
         let before = at.checked_sub(1).map_or(self.base, |before| self.entries[before].zxid());
-        match before == last || is_start_of_epoch {
-            true => Plan::Diff(last),
-            false => Plan::Trunc(before),
-        }
+        if before == last || is_start_of_epoch { Plan::Diff(last) } else { Plan::Trunc(before) }
     }
 }
 

@@ -597,9 +597,10 @@ impl Learning {
         // A failed truncation must not delay the acceptance of a later epoch: without this member there may be no
         // quorum for it.
         self.asks_for_image = member.needs_image && (epoch == ACCEPTED_BEFORE || member.differed > 0);
-        let position = match self.asks_for_image {
-            true => Packet::AckEpoch { last: Zxid::ZERO, epoch: ACCEPTED_BEFORE },
-            false => Packet::AckEpoch { last: member.logged(), epoch },
+        let position = if self.asks_for_image {
+            Packet::AckEpoch { last: Zxid::ZERO, epoch: ACCEPTED_BEFORE }
+        } else {
+            Packet::AckEpoch { last: member.logged(), epoch }
         };
         if self.identity.is_some() {
             self.send(member.stored_identity.packet(), commands);

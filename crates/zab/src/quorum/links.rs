@@ -199,9 +199,10 @@ impl Links {
         {
             peer.link = None;
             // Back off if connections keep closing right after they open.
-            match now < peer.opened_at + LAST_WAIT {
-                true => peer.call(now),
-                false => (peer.wait, peer.call_at) = (FIRST_WAIT, now),
+            if now < peer.opened_at + LAST_WAIT {
+                peer.call(now)
+            } else {
+                (peer.wait, peer.call_at) = (FIRST_WAIT, now)
             }
             if !peer.has_address {
                 self.peers.remove(&sid);

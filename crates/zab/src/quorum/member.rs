@@ -265,17 +265,18 @@ impl Member {
                  To join it, {RESET}"
             );
         }
-        match self.record.is_diverged {
-            true => tracing::error!(
+        if self.record.is_diverged {
+            tracing::error!(
                 committed = %self.record.committed,
                 "this server stays out of the ensemble: a leader asked it to truncate committed transactions. If the \
                  leader's data are right, {RESET}. If these data are right, stop all members, run `zoobridge \
                  server tool rescue` here, and follow its steps"
-            ),
-            false => tracing::error!(
+            )
+        } else {
+            tracing::error!(
                 "this server stays out of the ensemble: its tree differs from the leader's, as it did before it \
                  received the leader's snapshot. To set its data aside for a report, {RESET}"
-            ),
+            )
         }
     }
 

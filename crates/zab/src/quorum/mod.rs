@@ -850,9 +850,10 @@ impl Quorum {
 
     /// A member votes when its log is durable.
     fn prepare_vote(&self, commands: &mut Vec<Command>) {
-        match self.member.stays_out() {
-            true => self.member.raise_alarm(),
-            false => commands.push(Command::Disk(Disk::Flush)),
+        if self.member.stays_out() {
+            self.member.raise_alarm()
+        } else {
+            commands.push(Command::Disk(Disk::Flush))
         }
     }
 }

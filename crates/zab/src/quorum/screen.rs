@@ -200,15 +200,16 @@ impl Sender {
         let may_split = ours.allows_a_quorum_apart_from(theirs);
         let ours: Vec<Sid> = ours.voters().collect();
         let voters: Vec<Sid> = theirs.voters().collect();
-        match may_split {
-            true => tracing::error!(
+        if may_split {
+            tracing::error!(
                 member = %from, ?ours, theirs = ?voters,
                 "ignoring the votes of a member: its list of members differs so much that there could be two leaders; use the same on all members (server.N, group.N, weight.N)"
-            ),
-            false => tracing::warn!(
+            )
+        } else {
+            tracing::warn!(
                 member = %from, ?ours, theirs = ?voters,
                 "a member has a different member list: use the same on all members (server.N, group.N, weight.N)"
-            ),
+            )
         }
         self.differing = Some((theirs.clone(), may_split));
         may_split

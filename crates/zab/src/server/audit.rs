@@ -126,10 +126,7 @@ pub fn ephemeral_deleted(session: SessionId, path: &str) {
 }
 
 fn emit(line: &str, failed: bool) {
-    match failed {
-        true => tracing::error!(target: TARGET, "{line}"),
-        false => tracing::info!(target: TARGET, "{line}"),
-    }
+    if failed { tracing::error!(target: TARGET, "{line}") } else { tracing::info!(target: TARGET, "{line}") }
 }
 
 /// Fields separated by tabs. Client-supplied text cannot inject a field or a line.

@@ -182,10 +182,7 @@ impl Archive {
             || self.files.list(dir)?.iter().all(|name| name == "zab.lock" || name == "version-2");
         let below = dir.join("version-2");
         let nothing_below = !self.files.exists(&below) || self.files.list(&below)?.is_empty();
-        match is_empty && nothing_below {
-            true => Ok(()),
-            false => Err(BackupError::NotEmpty(dir.to_owned())),
-        }
+        if is_empty && nothing_below { Ok(()) } else { Err(BackupError::NotEmpty(dir.to_owned())) }
     }
 
     /// Rejects a `dataDir` without its `dataLogDir`. Its snapshots alone would look like an older state.

@@ -134,8 +134,9 @@ pub fn unpack(input: &mut dyn Read, dir: &Path) -> io::Result<()> {
         }
         Ok(())
     })?;
-    match dir.join(LIST).exists() {
-        true => Ok(()),
-        false => Err(io::Error::other(format!("the archive has no file {LIST}, so it is not a backup"))),
+    if dir.join(LIST).exists() {
+        Ok(())
+    } else {
+        Err(io::Error::other(format!("the archive has no file {LIST}, so it is not a backup")))
     }
 }

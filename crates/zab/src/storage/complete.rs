@@ -26,9 +26,10 @@ impl Archive {
         }
         // Only the notes can tell that a server has one snapshot and has logged nothing since.
         let may_lack_logs = self.snapshots()?.len() > usize::from(notes.is_some()) && is_version_2(dir);
-        match may_lack_logs && self.logs()?.is_empty() {
-            true => Err(BackupError::NoLogs(self.directories.logs.clone())),
-            false => Ok(()),
+        if may_lack_logs && self.logs()?.is_empty() {
+            Err(BackupError::NoLogs(self.directories.logs.clone()))
+        } else {
+            Ok(())
         }
     }
 

@@ -110,9 +110,10 @@ impl Stopped {
 
     /// A member may have lost its `dataDir` and kept its `dataLogDir`.
     fn lock(&self) -> Result<Claim, StorageError> {
-        match self.files.exists(&self.directories.snapshots) || self.files.exists(&self.directories.logs) {
-            true => Claim::new(&self.files, &self.directories),
-            false => Err(StorageError::NoData { path: self.directories.snapshots.clone() }),
+        if self.files.exists(&self.directories.snapshots) || self.files.exists(&self.directories.logs) {
+            Claim::new(&self.files, &self.directories)
+        } else {
+            Err(StorageError::NoData { path: self.directories.snapshots.clone() })
         }
     }
 }

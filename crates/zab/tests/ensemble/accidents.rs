@@ -65,10 +65,13 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 /// Returns whether this text is in a file of the directory or of a subdirectory.
 fn is_stored(dir: &Path, text: &str) -> bool {
-    std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).any(|path| match path.is_dir() {
-        true => is_stored(&path, text),
-        // A running member may have renamed the file meanwhile.
-        false => std::fs::read(path).unwrap_or_default().windows(text.len()).any(|at| at == text.as_bytes()),
+    std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).any(|path| {
+        if path.is_dir() {
+            is_stored(&path, text)
+        } else {
+            // A running member may have renamed the file meanwhile.
+            std::fs::read(path).unwrap_or_default().windows(text.len()).any(|at| at == text.as_bytes())
+        }
     })
 }
 

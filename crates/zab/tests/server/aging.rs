@@ -163,9 +163,10 @@ async fn a_plain_create_in_container_mode_creates_no_container() {
     let mut client = place.client().await;
     for (path, request) in [("a", true), ("b", false)] {
         let path = place.path(path);
-        match request {
-            true => client.call(create(&path, b"", CreateMode::Container)).await.unwrap(),
-            false => client.call(container(&path)).await.unwrap(),
+        if request {
+            client.call(create(&path, b"", CreateMode::Container)).await.unwrap()
+        } else {
+            client.call(container(&path)).await.unwrap()
         };
         let child = client.create(&format!("{path}/child"), CreateMode::Persistent).await;
         client.call(delete(&child, -1)).await.unwrap();

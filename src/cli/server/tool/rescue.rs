@@ -44,9 +44,10 @@ pub(super) fn run(args: &RescueArgs, lines: &mut Lines) -> anyhow::Result<()> {
     };
     let members = survivor.go_on_alone(chosen)?;
     lines.print(&Line::of("alone").with("members", members.to_string()))?;
-    let grow = match config.reconfig_enabled {
-        true => "this member is the only voter: add the others with `zoobridge server members --add`",
-        false => "this member is the only voter until a majority of the voters in zoo.cfg has joined it",
+    let grow = if config.reconfig_enabled {
+        "this member is the only voter: add the others with `zoobridge server members --add`"
+    } else {
+        "this member is the only voter until a majority of the voters in zoo.cfg has joined it"
     };
     print_next_steps(
         lines,

@@ -91,14 +91,11 @@ pub(super) fn cluster(cluster: &Known<Cluster>) -> Vec<Check> {
     let mut parts = release.trim_start_matches('v').split('.');
     let found = (number(parts.next()), number(parts.next()));
     let is_old = matches!(found, (Some(major), Some(minor)) if (major, minor) < OLDEST);
-    let check = match is_old {
-        false => Check::ok("Kubernetes", release),
-        true => Check::new(
-            "Kubernetes",
-            Verdict::Problem,
-            format!("{release}, and zoobridge needs 1.27 or newer"),
-        )
-        .remedy("upgrade the cluster"),
+    let check = if is_old {
+        Check::new("Kubernetes", Verdict::Problem, format!("{release}, and zoobridge needs 1.27 or newer"))
+            .remedy("upgrade the cluster")
+    } else {
+        Check::ok("Kubernetes", release)
     };
     vec![check, clock("clock of Kubernetes", "the API server's", *ahead_ms)]
 }
@@ -200,11 +197,12 @@ fn server(Server { address, srvr, .. }: &Server, is_unavailable: bool) -> Check 
         }
     };
     let Some(release) = value(answer, "Zookeeper version:") else {
-        return match answer.contains("not currently serving") {
-            true => Check::new(check, Verdict::Problem, "running, but not serving: it has no quorum")
-                .remedy("start the other members; its log shows which of them it cannot reach"),
-            false => Check::new(check, Verdict::CannotTell, "responds, but does not report its version")
-                .remedy("add srvr to 4lw.commands.whitelist"),
+        return if answer.contains("not currently serving") {
+            Check::new(check, Verdict::Problem, "running, but not serving: it has no quorum")
+                .remedy("start the other members; its log shows which of them it cannot reach")
+        } else {
+            Check::new(check, Verdict::CannotTell, "responds, but does not report its version")
+                .remedy("add srvr to 4lw.commands.whitelist")
         };
     };
     let number = release.split(['-', ',']).next().unwrap_or(release);
@@ -533,17 +531,16 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
         Err(why) => return vec![Check::new(endpoints, Verdict::CannotTell, why)],
     };
     let source = if *is_reported { ", according to the leader" } else { "" };
-    let mut checks = vec![match waiting.is_empty() {
-        true => Check::ok(endpoints, format!("{count} Services are published and in sync{source}")),
-        false => {
-            let named = waiting.iter().take(EXAMPLES).map(|(_, write)| printable(write)).collect();
-            let found = format!("not written yet: {}", examples(named, waiting.len()));
-            let remedy = match waiting.iter().find_map(|(service, _)| service.as_ref()) {
-                Some(service) => format!("see `zoobridge explain {service}` and the bridge's log"),
-                None => "see the bridge's log".to_owned(),
-            };
-            Check::new(endpoints, Verdict::Problem, found).remedy(remedy)
-        }
+    let mut checks = vec![if waiting.is_empty() {
+        Check::ok(endpoints, format!("{count} Services are published and in sync{source}"))
+    } else {
+        let named = waiting.iter().take(EXAMPLES).map(|(_, write)| printable(write)).collect();
+        let found = format!("not written yet: {}", examples(named, waiting.len()));
+        let remedy = match waiting.iter().find_map(|(service, _)| service.as_ref()) {
+            Some(service) => format!("see `zoobridge explain {service}` and the bridge's log"),
+            None => "see the bridge's log".to_owned(),
+        };
+        Check::new(endpoints, Verdict::Problem, found).remedy(remedy)
     }];
     checks.extend(refusals("refused Services", refused));
     checks.extend(refusals("refused imports", refused_imports));

@@ -112,9 +112,10 @@ impl Args {
             let mut out = io::stdout().lock();
             let is_terminal = out.is_terminal();
             for znode in znodes {
-                match is_terminal {
-                    true => writeln!(out, "{}", printable(znode.path.as_str()))?,
-                    false => writeln!(out, "{}", znode.path)?,
+                if is_terminal {
+                    writeln!(out, "{}", printable(znode.path.as_str()))?
+                } else {
+                    writeln!(out, "{}", znode.path)?
                 }
             }
             let more: usize = parents.iter().map(|parent| parent.left_out).sum();

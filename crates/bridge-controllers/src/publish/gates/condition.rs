@@ -31,9 +31,10 @@ impl Condition {
 
     /// Nothing is to be published for the pod, so it waits for nothing.
     pub(super) fn not_published(reasons: &BTreeSet<String>) -> Self {
-        let message = match reasons.is_empty() {
-            true => "no Service publishes the address of this pod in ZooKeeper".to_owned(),
-            false => joined(reasons),
+        let message = if reasons.is_empty() {
+            "no Service publishes the address of this pod in ZooKeeper".to_owned()
+        } else {
+            joined(reasons)
         };
         Condition { is_true: true, reason: "NotPublished", message }
     }

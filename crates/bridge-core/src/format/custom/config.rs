@@ -397,15 +397,16 @@ fn pattern(key: &'static str, text: &str) -> Result<Template, InvalidFormat> {
 }
 
 fn pointer(key: &'static str, text: &str) -> Result<String, InvalidFormat> {
-    match text.starts_with('/') {
-        true => Ok(text.to_owned()),
-        false => Err(invalid(
+    if text.starts_with('/') {
+        Ok(text.to_owned())
+    } else {
+        Err(invalid(
             key,
             text,
             format!(
                 "is not a JSON pointer; write /{}",
                 text.trim_start_matches(['$', '.']).replace('.', "/")
             ),
-        )),
+        ))
     }
 }

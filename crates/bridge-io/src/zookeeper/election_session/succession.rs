@@ -56,10 +56,8 @@ impl ElectionSession {
             let knows_cluster = us.is_some();
             let now = self.started.elapsed();
             let because = standing_by.may_take_over(&listing, has_lease, knows_cluster, now, self.turn());
-            let missing = match listing.fences.is_empty() {
-                true => self.ensemble.missing_chroot(&session).await,
-                false => None,
-            };
+            let missing =
+                if listing.fences.is_empty() { self.ensemble.missing_chroot(&session).await } else { None };
             let next = match self.judge_fence(&session, &listing, because, us).await {
                 _ if missing.is_some() => Stage::NoChroot,
                 Ok(Some((Whose::Ours, owner))) if because.is_some() => {

@@ -198,9 +198,10 @@ impl OwnZnodes {
             WriteOp::Delete(DeleteRequest { path: place.to_string(), version: -1 })
         };
         let deletes: Vec<_> = old.map(delete).collect();
-        match deletes.is_empty() {
-            true => Ok(()),
-            false => session.multi([self.fence.check()].into_iter().chain(deletes).collect()).await.map(drop),
+        if deletes.is_empty() {
+            Ok(())
+        } else {
+            session.multi([self.fence.check()].into_iter().chain(deletes).collect()).await.map(drop)
         }
     }
 }

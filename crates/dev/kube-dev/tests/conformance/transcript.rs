@@ -214,9 +214,10 @@ fn difference(recorded: &str, found: &str) -> String {
 fn lines(left: &[&str], right: &[&str], shown: &mut String) {
     let mut common = vec![vec![0; right.len() + 1]; left.len() + 1];
     for (l, r) in (0..left.len()).rev().flat_map(|l| (0..right.len()).rev().map(move |r| (l, r))) {
-        common[l][r] = match left[l] == right[r] {
-            true => common[l + 1][r + 1] + 1,
-            false => common[l + 1][r].max(common[l][r + 1]),
+        common[l][r] = if left[l] == right[r] {
+            common[l + 1][r + 1] + 1
+        } else {
+            common[l + 1][r].max(common[l][r + 1])
         };
     }
     let mut l = 0;

@@ -183,9 +183,10 @@ impl World {
         self.run_for(SETTLE_TIME)?;
         self.recover_all()?;
         let mut running = self.members.iter().flat_map(|member| &member.life);
-        match running.any(|life| life.core.quorum().tally().is_changing()) {
-            true => Err("Liveness: all members have the new list, and it is not in force".to_owned()),
-            false => Ok(()),
+        if running.any(|life| life.core.quorum().tally().is_changing()) {
+            Err("Liveness: all members have the new list, and it is not in force".to_owned())
+        } else {
+            Ok(())
         }
     }
 

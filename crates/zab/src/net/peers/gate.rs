@@ -102,12 +102,13 @@ impl Gate {
         set_up(&stream, dead_after)?;
         let Some((settings, tls)) = &self.tls else { return Ok(Box::new(stream)) };
         if !begins_with_handshake(&stream, tls.handshake_timeout()).await {
-            return match settings.accepts_plain {
-                true => Ok(Box::new(stream)),
-                false => Err(io::Error::new(
+            return if settings.accepts_plain {
+                Ok(Box::new(stream))
+            } else {
+                Err(io::Error::new(
                     ErrorKind::PermissionDenied,
                     "it does not use TLS: set sslQuorum=true there, or portUnification=true here until all members have it",
-                )),
+                ))
             };
         }
         let stream = tls.accept(stream).await.map_err(io::Error::other)?;

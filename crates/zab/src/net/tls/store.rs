@@ -75,9 +75,10 @@ pub fn files(settings: &StoreSettings) -> Vec<PathBuf> {
 
 /// A store is one file, or a directory in the layout of a Kubernetes TLS Secret.
 fn parts(location: &Path) -> Vec<PathBuf> {
-    match location.is_dir() {
-        true => vec![location.join("tls.key"), location.join("tls.crt")],
-        false => vec![location.to_owned()],
+    if location.is_dir() {
+        vec![location.join("tls.key"), location.join("tls.crt")]
+    } else {
+        vec![location.to_owned()]
     }
 }
 

@@ -41,13 +41,12 @@ impl JavaVerifier {
         };
         let subjects = store(trusted.clone()).subjects();
         let authorities = store(trusted.iter().filter(|found| is_authority(found)).cloned().collect());
-        let webpki = match authorities.is_empty() {
-            true => None,
-            false => {
-                let builder =
-                    WebPkiClientVerifier::builder_with_provider(authorities.into(), Arc::clone(provider));
-                Some(builder.build().map_err(|error| error.to_string())?)
-            }
+        let webpki = if authorities.is_empty() {
+            None
+        } else {
+            let builder =
+                WebPkiClientVerifier::builder_with_provider(authorities.into(), Arc::clone(provider));
+            Some(builder.build().map_err(|error| error.to_string())?)
         };
         let algorithms = provider.signature_verification_algorithms;
         Ok(JavaVerifier { trusted, webpki, algorithms, subjects, is_mandatory })

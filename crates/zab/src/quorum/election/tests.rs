@@ -188,9 +188,10 @@ impl World {
     /// Models the phases after an election: discovery, synchronisation and an occasional transaction.
     fn lead_or_follow(&mut self, sid: Sid) {
         let Some(leader) = self.nodes[&sid].leader else { return };
-        let is_connected = match leader == sid {
-            true => self.lead(sid),
-            false => self.is_linked(sid, leader) && self.nodes[&leader].leader == Some(leader),
+        let is_connected = if leader == sid {
+            self.lead(sid)
+        } else {
+            self.is_linked(sid, leader) && self.nodes[&leader].leader == Some(leader)
         };
         if is_connected {
             self.node(sid).alone_since = self.now;

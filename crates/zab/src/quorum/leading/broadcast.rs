@@ -128,10 +128,11 @@ impl Leading {
             return 0;
         }
         let next = self.round + 1;
-        match self.round > self.confirmed {
+        if self.round > self.confirmed {
             // All requests in the meantime share the next round.
-            true => self.is_asked = true,
-            false => self.ask(member, commands),
+            self.is_asked = true
+        } else {
+            self.ask(member, commands)
         }
         next
     }

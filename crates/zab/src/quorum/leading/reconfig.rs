@@ -40,12 +40,11 @@ impl Leading {
         // Observers send no `ACK`, so they would block the reconfiguration transaction itself.
         let is_ready =
             |sid| sid == member.me || self.follower(sid).is_some_and(|stage| stage == Stage::Serving);
-        match members.is_quorum(is_ready) {
-            true => Ok(members),
-            false => {
-                tracing::warn!(%members, "a reconfiguration is refused: no quorum of the new members follows this leader");
-                Err(ErrorCode::NewConfigNoQuorum)
-            }
+        if members.is_quorum(is_ready) {
+            Ok(members)
+        } else {
+            tracing::warn!(%members, "a reconfiguration is refused: no quorum of the new members follows this leader");
+            Err(ErrorCode::NewConfigNoQuorum)
         }
     }
 

@@ -60,9 +60,12 @@ impl Leading {
             return Some(next);
         };
         // A server that stores no voters counts by its own file.
-        let has_stored = |learner: &Learner| match learner.stores_voters {
-            true => learner.stored_voters == change.version,
-            false => learner.has_logged(change.last) && learner.is_configured_with(&change.list, screen),
+        let has_stored = |learner: &Learner| {
+            if learner.stores_voters {
+                learner.stored_voters == change.version
+            } else {
+                learner.has_logged(change.last) && learner.is_configured_with(&change.list, screen)
+            }
         };
         if member.stored_voters != change.version || !self.is_quorum(member, has_stored) {
             return None;
@@ -89,9 +92,12 @@ impl Leading {
         let is_own = list.has_the_quorums_of(member.tally.active());
         let serving = || self.learners.values().filter(|learner| learner.stage == Stage::Serving);
         let follower = |sid: Sid| serving().find(|learner| learner.sid == Some(sid) && !learner.observes);
-        let agrees = |sid: Sid| match sid == member.me {
-            true => is_own,
-            false => follower(sid).is_some_and(|learner| learner.is_configured_with(list, screen)),
+        let agrees = |sid: Sid| {
+            if sid == member.me {
+                is_own
+            } else {
+                follower(sid).is_some_and(|learner| learner.is_configured_with(list, screen))
+            }
         };
         let is_removed = |sid: Sid| {
             is_own && !list.is_voter(sid) && follower(sid).is_some_and(|learner| learner.stores_voters)

@@ -114,9 +114,10 @@ impl Core {
             Own::Revalidate(link, session, timeout_ms) => {
                 // A local session cannot move: the learner would treat it as a global one.
                 let stays = self.sessions.is_local(session) && !failpoints::is_active("local-session-moves");
-                let moved = match stays {
-                    true => None,
-                    false => self.sessions.move_to_learner(now.uptime, session, millis(timeout_ms), link),
+                let moved = if stays {
+                    None
+                } else {
+                    self.sessions.move_to_learner(now.uptime, session, millis(timeout_ms), link)
                 };
                 self.quorum.answer(link, Packet::Revalidated(session, moved.is_some()), &mut self.commands);
                 if let Some(previous) = moved.flatten() {
@@ -309,9 +310,8 @@ impl Core {
                     Some(true) => None,
                 };
                 let decoded = Request::decode(op, &mut reader).map_err(|_| ErrorCode::MarshallingError);
-                let decoded = decoded.and_then(|request| match is_write(&request) {
-                    true => Ok(request),
-                    false => Err(ErrorCode::Unimplemented),
+                let decoded = decoded.and_then(|request| {
+                    if is_write(&request) { Ok(request) } else { Err(ErrorCode::Unimplemented) }
                 });
                 let write = match (refused, decoded) {
                     (Some(code), _) => Write::Refused(op, code),

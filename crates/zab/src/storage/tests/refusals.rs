@@ -109,9 +109,10 @@ fn an_oversized_transaction_is_never_truncated_at_any_position_in_its_sync() {
     for lengths in [&[1, 12_000][..], &[12_000], &[12_000, 1, 1], &[1, 12_000, 12_000]] {
         for syncs_alone in [false, true] {
             let before = Before::new(LONG);
-            match syncs_alone {
-                true => lengths.iter().for_each(|length| before.write("data", "data", &[*length], false)),
-                false => before.write("data", "data", lengths, false),
+            if syncs_alone {
+                lengths.iter().for_each(|length| before.write("data", "data", &[*length], false))
+            } else {
+                before.write("data", "data", lengths, false)
             }
             let error = before.refusal("data", "data", SMALL);
             assert!(matches!(error, StorageError::LoggedEntryTooLong { .. }), "{error:?}");
