@@ -166,7 +166,7 @@ impl Document {
         for segment in path {
             let Some((_, next)) = node.child(segment) else { break };
             node = next;
-            depth = depth + 1;
+            depth += 1;
         }
         let Some((last, above)) = path[..depth].split_last() else { return false };
         let Some(node) = self.at_mut(above) else { return false };

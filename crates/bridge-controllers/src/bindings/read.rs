@@ -99,7 +99,7 @@ pub(super) async fn read(
         let reads = level.into_iter().map(|path| read_one(session, binding, path, descends));
         let mut reads = futures::stream::iter(reads).buffer_unordered(READS);
         level = Vec::new();
-        depth = depth + 1;
+        depth += 1;
         while let Some(found) = reads.try_next().await? {
             let Some(Found { path, znode, czxid, children, acl }) = found else { continue };
             count += children.len();

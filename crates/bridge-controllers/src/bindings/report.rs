@@ -47,7 +47,8 @@ impl BindingReporter {
 
     /// Sets the object that Events are about.
     pub(super) fn observed(&mut self, object: Option<&Object>) {
-        self.is_changed |= self.object.as_ref().zip(object).is_some_and(|((uid, _), it)| *uid != it.uid);
+        self.is_changed |=
+            self.object.as_ref().zip(object).is_some_and(|((uid, _), object)| *uid != object.uid);
         self.object = object.map(|object| (object.uid.clone(), object.resource_version.clone()));
     }
 

@@ -242,7 +242,7 @@ impl Sides {
 
     /// Whether the object was written as the last revision says.
     pub(super) fn written(&self, Recorded { number, is_open, revision, .. }: &Recorded) -> Written {
-        if is_open {
+        if *is_open {
             revision.written(&revision.new_mark(&self.terms.binding.name, *number), self.object.as_ref())
         } else {
             Written::Yes

@@ -104,8 +104,8 @@ impl Resolution {
             }
             all.last_good.merge(last_good);
             all.kept.extend(kept);
-            all.published = all.published + published;
-            all.withdrawn = all.withdrawn + withdrawn;
+            all.published += published;
+            all.withdrawn += withdrawn;
             all.cohorts.push(cohort);
         }
         if source != Source::Service && !has_pods {

@@ -391,7 +391,8 @@ impl Rules {
             grant.is_shared |= rule.shared;
             grant.is_static |= rule.mode == Mode::Static;
             grant.parameters.push(rule.parameters.clone());
-            grant.any_parameter |= parameters.as_ref().is_some_and(|it| by.is_from(&it.annotation, index));
+            grant.any_parameter |=
+                parameters.as_ref().is_some_and(|setting| by.is_from(&setting.annotation, index));
         }
         grant
     }

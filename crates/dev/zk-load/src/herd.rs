@@ -108,7 +108,7 @@ fn add_provider(args: &Args, clients: &mut Clients, number: u32) -> anyhow::Resu
                 Message::Event => _ = wire.request(&list),
                 Message::Reply(ErrorCode::Ok, _) if client == consumers => is_created = true,
                 Message::Reply(ErrorCode::Ok, names) if u32::try_from(names) == Ok(number + 1) => {
-                    listed = listed + 1;
+                    listed += 1;
                     last = now;
                 }
                 other => bail!("expected {} providers in {}, but got {other:?}", number + 1, args.path),

@@ -129,7 +129,7 @@ fn restore(clients: &mut Clients, servers: &[Endpoint], paths: &[String]) -> any
             && at <= now
         {
             due.pop_first();
-            attempts[client] = attempts[client] + 1;
+            attempts[client] += 1;
             is_waiting[client] = false;
             let server = &servers[(client + attempts[client]) % servers.len()];
             if clients.wires[client].resume(server, clients.poll.registry(), client).is_err() {

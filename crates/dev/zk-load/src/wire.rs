@@ -174,7 +174,7 @@ impl Frames {
         while !bytes.is_empty() {
             let (part, rest) = bytes.split_at(bytes.len().min(self.length() - self.arrived));
             self.start.extend_from_slice(&part[..part.len().min(KEPT_BYTES - self.start.len())]);
-            self.arrived = self.arrived + part.len();
+            self.arrived += part.len();
             bytes = rest;
             if self.arrived == self.length() {
                 complete(&self.start[4..])?;

@@ -70,7 +70,7 @@ impl Reaper {
         let mut seen = 0;
         let mut last = None;
         for (path, node) in tree.reapable(self.place.as_deref()).take(PART) {
-            seen = seen + 1;
+            seen += 1;
             last = Some(path);
             if !self.config.ttl_is_asked_for
                 && matches!(Owner::of(node.persisted().ephemeral_owner), Owner::Ttl(_))

@@ -174,8 +174,8 @@ impl Slab {
         self.unlink(spare);
         let page = self.pages.take(spare);
         let class = &mut self.classes[usize::from(page.size) / UNIT];
-        class.strings = class.strings - u64::from(page.used);
-        class.pages = class.pages - 1;
+        class.strings -= u64::from(page.used);
+        class.pages -= 1;
         // Each step is done for all strings at once, so that the memory accesses of several overlap.
         let bytes = |slot: u16| &page.bytes[usize::from(slot) * UNIT..][..usize::from(page.size)];
         let hashes: Vec<(u16, u64)> = page.slots().map(|slot| (slot, hash(bytes(slot)))).collect();

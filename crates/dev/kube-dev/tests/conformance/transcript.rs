@@ -224,8 +224,8 @@ fn lines(left: &[&str], right: &[&str], shown: &mut String) {
     let mut r = 0;
     while l < left.len() || r < right.len() {
         if l < left.len() && r < right.len() && left[l] == right[r] {
-            l = l + 1;
-            r = r + 1;
+            l += 1;
+            r += 1;
         } else if r == right.len() || l < left.len() && common[l + 1][r] >= common[l][r + 1] {
             _ = writeln!(shown, "- {}", left[l]);
             l += 1;

@@ -313,8 +313,8 @@ fn one_leader_is_elected_after_any_faults() {
             world.run_until_led(Duration::from_secs(10));
         }));
         assert!(run.is_ok(), "seed {seed}");
-        epochs = epochs + world.epochs.len();
-        failed_elections = failed_elections + world.failed_elections;
+        epochs += world.epochs.len();
+        failed_elections += world.failed_elections;
     }
     assert!(epochs > 300, "too quiet: {epochs} epochs");
     assert!(failed_elections > 0, "no election ever failed");
