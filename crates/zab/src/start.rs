@@ -13,7 +13,6 @@ use zk_wire::jute::extended_limit;
 use crate::access::secret::Secret;
 use crate::config::{EnsembleConfig, PasswordKind, ServerConfig};
 use crate::net::driver::Driver;
-use crate::net::executor::Executor;
 use crate::net::listener::Shared;
 use crate::net::log_thread;
 use crate::net::peers::Peers;
@@ -52,6 +51,8 @@ pub struct Server {
     log_ended: Option<std::thread::JoinHandle<Result<(), StorageError>>>,
 }
 
+/// The capacity of the driver's input queue.
+const INPUT_QUEUE: usize = 4096;
 /// The capacity of the driver's query queue. Further callers wait.
 const QUESTIONS: usize = 16;
 
@@ -133,6 +134,8 @@ impl Server {
         let secure_address = ports.secure_address;
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
+        let (inputs, inputs_rx) = mpsc::channel(INPUT_QUEUE);
+        let (handles, handles_rx) = mpsc::unbounded_channel();
         let (log, mut log_rx) = mpsc::unbounded_channel();
         let (done, done_rx) = mpsc::unbounded_channel();
         let (questions, questions_rx) = mpsc::channel(QUESTIONS);
@@ -171,7 +174,9 @@ impl Server {
             trace_mask: TRACE_MASK.into(),
         };
         let reporter = Reporter { questions, facts: Arc::new(facts) };
-        let snapshot_at = snapshots.due_after(tree.last_zxid());
+        let limits = &config.limits;
+        let words = Words::new(reporter.clone());
+        let shared = Shared::new(limits, config.max_buffer, words, inputs, handles, stop.clone());
         let now = Now { uptime: Duration::ZERO, wall_ms: wall_ms() };
         let core = match quorum {
             Some(quorum) => Core::of_ensemble(config, tree, quorum, now),
@@ -181,21 +186,19 @@ impl Server {
         if is_snapshot_due {
             core.request_snapshot();
         }
-        let executor = Executor::new(core, started);
-        let config = &reporter.facts.config;
-        let words = Words::new(reporter.clone());
-        let shared =
-            Shared::new(&config.limits, config.max_buffer, words, Arc::clone(&executor), stop.clone());
         let own_line = peers.as_ref().map(Peers::own_line);
         let driver = Driver {
-            executor,
+            core,
+            started,
+            inputs: inputs_rx,
+            handles: handles_rx,
             done: done_rx,
             log,
             peers,
             questions: questions_rx,
             tally,
             snapshots,
-            snapshot_at,
+            snapshot_at: 0,
             stop: stop.clone(),
         };
         tasks.spawn(driver.run());

@@ -1,21 +1,18 @@
 //! One client's connection: reads and writes messages, and limits how many may wait.
 
 use std::future::poll_fn;
-use std::iter::once;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use super::batch::Batch;
-use super::executor::{Execute, MAX_BATCH, Stopping};
-use super::outbox::{Handle, Outbox};
 use super::outstanding::Share;
 use super::words::Words;
 use crate::server::core::Input;
@@ -33,8 +30,13 @@ const _: () = assert!(
     "reading from a client must pause before the core defers its requests"
 );
 
+/// Messages are joined into one write up to this many bytes.
+const MAX_WRITE_BYTES: usize = 64 << 10;
 /// A write of this many bytes takes as long as several requests, and so waits for its turn.
 const LONG_WRITE_BYTES: usize = 32 << 10;
+/// The maximum number of event bytes queued for a client. Its connection is closed beyond that, since events cannot be
+/// delayed in any other way.
+const MAX_EVENT_BYTES: usize = 64 << 20;
 /// How long a client may read nothing while its connection is being closed. Without a limit a client that has stopped
 /// reading would keep its connection for as long as its kernel answers.
 const LINGER: Duration = Duration::from_secs(10);
@@ -43,6 +45,21 @@ const LINGER: Duration = Duration::from_secs(10);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a client that reads slowly is reported as alive, at least.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What the driver sends to a connection.
+#[derive(Debug)]
+pub enum Outgoing {
+    /// A reply. It frees the in-flight slot of its request.
+    Reply(Bytes),
+    /// A reply in parts.
+    List(Box<[Bytes; 3]>),
+    /// A watch event.
+    Notify(Bytes),
+    /// A request waits until the client has read more. Until then it does not count as in flight.
+    Held,
+    /// Close the connection after the messages that are queued.
+    Close,
+}
 
 /// The identity and the limits of a connection.
 pub struct Terms {
@@ -56,50 +73,151 @@ pub struct Terms {
     pub share: Arc<Share>,
 }
 
-/// Prepares to serve a socket. Returns a handle for the core, and the future to run. That ends when the client or the
-/// core closes the connection, or when `stop` is cancelled; it then reports [`Input::Closed`] once and drops `place`.
-pub(super) fn serve<R, W, E, P>(
-    reader: R,
-    writer: W,
+/// The driver's end of a connection.
+#[derive(Debug)]
+pub struct Handle {
+    outgoing: mpsc::UnboundedSender<Batch>,
+    /// The messages for the next [`flush`](Handle::flush).
+    gathered: Batch,
+    share: Arc<Share>,
+    /// The number of future replies whose requests no longer count as in flight.
+    held: usize,
+    /// The number of requests whose slots the next [`flush`](Handle::flush) frees, with one lock of the semaphore.
+    answered: usize,
+    queued: Arc<Queued>,
+    stop: CancellationToken,
+}
+
+/// The messages that wait to be written.
+#[derive(Debug, Default)]
+struct Queued {
+    bytes: AtomicUsize,
+    event_bytes: AtomicUsize,
+    drained: Notify,
+    /// Notified when [`Outgoing::Close`] is queued.
+    closing: Notify,
+}
+
+impl Handle {
+    /// Adds a message to the next batch. Returns true for the first one since the last [`flush`](Self::flush).
+    pub fn send(&mut self, outgoing: Outgoing) -> bool {
+        let is_first = self.gathered.is_empty();
+        match outgoing {
+            Outgoing::Reply(frame) => self.add_reply([frame]),
+            Outgoing::List(parts) => self.add_reply(*parts),
+            Outgoing::Notify(frame) => {
+                self.make_room();
+                self.gathered.event_bytes += frame.len();
+                self.gathered.add(frame);
+            }
+            // Only the number of slots matters.
+            Outgoing::Held => {
+                self.share.leave(1);
+                self.held += 1;
+                return false;
+            }
+            Outgoing::Close => self.gathered.close = true,
+        }
+        is_first
+    }
+
+    fn add_reply<const PARTS: usize>(&mut self, parts: [Bytes; PARTS]) {
+        self.make_room();
+        // The slot is freed before the reply is written: a slow client must not delay others.
+        match self.held {
+            0 => self.answered += 1,
+            _ => self.held -= 1,
+        }
+        parts.into_iter().for_each(|part| self.gathered.add(part));
+        self.gathered.replies += 1;
+    }
+
+    fn make_room(&mut self) {
+        if self.gathered.remaining() >= MAX_WRITE_BYTES {
+            self.flush();
+        }
+    }
+
+    /// Passes the batch to the writer. The connection is closed if too many events wait.
+    pub fn flush(&mut self) {
+        if self.gathered.is_empty() {
+            return;
+        }
+        self.share.leave(std::mem::take(&mut self.answered));
+        let batch = std::mem::take(&mut self.gathered);
+        if batch.close {
+            self.queued.closing.notify_one();
+        }
+        self.queued.bytes.fetch_add(batch.remaining(), Ordering::Relaxed);
+        if batch.event_bytes > 0 {
+            let events = self.queued.event_bytes.fetch_add(batch.event_bytes, Ordering::Relaxed);
+            if events + batch.event_bytes > MAX_EVENT_BYTES {
+                tracing::warn!(
+                    limit = MAX_EVENT_BYTES,
+                    "closing a connection: the client does not read its watch events"
+                );
+                self.stop.cancel();
+            }
+        }
+        // The connection may have closed.
+        let _ = self.outgoing.send(batch);
+    }
+}
+
+/// Prepares to serve a socket. Returns a handle for the driver, and the future to run. That ends when the client or the
+/// driver closes the connection, or when `stop` is cancelled; it then reports [`Input::Closed`] once and drops `place`.
+pub fn serve(
+    reader: impl AsyncRead + Unpin + Send + 'static,
+    writer: impl AsyncWrite + Unpin + Send + 'static,
     terms: Terms,
     words: Words,
-    executor: E,
-    place: P,
+    inputs: mpsc::Sender<Input>,
+    place: impl Send + 'static,
     stop: &CancellationToken,
-) -> (Handle, impl Future<Output = ()> + use<R, W, E, P>)
-where
-    R: AsyncRead + Unpin,
-    W: AsyncWrite + Unpin,
-    E: Execute,
-{
+) -> (Handle, impl Future<Output = ()> + Send + 'static) {
     let stop = stop.child_token();
-    let queued = Arc::new(Outbox::default());
-    let handle = Handle::new(Arc::clone(&queued), Arc::clone(&terms.share), stop.clone());
+    let queued = Arc::new(Queued::default());
+    let (outgoing, outgoing_rx) = mpsc::unbounded_channel();
+    let places = Arc::new(Semaphore::new(MAX_OUTSTANDING));
+    let share = Arc::clone(&terms.share);
+    let reader = FrameReader::new(terms, reader);
+    let words = Answers { words, outgoing: outgoing.downgrade(), queued: Arc::clone(&queued) };
+    let running = run(reader, writer, inputs, outgoing_rx, places, words, stop.clone());
     let task = async move {
-        run(FrameReader::new(terms, reader), writer, executor, &queued, words, stop).await;
+        running.await;
         drop(place);
     };
-    (handle, task)
+    (Handle { outgoing, gathered: Batch::default(), share, held: 0, answered: 0, queued, stop }, task)
 }
 
 async fn run(
     mut reader: FrameReader<impl AsyncRead + Unpin>,
-    socket: impl AsyncWrite + Unpin,
-    executor: impl Execute,
-    queued: &Outbox,
-    words: Words,
+    socket: impl AsyncWrite + Unpin + Send + 'static,
+    inputs: mpsc::Sender<Input>,
+    outgoing: mpsc::UnboundedReceiver<Batch>,
+    places: Arc<Semaphore>,
+    words: Answers,
     stop: CancellationToken,
 ) {
     let id = reader.terms.id;
+    let queued = Arc::clone(&words.queued);
     let share = Arc::clone(&reader.terms.share);
-    let places = Semaphore::new(MAX_OUTSTANDING);
-    let writer = Writer { socket, share, places: &places, queued, executor: &executor, id };
+    let writer = Writer {
+        socket,
+        share,
+        places: Arc::clone(&places),
+        queued: Arc::clone(&queued),
+        inputs: &inputs,
+        id,
+    };
     let mut is_closed_by_us = false;
     tokio::select! {
-        // The writer must be polled after the reader, whose requests queue their replies without waking this task.
-        biased;
         () = stop.cancelled() => {}
-        ended = read(&mut reader, &executor, &places, queued, &words) => {
+        ended = writer.run(outgoing) => is_closed_by_us = ended.is_ok(),
+        () = lingered(&queued) => {
+            tracing::debug!(connection = id.0, "a client did not read all messages before its connection was closed");
+        }
+        ended = read(&mut reader, &inputs, &places, &words) => {
             match ended {
                 Err(error @ ReadError::Length { .. }) => {
                     tracing::warn!(connection = id.0, %error, "closing a connection after an invalid message");
@@ -108,13 +226,9 @@ async fn run(
                 Ok(()) => {}
             }
         }
-        ended = writer.run() => is_closed_by_us = ended.is_ok(),
-        () = lingered(queued) => {
-            tracing::debug!(connection = id.0, "a client did not read all messages before its connection was closed");
-        }
     }
-    // This fails only when the server stops.
-    let _ = executor.execute(id, once(Input::Closed(id))).await;
+    // The driver ends only when the server stops.
+    let _ = inputs.send(Input::Closed(id)).await;
     if is_closed_by_us {
         tokio::select! {
             () = stop.cancelled() => {}
@@ -124,7 +238,7 @@ async fn run(
 }
 
 /// Ends when the client has had enough time to read the last messages.
-async fn lingered(queued: &Outbox) {
+async fn lingered(queued: &Queued) {
     queued.closing.notified().await;
     let mut left = queued.bytes.load(Ordering::Relaxed);
     loop {
@@ -147,8 +261,8 @@ enum ReadError {
     Silent(Duration),
     #[error("the client announced a message of {length} bytes, and the limit is {limit} (jute.maxbuffer)")]
     Length { length: i32, limit: usize },
-    #[error(transparent)]
-    Stopping(#[from] Stopping),
+    #[error("the server is stopping")]
+    Stopping,
 }
 
 struct FrameReader<R> {
@@ -162,6 +276,8 @@ struct FrameReader<R> {
 /// The buffer of an idle connection has the smaller size.
 const MIN_READ_BYTES: usize = 1 << 10;
 const MAX_READ_BYTES: usize = 64 << 10;
+/// The maximum number of messages of one connection that are passed to the driver together.
+const MAX_BATCH: usize = 256;
 
 /// The first message, or a four-letter word instead, with the mask that follows `stmk`.
 enum First {
@@ -169,35 +285,54 @@ enum First {
     Word([u8; 4], i64),
 }
 
+/// Answers four-letter words. It does not keep the queue of the connection open, so the connection ends if the driver
+/// does.
+struct Answers {
+    words: Words,
+    outgoing: mpsc::WeakUnboundedSender<Batch>,
+    queued: Arc<Queued>,
+}
+
+impl Answers {
+    async fn send(&self, word: [u8; 4], mask: i64) {
+        let text = self.words.answer(word, mask).await;
+        let Some(outgoing) = self.outgoing.upgrade() else { return };
+        self.queued.bytes.fetch_add(text.len(), Ordering::Relaxed);
+        self.queued.closing.notify_one();
+        let mut batch = Batch::default();
+        batch.add(text.into());
+        batch.close = true;
+        let _ = outgoing.send(batch);
+    }
+}
+
 async fn read(
     reader: &mut FrameReader<impl AsyncRead + Unpin>,
-    executor: &impl Execute,
+    inputs: &mpsc::Sender<Input>,
     places: &Semaphore,
-    queued: &Outbox,
-    words: &Words,
+    words: &Answers,
 ) -> Result<(), ReadError> {
+    let queued = &words.queued;
     let id = reader.terms.id;
     let limit = reader.terms.first_message;
-    let first =
-        tokio::time::timeout(limit, reader.first(words.is_allowed(*b"stmk"))).await.map_err(|_| {
-            words.tally().sessionless.fetch_add(1, Ordering::Relaxed);
+    let first = tokio::time::timeout(limit, reader.first(words.words.is_allowed(*b"stmk"))).await.map_err(
+        |_| {
+            words.words.tally().sessionless.fetch_add(1, Ordering::Relaxed);
             ReadError::Silent(limit)
-        })??;
+        },
+    )??;
     let mut frame = match first {
         First::Frame(frame) => frame,
         First::Word(word, mask) => {
-            executor.execute(id, once(Input::Word(id))).await?;
-            let mut answer = Batch::default();
-            answer.add(words.answer(word, mask).await.into());
-            answer.close = true;
-            queued.push(answer);
+            inputs.send(Input::Word(id)).await.map_err(|_| ReadError::Stopping)?;
+            words.send(word, mask).await;
             return std::future::pending().await;
         }
     };
     let mut frames = Vec::new();
     loop {
         // The slots are released when the replies have been written.
-        places.acquire().await.map_err(|_| Stopping)?.forget();
+        places.acquire().await.map_err(|_| ReadError::Stopping)?.forget();
         while queued.bytes.load(Ordering::Relaxed) > PAUSE_READING_BYTES {
             queued.drained.notified().await;
         }
@@ -213,7 +348,8 @@ async fn read(
             reader.buffer.advance(4);
             frames.push(reader.buffer.split_to(length).freeze());
         }
-        executor.execute(id, frames.drain(..).map(|frame| Input::Frame(id, frame))).await?;
+        let room = inputs.reserve_many(frames.len()).await.map_err(|_| ReadError::Stopping)?;
+        room.zip(frames.drain(..)).for_each(|(room, frame)| room.send(Input::Frame(id, frame)));
         frame = reader.frame().await?;
     }
 }
@@ -291,22 +427,28 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 }
 
 /// Writes queued messages, and reports how much the client has read.
-struct Writer<'a, W, E> {
+struct Writer<'a, W> {
     socket: W,
     share: Arc<Share>,
-    places: &'a Semaphore,
-    queued: &'a Outbox,
-    executor: &'a E,
+    places: Arc<Semaphore>,
+    queued: Arc<Queued>,
+    inputs: &'a mpsc::Sender<Input>,
     id: ConnectionId,
 }
 
-impl<W: AsyncWrite + Unpin, E: Execute> Writer<'_, W, E> {
-    /// Returns `Ok` after the core has closed the connection.
-    async fn run(mut self) -> std::io::Result<()> {
+impl<W: AsyncWrite + Unpin> Writer<'_, W> {
+    /// Returns `Ok` after [`Outgoing::Close`].
+    async fn run(mut self, mut outgoing: mpsc::UnboundedReceiver<Batch>) -> std::io::Result<()> {
         let mut taken = 0;
         let mut reported = Instant::now();
-        loop {
-            let mut batch = self.queued.next_batch().await;
+        while let Some(mut batch) = outgoing.recv().await {
+            // Messages that have been queued in the meantime are written in the same call.
+            while !batch.close
+                && batch.remaining() < MAX_WRITE_BYTES
+                && let Ok(further) = outgoing.try_recv()
+            {
+                batch.append(further);
+            }
             while batch.has_remaining() {
                 let written = self.write(&mut batch).await?;
                 if written == 0 {
@@ -316,8 +458,8 @@ impl<W: AsyncWrite + Unpin, E: Execute> Writer<'_, W, E> {
                 taken += written;
                 let is_slow = batch.has_remaining() && reported.elapsed() > REPORT_INTERVAL;
                 if taken >= REPORTED_BYTES || is_slow {
-                    let input = Input::Taken(self.id, std::mem::take(&mut taken));
-                    self.executor.execute(self.id, once(input)).await.map_err(std::io::Error::other)?;
+                    // The driver is gone only when the server stops.
+                    let _ = self.inputs.send(Input::Taken(self.id, std::mem::take(&mut taken))).await;
                     reported = Instant::now();
                 }
             }
@@ -330,6 +472,7 @@ impl<W: AsyncWrite + Unpin, E: Execute> Writer<'_, W, E> {
                 return self.socket.shutdown().await;
             }
         }
+        Ok(())
     }
 
     /// Writes a part of the batch. Few long writes run between two polls of the other sockets, so that a short request
@@ -353,24 +496,9 @@ impl<W: AsyncWrite + Unpin, E: Execute> Writer<'_, W, E> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::outbox::{MAX_EVENT_BYTES, Outgoing};
     use crate::net::outstanding::Outstanding;
     use crate::net::report::{Facts, Reporter, TRACE_MASK};
     use tokio::io::DuplexStream;
-    use tokio::sync::mpsc;
-
-    impl Execute for mpsc::Sender<Input> {
-        async fn execute(
-            &self,
-            _: ConnectionId,
-            inputs: impl ExactSizeIterator<Item = Input> + Send,
-        ) -> Result<(), Stopping> {
-            for input in inputs {
-                self.send(input).await.map_err(|_| Stopping)?;
-            }
-            Ok(())
-        }
-    }
 
     const ID: ConnectionId = ConnectionId(7);
     const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -410,15 +538,25 @@ mod tests {
         let (client, server) = tokio::io::duplex(socket_bytes);
         let (read_half, write_half) = tokio::io::split(server);
         let (inputs_tx, inputs) = mpsc::channel(64 * 1024);
-        let terms = Terms {
-            id: ID,
-            max_frame: 1 << 20,
-            first_message: FIRST_MESSAGE_TIMEOUT,
-            share: outstanding.share(),
+        let (outgoing, outgoing_rx) = mpsc::unbounded_channel();
+        let queued = Arc::new(Queued::default());
+        let stop = CancellationToken::new();
+        let share = outstanding.share();
+        let first_message = FIRST_MESSAGE_TIMEOUT;
+        let terms = Terms { id: ID, max_frame: 1 << 20, first_message, share: Arc::clone(&share) };
+        let reader = FrameReader::new(terms, read_half);
+        let places = Arc::new(Semaphore::new(MAX_OUTSTANDING));
+        let words = Answers { words: words(), outgoing: outgoing.downgrade(), queued: Arc::clone(&queued) };
+        let handle = Handle {
+            outgoing,
+            gathered: Batch::default(),
+            share,
+            held: 0,
+            answered: 0,
+            queued,
+            stop: stop.clone(),
         };
-        let (handle, task) =
-            serve(read_half, write_half, terms, words(), inputs_tx, (), &CancellationToken::new());
-        tokio::spawn(task);
+        tokio::spawn(run(reader, write_half, inputs_tx, outgoing_rx, places, words, stop));
         Served { client, inputs, handle }
     }
 

@@ -1,15 +1,16 @@
-//! The task that connects the core to everything but its clients: the log, other members, snapshots, queries and the
-//! clock. It knows nothing of the protocol.
+//! The task that owns the core: passes inputs to it and executes its outputs. It knows nothing of the protocol.
 
+use std::collections::HashMap;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use foldhash::fast::FixedState;
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::executor::{Deferred, Executor, MAX_BATCH, State, Stopping};
+use super::connection::{Handle, Outgoing};
 use super::log_thread::LogRequest;
 use super::peers::Peers;
 use super::report::{Question, Tally};
@@ -17,13 +18,21 @@ use super::snapshot_pace::Load;
 use super::snapshot_thread::{SnapshotOptions, SnapshotThread};
 use crate::quorum::command::Disk;
 use crate::quorum::event::{Done, Event};
-use crate::server::core::Input;
+use crate::server::core::{Core, Input, Output};
+use crate::server::now::Now;
 use crate::storage::disk_worker::Completion;
+use crate::tree::watches::ConnectionId;
 
 /// The core with its channels to the other tasks and threads.
 pub struct Driver {
     /// The core.
-    pub executor: Arc<Executor>,
+    pub core: Core,
+    /// When the server started.
+    pub started: Instant,
+    /// From connections.
+    pub inputs: mpsc::Receiver<Input>,
+    /// New connections. Each arrives before its first input.
+    pub handles: mpsc::UnboundedReceiver<(ConnectionId, Handle)>,
     /// From the log thread.
     pub done: mpsc::UnboundedReceiver<Completion>,
     /// To the log thread.
@@ -42,147 +51,176 @@ pub struct Driver {
     pub stop: CancellationToken,
 }
 
+/// Inputs taken together before their outputs are sent.
+const MAX_BATCH: usize = 256;
 /// The resolution of the timer.
 const MIN_SLEEP: Duration = Duration::from_millis(1);
 const MAX_SLEEP: Duration = Duration::from_secs(3600);
 
-/// What the driver has received since its last turn.
-#[derive(Default)]
-struct Received {
-    completions: Vec<Completion>,
-    events: Vec<Event>,
-    question: Option<Question>,
-}
-
 impl Driver {
     /// Runs until stopped, or until the log thread has ended.
     pub async fn run(mut self) {
-        let mut received = Received::default();
+        let mut connections = HashMap::default();
+        let mut batch = Vec::with_capacity(MAX_BATCH);
+        let mut events = Vec::new();
         let mut snapshot: Option<SnapshotThread> = None;
-        let mut timer = pin!(tokio::time::sleep(MAX_SLEEP));
-        while let Ok(until_tick) = self.take_turn(&mut received, &mut snapshot) {
-            set_timer(timer.as_mut(), until_tick, snapshot.as_ref().and_then(SnapshotThread::due));
+        self.snapshot_at = self.snapshots.due_after(self.core.tree().last_zxid());
+        let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
+        loop {
+            self.arm(timer.as_mut(), snapshot.as_ref().and_then(SnapshotThread::due));
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => break,
-                count = self.done.recv_many(&mut received.completions, MAX_BATCH) => {
+                Some((id, handle)) = self.handles.recv() => {
+                    connections.insert(id, handle);
+                    continue;
+                }
+                done = self.done.recv() => match done {
+                    Some(completion) => {
+                        self.core.handle(self.now(), input(completion));
+                        if self.tally.logged_bytes() >= self.snapshot_at {
+                            self.core.begin_snapshot();
+                        }
+                    }
+                    None => break,
+                },
+                () = receive_from_peers(&mut self.peers, &mut events) => {}
+                count = self.inputs.recv_many(&mut batch, MAX_BATCH) => {
                     if count == 0 {
                         break;
                     }
                 }
-                () = receive_from_peers(&mut self.peers, &mut received.events) => {}
-                // Other connections that are ready run first, so that their writes join the same batch.
-                () = self.executor.wait_for_work() => tokio::task::yield_now().await,
-                Some(question) = self.questions.recv() => {
-                    received.question = Some(question);
-                    // Frequent queries must not keep the lock from clients.
-                    tokio::task::yield_now().await;
-                }
+                // Clients come first: frequent queries must not delay them.
+                Some(question) = self.questions.recv() => question(&mut self.core),
                 () = &mut timer => {}
             }
+            let now = self.now();
+            let has_queue = batch.len() + events.len() >= MAX_BATCH;
+            // The timer is never reached while inputs keep coming, so the time is checked here too.
+            if now.uptime >= self.core.next_tick() {
+                self.core.handle(now, Input::Tick);
+            }
+            for event in events.drain(..) {
+                self.core.handle(now, Input::Quorum(event));
+            }
+            for input in batch.drain(..) {
+                if let Input::Closed(id) = input {
+                    connections.remove(&id);
+                }
+                while let Ok((id, handle)) = self.handles.try_recv() {
+                    connections.insert(id, handle);
+                }
+                self.core.handle(now, input);
+            }
+            // Clients that send all the time must not starve queries.
+            if let Ok(question) = self.questions.try_recv() {
+                question(&mut self.core);
+            }
+            if !self.send_outputs(&mut connections, &mut snapshot) {
+                break;
+            }
+            match &mut snapshot {
+                Some(snapshot) => {
+                    snapshot.feed(&mut self.core, Load { logged: self.tally.logged_bytes(), has_queue })
+                }
+                None => self.core.abandon_snapshot(),
+            }
         }
-        self.executor.close();
-        if let Ok(state) = self.executor.lock() {
-            // If the log thread has ended, `Server::stop` reports its error.
-            let _ = self.send_to_log(&mut state.core.quorum().final_record().into_iter().collect());
-        }
+        hand_over(&self.log, &mut self.core.quorum().final_record().into_iter().collect());
         if let Some(snapshot) = snapshot {
             let _ = tokio::task::spawn_blocking(|| snapshot.end()).await;
         }
     }
 
-    /// Passes what was received to the core, and executes all outputs. Returns the time until the core's next tick.
-    fn take_turn(
-        &mut self,
-        received: &mut Received,
-        snapshot: &mut Option<SnapshotThread>,
-    ) -> Result<Duration, Stopping> {
-        let executor = Arc::clone(&self.executor);
-        let mut state = executor.lock()?;
-        let now = executor.now();
-        let has_queue = state.backlog() + received.events.len() >= MAX_BATCH;
-        // The log can already write the clients' transactions while earlier ones are applied.
-        self.execute_deferred(&mut state, snapshot)?;
-        for completion in received.completions.drain(..) {
-            state.core.handle(now, input(completion));
-            if self.tally.logged_bytes() >= self.snapshot_at {
-                state.core.begin_snapshot();
-            }
+    /// Sets the timer for the core's next tick, or for `other` if that is earlier. A timer that fires too early is left
+    /// alone, since setting it can cost a system call.
+    fn arm(&self, timer: Pin<&mut Sleep>, other: Option<Instant>) {
+        let now = Instant::now();
+        let uptime = self.started.elapsed();
+        let tick = now + self.core.next_tick().saturating_sub(uptime).min(MAX_SLEEP);
+        let due = other.map_or(tick, |other| other.min(tick)).max(now + MIN_SLEEP);
+        if timer.is_elapsed() || due + MIN_SLEEP < timer.deadline().into_std() {
+            timer.reset(due.into());
         }
-        // A busy driver never reaches the last branches of its `select!`, so it checks the time and the queries here.
-        if now.uptime >= state.core.next_tick() {
-            state.core.handle(now, Input::Tick);
-        }
-        for event in received.events.drain(..) {
-            state.core.handle(now, Input::Quorum(event));
-        }
-        if let Some(question) = received.question.take().or_else(|| self.questions.try_recv().ok()) {
-            question(&mut state.core);
-        }
-        state.dispatch_outputs(None);
-        self.execute_deferred(&mut state, snapshot)?;
-        if let Some(peers) = &mut self.peers {
-            peers.listen(state.core.quorum().tally());
-            peers.flush();
-        }
-        match snapshot {
-            Some(snapshot) => {
-                snapshot.feed(&mut state.core, Load { logged: self.tally.logged_bytes(), has_queue })
-            }
-            None => state.core.abandon_snapshot(),
-        }
-        Ok(executor.end_turn(state))
     }
 
-    fn execute_deferred(
+    fn now(&self) -> Now {
+        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Now { uptime: self.started.elapsed(), wall_ms: i64::try_from(wall.as_millis()).unwrap_or(i64::MAX) }
+    }
+
+    /// Returns false if the log thread has ended.
+    fn send_outputs(
         &mut self,
-        state: &mut State,
+        connections: &mut HashMap<ConnectionId, Handle, FixedState>,
         snapshot: &mut Option<SnapshotThread>,
-    ) -> Result<(), Stopping> {
+    ) -> bool {
+        let mut gathering = Vec::new();
         let mut for_disk = Vec::new();
-        for output in state.deferred.drain(..) {
-            match output {
-                Deferred::Disk(request) => for_disk.push(request),
-                Deferred::Peer(request) => {
+        for output in self.core.outputs() {
+            let (id, outgoing) = match output {
+                Output::Persist(entry) => {
+                    for_disk.push(Disk::Persist(entry));
+                    continue;
+                }
+                Output::Disk(request) => {
+                    for_disk.push(request);
+                    continue;
+                }
+                Output::Peer(request) => {
                     if let Some(peers) = &mut self.peers {
                         peers.carry_out(request);
                     }
+                    continue;
                 }
-                Deferred::Snapshot(head) => {
-                    self.send_to_log(&mut for_disk)?;
+                Output::Snapshot(head) => {
+                    if !hand_over(&self.log, &mut for_disk) {
+                        return false;
+                    }
+                    let before = snapshot.take();
                     let tally = Arc::clone(&self.tally);
                     self.snapshot_at =
                         tally.logged_bytes().saturating_add(self.snapshots.due_after(head.zxid));
-                    match SnapshotThread::begin(head, &self.log, self.snapshots, tally, snapshot.take()) {
+                    match SnapshotThread::begin(head, &self.log, self.snapshots, tally, before) {
                         Ok(begun) => *snapshot = Some(begun),
                         Err(error) => {
                             tracing::error!(%error, "cannot start the thread that writes snapshots")
                         }
                     }
+                    continue;
                 }
+                Output::Reply(id, frame) => (id, Outgoing::Reply(frame)),
+                Output::List(id, parts) => (id, Outgoing::List(parts)),
+                Output::Notify(id, frame) => (id, Outgoing::Notify(frame)),
+                Output::Held(id) => (id, Outgoing::Held),
+                Output::Close(id) => (id, Outgoing::Close),
+            };
+            if let Some(connection) = connections.get_mut(&id)
+                && connection.send(outgoing)
+            {
+                gathering.push(id);
             }
         }
-        self.send_to_log(&mut for_disk)
-    }
-
-    /// Sends these requests together; otherwise the log thread would start an fsync for the first one alone.
-    fn send_to_log(&self, requests: &mut Vec<Disk>) -> Result<(), Stopping> {
-        if requests.is_empty() {
-            return Ok(());
+        if !hand_over(&self.log, &mut for_disk) {
+            return false;
         }
-        self.log.send(LogRequest::Disk(std::mem::take(requests))).map_err(|_| Stopping)
+        if let Some(peers) = &mut self.peers {
+            peers.listen(self.core.quorum().tally());
+            peers.flush();
+        }
+        for id in gathering {
+            if let Some(connection) = connections.get_mut(&id) {
+                connection.flush();
+            }
+        }
+        true
     }
 }
 
-/// Sets the timer for the core's next tick, or for the next part of a snapshot if that is earlier. A timer that fires
-/// too early is left alone, since setting it can cost a system call.
-fn set_timer(timer: Pin<&mut Sleep>, until_tick: Duration, next_part: Option<Instant>) {
-    let now = Instant::now();
-    let tick = now + until_tick.min(MAX_SLEEP);
-    let due = next_part.map_or(tick, |next_part| next_part.min(tick)).max(now + MIN_SLEEP);
-    if timer.is_elapsed() || due + MIN_SLEEP < timer.deadline().into_std() {
-        timer.reset(due.into());
-    }
+/// Sends these requests to the log thread together; otherwise it would start an fsync for the first one alone. Returns
+/// false if the thread has ended.
+fn hand_over(log: &mpsc::UnboundedSender<LogRequest>, requests: &mut Vec<Disk>) -> bool {
+    requests.is_empty() || log.send(LogRequest::Disk(std::mem::take(requests))).is_ok()
 }
 
 fn input(completion: Completion) -> Input {
@@ -205,14 +243,10 @@ async fn receive_from_peers(peers: &mut Option<Peers>, events: &mut Vec<Event>) 
 mod tests {
     use super::*;
     use crate::config::ServerConfig;
-    use crate::net::executor::{Execute, INPUTS_PER_TURN};
     use crate::server::connection::Peer;
-    use crate::server::core::Core;
-    use crate::server::now::Now;
     use crate::storage::{Restore, Retention};
     use crate::tree::Tree;
     use crate::tree::restore::Restoring;
-    use crate::tree::watches::ConnectionId;
     use zk_wire::codes::OpCode;
     use zk_wire::connect::{ConnectRequest, ConnectRequestBody};
     use zk_wire::ids::{SessionId, Zxid};
@@ -243,47 +277,45 @@ mod tests {
         let mut config = ServerConfig::local("/nowhere".into());
         config.tick_time = Duration::from_millis(1);
         let core = Core::new(config, tree_with_a_session(), Now { uptime: Duration::ZERO, wall_ms: 0 });
+        let (inputs_tx, inputs) = mpsc::channel(8 * MAX_BATCH);
+        let (_handles, handles) = mpsc::unbounded_channel();
         let (_done, done) = mpsc::unbounded_channel();
         let (questions_tx, questions) = mpsc::channel(1);
         let (told, answer) = std::sync::mpsc::channel();
         let question: Question = Box::new(move |core: &mut Core| told.send(core.view()).unwrap());
         assert!(questions_tx.try_send(question).is_ok());
         let (log, mut requests) = mpsc::unbounded_channel();
+        for n in 0..4 * MAX_BATCH as u64 {
+            let address = std::net::SocketAddr::from((std::net::Ipv4Addr::LOCALHOST, 1));
+            inputs_tx.try_send(Input::Opened(ConnectionId(n), Peer { address, is_secure: false })).unwrap();
+            inputs_tx.try_send(Input::Frame(ConnectionId(n), connect_request())).unwrap();
+        }
+        drop(inputs_tx);
         // Long enough ago for the session to have expired.
         let started = Instant::now().checked_sub(Duration::from_secs(1)).unwrap();
-        let executor = Executor::new(core, started);
+        let tally = Arc::default();
         let stop = CancellationToken::new();
         let snapshots = SnapshotOptions {
             retention: Retention { snapshots: 3, min_free_bytes: 0 },
             bytes_per_second: 0,
             logged_bytes: 0,
         };
-        let driver = Driver {
-            executor: Arc::clone(&executor),
+        Driver {
+            core,
+            started,
+            inputs,
+            handles,
             done,
             log,
             peers: None,
             questions,
-            tally: Arc::default(),
+            tally,
             snapshots,
             snapshot_at: 0,
-            stop: stop.clone(),
-        };
-        let driver = tokio::spawn(driver.run());
-        // This never yields of its own accord, and the runtime has one thread.
-        let clients = async {
-            for id in (0..4 * INPUTS_PER_TURN as u64).map(ConnectionId) {
-                let address = std::net::SocketAddr::from((std::net::Ipv4Addr::LOCALHOST, 1));
-                let inputs = [
-                    Input::Opened(id, Peer { address, is_secure: false }),
-                    Input::Frame(id, connect_request()),
-                ];
-                executor.execute(id, inputs.into_iter()).await.unwrap();
-            }
-        };
-        tokio::task::unconstrained(clients).await;
-        stop.cancel();
-        driver.await.unwrap();
+            stop,
+        }
+        .run()
+        .await;
         let logged = std::iter::from_fn(|| requests.try_recv().ok()).flat_map(|request| match request {
             LogRequest::Disk(requests) => requests,
             LogRequest::BeginSnapshot(..) => panic!("not an append"),
@@ -293,8 +325,8 @@ mod tests {
             _ => panic!("not an append"),
         });
         let ended = logged.into_iter().position(|op| op == OpCode::CloseSession);
-        assert!(ended.is_some_and(|before| before <= INPUTS_PER_TURN), "{ended:?}");
+        assert!(ended.is_some_and(|before| before <= MAX_BATCH), "{ended:?}");
         let view = answer.try_recv().unwrap();
-        assert!(view.connections <= INPUTS_PER_TURN, "{view:?}");
+        assert!(view.connections <= MAX_BATCH, "{view:?}");
     }
 }

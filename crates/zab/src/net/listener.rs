@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::connection;
-use super::executor::{Execute, Executor};
+use super::connection::{self, Handle};
 use super::outstanding::Outstanding;
 use super::process;
 use super::tls::{Tls, begins_with_handshake};
@@ -57,8 +57,10 @@ pub struct Shared {
     pub outstanding: Arc<Outstanding>,
     /// Answers four-letter words.
     pub words: Words,
-    /// The core.
-    pub executor: Arc<Executor>,
+    /// To the driver.
+    pub inputs: mpsc::Sender<Input>,
+    /// To the driver, ahead of the connection's inputs.
+    pub handles: mpsc::UnboundedSender<(ConnectionId, Handle)>,
     /// Ends the ports and all connections.
     pub stop: CancellationToken,
     last_id: AtomicU64,
@@ -90,7 +92,8 @@ impl Shared {
         limits: &Limits,
         max_frame: usize,
         words: Words,
-        executor: Arc<Executor>,
+        inputs: mpsc::Sender<Input>,
+        handles: mpsc::UnboundedSender<(ConnectionId, Handle)>,
         stop: CancellationToken,
     ) -> Arc<Self> {
         let handshakes = Arc::clone(&words.tally().handshakes);
@@ -100,7 +103,8 @@ impl Shared {
             first_message: limits.first_message,
             outstanding: Outstanding::new(limits),
             words,
-            executor,
+            inputs,
+            handles,
             stop,
             last_id: AtomicU64::new(0),
             connections: Arc::default(),
@@ -108,8 +112,9 @@ impl Shared {
         })
     }
 
-    /// Begins to serve a stream. The core gets the connection before its first message.
-    fn begin(
+    /// Begins to serve a stream. Core and driver get the connection before its first message, so that they can answer
+    /// it.
+    async fn begin(
         &self,
         (reader, writer): (impl AsyncRead + Unpin + Send + 'static, impl AsyncWrite + Unpin + Send + 'static),
         peer: Peer,
@@ -117,8 +122,14 @@ impl Shared {
         place: impl Send + 'static,
     ) {
         let id = ConnectionId(self.last_id.fetch_add(1, Ordering::Relaxed) + 1);
-        let mut inputs = vec![Input::Opened(id, peer)];
-        inputs.extend(subject.map(|subject| Input::Certified(id, subject)));
+        if self.inputs.send(Input::Opened(id, peer)).await.is_err() {
+            return;
+        }
+        if let Some(subject) = subject
+            && self.inputs.send(Input::Certified(id, subject)).await.is_err()
+        {
+            return;
+        }
         let terms = connection::Terms {
             id,
             max_frame: self.max_frame,
@@ -130,18 +141,13 @@ impl Shared {
             writer,
             terms,
             self.words.clone(),
-            Arc::clone(&self.executor),
+            self.inputs.clone(),
             place,
             &self.stop,
         );
-        let executor = Arc::clone(&self.executor);
-        tokio::spawn(async move {
-            if executor.add_connection(id, handle).is_ok()
-                && executor.execute(id, inputs.into_iter()).await.is_ok()
-            {
-                task.await;
-            }
-        });
+        if self.handles.send((id, handle)).is_ok() {
+            tokio::spawn(task);
+        }
     }
 }
 
@@ -169,7 +175,7 @@ impl Listener {
                         );
                         self.shared.words.tally().rejected.fetch_add(1, Ordering::Relaxed);
                     } else {
-                        self.admit(socket, peer, &addresses);
+                        self.admit(socket, peer, &addresses).await;
                     }
                 }
                 Err(error) => {
@@ -181,7 +187,7 @@ impl Listener {
         }
     }
 
-    fn admit(&self, socket: TcpStream, peer: SocketAddr, addresses: &Addresses) {
+    async fn admit(&self, socket: TcpStream, peer: SocketAddr, addresses: &Addresses) {
         let shared = &self.shared;
         let address = peer.ip();
         let Some(place) = Counted::enter(&shared.connections, shared.max_connections) else {
@@ -199,7 +205,7 @@ impl Listener {
         match &self.encryption {
             Encryption::Off => {
                 let peer = Peer { address: peer, is_secure: false };
-                shared.begin(socket.into_split(), peer, None, place);
+                shared.begin(socket.into_split(), peer, None, place).await;
             }
             Encryption::On(tls) => self.start_handshake(socket, peer, place, Arc::clone(tls), true),
             Encryption::Either(tls) => self.start_handshake(socket, peer, place, Arc::clone(tls), false),
@@ -230,14 +236,14 @@ impl Listener {
                 if !must && !begins_with_handshake(&socket, tls.handshake_timeout()).await {
                     drop(handshake);
                     let peer = Peer { address, is_secure: false };
-                    return shared.begin(socket.into_split(), peer, None, place);
+                    return shared.begin(socket.into_split(), peer, None, place).await;
                 }
                 let accepted = tls.accept_client(socket).await;
                 drop(handshake);
                 match accepted {
                     Ok((stream, subject)) => {
                         let peer = Peer { address, is_secure: true };
-                        shared.begin(tokio::io::split(stream), peer, subject, place);
+                        shared.begin(tokio::io::split(stream), peer, subject, place).await;
                     }
                     Err(error) => tracing::warn!(%address, %error, "closing a connection: TLS failed"),
                 }

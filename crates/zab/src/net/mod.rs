@@ -1,17 +1,15 @@
 //! Sockets, threads and clocks around the [core](crate::server::core).
 //!
 //! ```text
-//!   client ◀─▶ connection task ◀─▶ executor (the core behind a lock) ◀─▶ driver task ◀─▶ log thread, peers
-//!                                                                             └─▶ snapshot thread
+//!   client ◀─▶ connection (a reader and a writer task) ◀─▶ driver (one task owns the core) ◀─▶ log thread
+//!                                                                    └─▶ snapshot thread
 //! ```
 
 mod batch;
 pub mod connection;
 pub mod driver;
-pub mod executor;
 pub mod listener;
 pub mod log_thread;
-mod outbox;
 pub mod outstanding;
 pub mod peers;
 pub mod ports;

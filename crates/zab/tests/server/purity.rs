@@ -88,8 +88,8 @@ fn the_check_finds_forbidden_words_and_skips_comments_and_tests() {
                 #[cfg(test)]\nmod tests {\nuse std::fs;\n}\n";
     assert_eq!(offences(text), ["3: Instant"]);
     for (file, word) in [
-        ("net/executor.rs", "tokio"),
-        ("net/executor.rs", "SystemTime"),
+        ("net/driver.rs", "tokio"),
+        ("net/driver.rs", "SystemTime"),
         ("net/listener.rs", "TcpListener"),
         ("storage/os_disk.rs", "std::fs"),
     ] {
