@@ -43,7 +43,7 @@ async fn only_the_named_session_expires() {
     let server = TestServer::start().await.unwrap();
     let expiring = owner_of(&server, "/expiring").await;
     let other = owner_of(&server, "/kept").await;
-    let id = other.exists("/expiring").await.unwrap().unwrap().ephemeral_owner;
+    let id = other.exists("/expiring").await.unwrap().unwrap().ephemeral_owner.0;
 
     server.expire_session(id).await.unwrap();
     assert!(other.exists("/expiring").await.unwrap().is_none());
