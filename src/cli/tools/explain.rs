@@ -283,6 +283,9 @@ fn human(
             .map(|e| [format!("  {}", e.address), yes(e.published), e.because.clone()])
             .collect();
         table(["  ADDRESS", "PUBLISHED", "BECAUSE"], &rows)?;
+        if rows.is_empty() {
+            terminal::line("  it has no endpoints: check that the Service's selector matches running pods")?;
+        }
     }
     let endpoints = publications.iter().flat_map(|publication| &publication.endpoints);
     let shown: BTreeSet<_> = endpoints.filter_map(|endpoint| endpoint.znode.as_ref()).collect();

@@ -8,6 +8,7 @@ use serde::Serialize;
 use zk_wire::acl::{Acl, perms};
 use zoobridge_controllers::publish::StoredRefusal;
 use zoobridge_core::format::printable;
+use zoobridge_core::format::without_query;
 use zoobridge_core::guard::Hold;
 
 use super::super::readable::acl_entry;
@@ -439,7 +440,8 @@ fn access(directories: &[Directory]) -> Check {
     let found = examples(named.collect(), which.len());
     Check::new("ACLs", verdict, found).remedy(
         "add the bridge's identity to the ACL (zkCli: setAcl), or give the bridge an identity that is in the ACL \
-         (zookeeper.digestFile, saslFile or tls)",
+         (zookeeper.digestFile, saslFile or tls). This check uses the identity in the file that doctor has read: if \
+         the bridge has another one, first run doctor in the bridge's pod",
     )
 }
 
@@ -534,7 +536,7 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
     let mut checks = vec![if waiting.is_empty() {
         Check::ok(endpoints, format!("{count} Services are published and in sync{source}"))
     } else {
-        let named = waiting.iter().take(EXAMPLES).map(|(_, write)| printable(write)).collect();
+        let named = waiting.iter().take(EXAMPLES).map(|(_, write)| printable(without_query(write))).collect();
         let found = format!("not written yet: {}", examples(named, waiting.len()));
         let remedy = match waiting.iter().find_map(|(service, _)| service.as_ref()) {
             Some(service) => format!("see `zoobridge explain {service}` and the bridge's log"),
