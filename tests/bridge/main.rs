@@ -173,7 +173,7 @@ async fn bad_input_gets_an_event_and_does_not_delay_others() {
     world.event_about("orders", "UnknownAnnotation", "zoobridge.io/rubbish").await;
     assert!(world.event("orders-port", "PortNotFound").await.contains("grpc"));
     assert!(world.event("orders-name", "BadAnnotation").await.contains("a/b"));
-    assert!(world.event("orders-dubbo", "BadAnnotation").await.contains("weight"));
+    assert!(world.event("orders-dubbo", "BadAnnotation").await.contains("item 1 is not a parameter"));
     assert!(world.event("stranger", "NotGranted").await.contains("default/stranger"));
     world.until("/services", &["orders", "orders-port"]).await;
     world.annotate("orders-port", "port", Some("http")).await;

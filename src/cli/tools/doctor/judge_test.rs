@@ -294,3 +294,12 @@ fn open_records_are_a_warning_only_beside_a_restricted_registry() {
         assert!(check.verdict == verdict && check.found.contains(found), "{check:?}");
     }
 }
+
+#[test]
+fn a_pending_write_is_shown_without_its_token() {
+    let mut facts = healthy();
+    let write = "create /dubbo/a.B/providers/dubbo%3A%2F%2F10.1.2.3%3A1%2Fa.B";
+    let waiting = vec![(None, format!("{write}%3Ftoken%3Dsecret"))];
+    facts.published = Ok(Published { sessions: 1, waiting, ..Published::default() });
+    assert_eq!(failed(&ensemble(&facts)), [format!("Problem: endpoints: not written yet: {write}")]);
+}
