@@ -4,7 +4,7 @@ pub(crate) mod paths;
 
 /// The old log targets, each with its successors.
 const TARGETS: [(&str, &[&str]); 12] = [
-    ("zoobridge::apply", &["zoobridge_controllers::publish", "zoobridge_controllers::groups"]),
+    ("zoobridge::apply", &["zoobridge_controllers::publish"]),
     ("zoobridge::bindings", &["zoobridge_controllers::bindings"]),
     ("zoobridge::cli::bench", &["zoobridge::dev::bench"]),
     ("zoobridge::cli::demo", &["zoobridge::dev::demo"]),

@@ -4,7 +4,6 @@
 
 pub mod bindings;
 mod driver;
-mod groups;
 pub mod import;
 pub mod publish;
 pub mod report;

@@ -1,7 +1,7 @@
 //! The pure core of the bridge. It has no runtime, client, clock or random source: time and data are arguments.
 //!
-//! [`publish`], [`groups`], [`import`] and [`bindings`] have the plans of the controllers with those names. The other
-//! modules are shared. Programs use the crate `zoobridge`; this one promises no stable interface.
+//! [`publisher`], [`import`] and [`bindings`] have the planners of the three controllers. The first builds on
+//! [`publish`], [`exports`] and [`groups`]. Programs use the crate `zoobridge`; this one promises no stable interface.
 
 pub mod adopt;
 pub mod bindings;
@@ -17,5 +17,7 @@ pub mod model;
 pub mod owner;
 pub mod problem;
 pub mod publish;
+pub mod publisher;
 pub mod queue;
+pub mod record;
 pub mod rules;

@@ -2,9 +2,10 @@
 
 use jiff::Timestamp;
 use serde::Serialize;
-use zoobridge_controllers::publish::{Postponed, Verb, Write, stored_expiry};
+use zoobridge_controllers::publish::{Verb, Write};
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 use zoobridge_core::publish::{KeepReason, KeptStatus};
+use zoobridge_core::publisher::{Postponed, stored_expiry};
 use zoobridge_io::zookeeper::stored_holds;
 
 use super::observed::ObservedState;

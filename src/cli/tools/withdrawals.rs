@@ -6,10 +6,11 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use kube::Client;
-use zoobridge_controllers::publish::{Applied, AppliedBindings, Write};
+use zoobridge_controllers::publish::Write;
 use zoobridge_controllers::report::Verb;
 use zoobridge_core::import::Source;
 use zoobridge_core::model::{Host, ServiceKey, ZnodePath, ready_hosts};
+use zoobridge_core::publisher::{Applied, AppliedBindings};
 use zoobridge_core::rules::Rules;
 
 use super::observed::ObservedState;

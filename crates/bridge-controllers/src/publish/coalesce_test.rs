@@ -15,14 +15,12 @@ use zk_wire::request::DeleteRequest;
 use zoobridge_core::format::Format;
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 use zoobridge_core::publish::{Coalescer, KeepReason, Roots};
+use zoobridge_core::publisher::{Audit, End, Outcome, Planned, Planner, Postponed};
 use zoobridge_io::kubernetes::{Observation, Store};
 use zoobridge_io::zookeeper::{PoolEvent, Sessions, Tree};
 
-use super::audit::Audit;
 use super::in_memory_tree::{InMemoryTree, Write};
-use super::planner::{Planned, Planner};
-use super::postponed::Postponed;
-use super::write::{End, Outcome, write};
+use super::write::write;
 
 const WINDOW: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(100);

@@ -17,16 +17,12 @@ use zoobridge_core::groups::Groups;
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::{Desired, Explained, KeptZnodes, Refusal, Roots};
+use zoobridge_core::publisher::{Audit, Exports, Guard, Planned, Planner, RegistrationEvent};
 use zoobridge_core::rules::{Policy, Rules};
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::zookeeper::{Records, Tree, stored_holds};
 
-use super::audit::Audit;
-use super::exports::Exports;
-use super::guard::Guard;
 use super::in_memory_tree::{InMemoryTree, Write};
-use super::planner::{Planned, Planner};
-use super::registrations::RegistrationEvent;
 use super::write::write;
 
 /// A bridge that only simulates its writes. Its clock is frozen: no endpoint finishes draining, and failures are not

@@ -16,30 +16,17 @@ use kube::Client;
 use zoobridge_core::exports::Source;
 use zoobridge_core::model::{EnsembleName, GatedPod, PodId};
 use zoobridge_core::publish::{LastGood, publications};
+use zoobridge_core::publisher::{Planner, Registration};
 use zoobridge_core::queue::{Backoff, Deadlines};
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::kubernetes::api_error::said;
 
-use super::planner::Planner;
 use condition::{Condition, write_condition};
 
 /// The pods that are registered at each ensemble and still wait. All bridges of a process share it, since a gate opens
 /// when every ensemble that publishes the pod has it.
 #[derive(Debug, Clone, Default)]
 pub struct Registered(Arc<Mutex<BTreeMap<EnsembleName, HashSet<PodId>>>>);
-
-/// The registration state of a pod for one or several Services. Of several, the maximum applies.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Registration {
-    /// There is nothing to publish, for these reasons if the Service asks for something.
-    NotPublished(BTreeSet<String>),
-    /// All its leaves exist.
-    Registered,
-    /// Leaves are about to be written.
-    Waits,
-    /// Leaves cannot be written without manual intervention.
-    Refused(BTreeSet<String>),
-}
 
 /// Writes the conditions of the pods that wait for one bridge.
 pub(super) struct Gates {

@@ -9,6 +9,7 @@ use prometheus::proto::Bucket;
 use prometheus::{Histogram, IntCounter, Registry};
 use tokio::sync::watch;
 use zoobridge_core::model::EnsembleName;
+use zoobridge_core::publisher::End;
 use zoobridge_io::kubernetes::WatchMetrics;
 use zoobridge_io::metrics::{CounterBy, Label, counter, histogram, register};
 use zoobridge_io::pulse::Pulse;
@@ -16,7 +17,6 @@ use zoobridge_io::zookeeper::{ReadResult, SessionMetrics};
 
 use super::queries::Queries;
 use super::status::Status;
-use super::write::End;
 use crate::report::{Events, ReportMetrics};
 
 /// Status and metrics of one ensemble's bridge. They survive a restart of the bridge. Cheap to clone; all clones share
@@ -63,19 +63,6 @@ enum ReadLabel {
     Ours,
     Theirs,
     Failed,
-}
-
-impl Label for End {
-    const NAME: &'static str = "outcome";
-    const ALL: &'static [Self] = &[End::Done, End::Again, End::Fenced];
-
-    fn value(self) -> &'static str {
-        match self {
-            End::Done => "done",
-            End::Again => "again",
-            End::Fenced => "fenced",
-        }
-    }
 }
 
 impl Label for ReadLabel {

@@ -1,4 +1,4 @@
-//! The controller that publishes Services as znodes.
+//! The controller that publishes Services and groups as znodes.
 //!
 //! ```text
 //!   Kubernetes ──watch──▶ Standby ──takeover──▶ Leader ──Change of one Owner──▶ write ──multis──▶ Pool
@@ -11,25 +11,18 @@
 //! source of a group's members, has at most one change in flight. While nothing changes in Kubernetes or ZooKeeper,
 //! nothing is written.
 
-mod audit;
 mod bridge;
 #[cfg(test)]
 mod coalesce_test;
 mod controller;
-mod directories;
 mod dry_run;
-mod exports;
 mod gates;
-mod guard;
+mod groups;
 mod history;
 mod in_memory_tree;
-mod ledger;
-mod limit;
 mod metrics;
 mod overview;
-mod planner;
 mod pods;
-mod postponed;
 mod queries;
 mod registrations;
 mod report;
@@ -44,12 +37,9 @@ pub use crate::report::{HistoryEntry, HistoryWrite, Object, Verb};
 pub use bridge::{Bridge, BridgeError};
 pub use dry_run::{DryRun, DryRunResult};
 pub use gates::Registered;
-pub use guard::{Applied, AppliedBindings};
 pub use in_memory_tree::Write;
 pub use metrics::Instruments;
 pub use overview::{Lag, Overview, Publication, Published};
 pub use status::Status;
 #[doc(hidden)]
 pub use summary::{ImportCounts, StoredRefusal, Summary, store_summaries};
-#[doc(hidden)]
-pub use {guard::stored_expiry, postponed::Postponed};

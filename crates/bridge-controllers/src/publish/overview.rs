@@ -6,9 +6,9 @@ use serde::Serialize;
 use zoobridge_core::guard::{ActiveHold, HoldStatus};
 use zoobridge_core::model::{Host, ServiceKey, ZnodePath};
 use zoobridge_core::publish::{Explained, Fate, KeptStatus, Refused, WhyNot};
+use zoobridge_core::publisher::ServiceState;
 use zoobridge_io::zookeeper::SessionLoad;
 
-use super::ledger::ServiceState;
 use super::metrics::Instruments;
 use super::queries::LeaderView;
 

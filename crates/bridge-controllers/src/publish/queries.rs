@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use zoobridge_core::owner::Owner;
+use zoobridge_core::publisher::Planner;
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::zookeeper::Pool;
-
-use super::planner::Planner;
 
 /// A closure that the main task calls with its state. The closure itself sends the result to the caller.
 pub(super) type Query = Box<dyn FnOnce(&LeaderView<'_>) + Send>;

@@ -9,23 +9,13 @@ use futures::{Stream, StreamExt, TryStreamExt};
 use tokio::sync::mpsc;
 use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
-use zoobridge_core::exports::{Registration, RegistrationRoots};
+use zoobridge_core::exports::RegistrationRoots;
 use zoobridge_core::model::ZnodePath;
+use zoobridge_core::publisher::RegistrationEvent;
 use zoobridge_io::zookeeper::watcher::{TreeEvent, TreeWatch, TreeWatcher, WatchError, WatchOptions};
 use zoobridge_io::zookeeper::{Ensemble, Pool};
 
 use crate::driver::received;
-
-/// What the watcher reports.
-#[derive(Debug)]
-pub(super) enum RegistrationEvent {
-    /// A full read begins.
-    Begin,
-    /// What is at these paths now.
-    Found(Vec<(ZnodePath, Option<Registration>)>),
-    /// The full read is complete.
-    Complete,
-}
 
 /// What the watcher reads.
 pub(super) struct Scope {

@@ -8,12 +8,12 @@ use zoobridge_core::model::{GatedPod, Known, MemberSource, Members, Service, Ser
 use zoobridge_core::owner::Owner;
 use zoobridge_core::problem::{ObjectReference, Problem, reference};
 use zoobridge_core::publish::Refusal;
+use zoobridge_core::publisher::Planner;
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
-use super::planner::Planner;
+use super::groups;
 use super::warnings::warnings;
-use crate::groups;
 use crate::report::{Events, Holds, Problems};
 
 /// The reports of one leader.

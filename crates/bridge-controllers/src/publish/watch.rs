@@ -6,16 +6,14 @@ use futures::stream::once;
 use futures::{Stream, StreamExt};
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::{PodCheck, PodList};
+use zoobridge_core::publisher::{Outcome, PendingRead, RegistrationEvent};
 use zoobridge_core::rules::Rules;
 use zoobridge_io::kubernetes::Observation;
 use zoobridge_io::zookeeper::{InheritedLeaves, LeafLists, PoolError, PoolEvent, ReadResult, Stage, Started};
 
 use super::bridge::BridgeError;
 use super::gates::GateWrite;
-use super::planner::PendingRead;
 use super::queries::Query;
-use super::registrations::RegistrationEvent;
-use super::write::Outcome;
 use crate::driver::Driver;
 
 /// A message of a watch, or the result of a task.

@@ -14,39 +14,10 @@ use zk_wire::request::{CreateRequest, DeleteRequest, SetDataRequest};
 use zk_wire::stat::Stat;
 use zoobridge_core::model::{Holds, SharedZnode, ZnodePath};
 use zoobridge_core::publish::{Held, Op, Refusal, Step, Steps, steps};
+use zoobridge_core::publisher::{Change, End, Outcome, Settled};
 use zoobridge_io::zookeeper::{Ensured, Owned, Sessions, WriteError};
 
 use super::history::Notes;
-use super::ledger::{Change, Settled};
-
-/// The result of a change.
-#[derive(Debug, Default)]
-pub(super) struct Outcome {
-    /// The shared znodes that are now up to date.
-    pub(super) shared_znodes: BTreeSet<SharedZnode>,
-    /// The names in each shared znode that is a directory.
-    pub(super) listed: BTreeMap<ZnodePath, Vec<String>>,
-    /// The leaves that were written or must be read back. All others are unchanged.
-    pub(super) settled: BTreeMap<ZnodePath, Settled>,
-    /// The leaves that could not be written, and why.
-    pub(super) refusals: BTreeSet<Refusal>,
-    /// How the change ended.
-    pub(super) end: End,
-    /// Whether anything was written. Shared znodes that were already up to date do not count.
-    pub(super) wrote: bool,
-}
-
-/// How a change ended.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
-    /// Every op was applied, or its leaf must be read back.
-    #[default]
-    Done,
-    /// An op failed and must be retried later.
-    Again,
-    /// Another process is the leader.
-    Fenced,
-}
 
 /// The size limit for one multi, in bytes: a quarter of what servers accept.
 const MULTI_BYTES: usize = 256 * 1024;

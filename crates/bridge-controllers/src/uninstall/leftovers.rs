@@ -13,12 +13,10 @@ use zk_wire::codes::ErrorCode;
 use zk_wire::ids::SessionId;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::model::shared_znode::without;
-use zoobridge_io::zookeeper::own::Own;
 use zoobridge_io::zookeeper::own::created::{CreationRecord, Recorded, has_records};
-use zoobridge_io::zookeeper::own::history;
 use zoobridge_io::zookeeper::own::members::{member, named};
-use zoobridge_io::zookeeper::stat;
-use zoobridge_io::zookeeper::{RecordKey, Tree, Znode};
+use zoobridge_io::zookeeper::own::{Own, history};
+use zoobridge_io::zookeeper::{Tree, Znode, record_key_at, stat};
 
 /// The leftovers of one bridge.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -160,7 +158,7 @@ impl Leftovers {
                 || path.is_below(&own.bindings)
                 || *path == own.state()
                 || parent == own.state()
-                || RecordKey::of(path, own).is_some()
+                || record_key_at(path, own).is_some()
                 || parent == own.fence
                 || (parent == own.history && history::parse(path.name()).is_some())
                 || (parent == own.created && has_records(path.name()))

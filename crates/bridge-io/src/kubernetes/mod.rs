@@ -21,6 +21,7 @@ pub mod objects;
 mod pod_annotations;
 mod pods;
 pub mod store;
+mod store_view;
 pub mod watch;
 
 pub use metrics::{WatchMetrics, Watched};

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use zk_client::{RequestError, Session};
+use zoobridge_core::record::{RecordKey, Records};
 
 use super::Pool;
 use super::locked::lock;
 use super::own::Own;
 use super::slots::Shared;
-use super::state::{RecordKey, Records, read_state};
+use super::state::read_state;
 use crate::metrics::Label;
 
 /// The kind of object that cannot be written.

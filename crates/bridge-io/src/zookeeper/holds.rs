@@ -19,13 +19,14 @@ use zk_wire::codes::{CreateMode, ErrorCode};
 use zk_wire::multi::WriteOp;
 use zk_wire::request::DeleteRequest;
 use zoobridge_core::guard::{ActiveHold, Hold, HoldKind};
+use zoobridge_core::record::{RecordKey, Records};
 
 use super::acls::Acls;
 use super::error::WriteError;
 use super::own::{self, Own};
 use super::pool::Pool;
 use super::slots::Shared;
-use super::state::{CONFIRMATIONS, RecordKey, Records, read_state};
+use super::state::{CONFIRMATIONS, read_state};
 use crate::clock::now_ms;
 use crate::metrics::Label;
 

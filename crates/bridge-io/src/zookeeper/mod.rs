@@ -3,7 +3,7 @@
 //! ```text
 //!   ElectionSession ──the fence is ours──▶ Pool ──one reconnect task per session──▶ zk-client ──▶ ensemble
 //!      └──────────────and still there: a Permit per attach──┘  │
-//!   apply ──write(session, ops)────────────────────────────────┘  every write begins with check(fence)
+//!   writer ─write(session, ops)────────────────────────────────┘  every write begins with check(fence)
 //! ```
 //!
 //! - An ephemeral stays with the session that created it. A budget limits how much one session holds, since
@@ -17,9 +17,9 @@ mod config;
 mod credentials;
 mod election;
 mod election_session;
+mod end;
 mod ensemble;
 mod error;
-mod event;
 mod exposure;
 mod exposure_reader;
 mod failures;
@@ -30,7 +30,6 @@ mod lister;
 mod locked;
 mod metrics;
 pub mod own;
-mod owned;
 mod plain;
 mod pool;
 mod protect;
@@ -54,10 +53,10 @@ pub use config::PoolConfig;
 pub use credentials::{CredentialError, CredentialStore};
 pub use election::LEADER;
 pub use election_session::Stage;
+pub use end::PoolEnd;
 pub use ensemble::AttemptError;
 pub use ensemble::Ensemble;
 pub use error::{PlaceError, PoolError, WriteError};
-pub use event::{PoolEnd, PoolEvent};
 pub use failures::{Answers, FailedWrite, read_failures, stored_failures};
 pub use handover::Ownership;
 pub use holds::{confirm, read_holds, stored_holds};
@@ -65,11 +64,14 @@ pub use identity::{IdentityError, IdentityFiles, TlsFiles};
 pub use metrics::SessionMetrics;
 pub use own::Own;
 pub use own::history::{Note, ServiceHash};
-pub use owned::{DirtyZnode, ForeignZnode, Inherited, InheritedLeaves, LeafLists, Owned, ReadResult};
 pub use plain::create;
 pub use pool::{Ensured, Pool, PoolStart, SessionLoad, Sessions, Started};
 pub use reads::stat;
 pub use rotation::WrittenTree;
-pub use state::{RecordKey, Records, read_state};
+pub use state::{read_state, record_key_at};
 pub use survey::Access;
 pub use tree::{Tree, Znode};
+pub use zoobridge_core::publisher::{
+    DirtyZnode, ForeignZnode, Inherited, InheritedLeaves, LeafLists, Owned, PoolEvent, ReadResult,
+};
+pub use zoobridge_core::record::{RecordKey, Records};

@@ -11,10 +11,10 @@ use zk_wire::codes::ErrorCode;
 use zk_wire::ids::SessionId;
 use zoobridge_core::format::MAX_RECORD_BYTES;
 use zoobridge_core::model::ZnodePath;
+use zoobridge_core::publisher::{DirtyZnode, ForeignZnode, Owned, ReadResult, unreadable_stat};
 
 use super::error::WriteError;
 use super::locked::lock;
-use super::owned::{DirtyZnode, ForeignZnode, Owned, ReadResult, unreadable};
 use super::reads::{read, stat};
 use super::slots::Shared;
 
@@ -75,7 +75,7 @@ impl Shared {
     async fn find(&self, session: &Session, dirty: &DirtyZnode) -> Result<ReadResult, RequestError> {
         let path = &dirty.path;
         let Some(stat) = stat(session, path).await? else { return Ok(ReadResult::Absent) };
-        if stat == unreadable() {
+        if stat == unreadable_stat() {
             if self.is_held(session, path).await? {
                 let owned = Owned { session: session.credentials().id, ..Owned::new(&stat, None) };
                 return Ok(ReadResult::Ours(owned));

@@ -5,14 +5,13 @@ use zk_wire::codes::ErrorCode;
 use zk_wire::multi::MultiResult;
 use zk_wire::stat::Stat;
 use zoobridge_core::model::ZnodePath;
-
-use super::owned::{Owned, unreadable};
+use zoobridge_core::publisher::{Owned, unreadable_stat};
 
 /// The stat of a znode, or `unreadable` if the bridge may not read it. `NoAuth` is a result, not a lost connection:
 /// `exists` needs READ since ZooKeeper 3.8.4 and 3.9.2 (ZOOKEEPER-2590).
 pub async fn stat(session: &Session, path: &ZnodePath) -> Result<Option<Stat>, RequestError> {
     match session.exists(path.as_str()).await {
-        Err(RequestError::Refused(ErrorCode::NoAuth)) => Ok(Some(unreadable())),
+        Err(RequestError::Refused(ErrorCode::NoAuth)) => Ok(Some(unreadable_stat())),
         found => found,
     }
 }
@@ -25,7 +24,7 @@ pub(super) async fn read(session: &Session, path: &ZnodePath) -> Result<Option<O
         Err(RequestError::Refused(ErrorCode::NoAuth)) => {
             let Some(stat) = stat(session, path).await? else { return Ok(None) };
             let owned = Owned::new(&stat, None);
-            Ok(Some(if stat == unreadable() {
+            Ok(Some(if stat == unreadable_stat() {
                 Owned { session: session.credentials().id, ..owned }
             } else {
                 owned

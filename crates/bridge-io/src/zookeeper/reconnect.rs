@@ -15,12 +15,13 @@ use zk_client::{
 use zk_wire::codes::ErrorCode;
 use zk_wire::ids::Zxid;
 use zoobridge_core::model::ZnodePath;
+use zoobridge_core::publisher::PoolEvent;
 use zoobridge_core::queue::Backoff;
 
 use super::budget::Budget;
+use super::end::PoolEnd;
 use super::ensemble::AttemptError;
 use super::error::PoolError;
-use super::event::{PoolEnd, PoolEvent};
 use super::locked::lock;
 use super::slots::{Shared, Slot};
 use crate::delays::Delays;

@@ -13,12 +13,13 @@ use zk_client::{Credentials, Lost, Session};
 use zk_wire::ids::SessionId;
 use zoobridge_core::compact_path::{CompactPath, PathKey};
 use zoobridge_core::model::ZnodePath;
+use zoobridge_core::publisher::PoolEvent;
 
 use super::budget::{Budget, Room};
 use super::config::PoolConfig;
 use super::credentials::CredentialStore;
+use super::end::PoolEnd;
 use super::error::{PoolError, WriteError};
-use super::event::{PoolEnd, PoolEvent};
 use super::failures::FailureList;
 use super::holds::ActiveHolds;
 use super::locked::lock;

@@ -3,7 +3,7 @@
 //! The leader's memory is authoritative. A background task writes changed records to ZooKeeper under the fence, so no
 //! controller waits for it. A new leader reads all records before it plans.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use zk_wire::codes::ErrorCode;
 use zk_wire::multi::WriteOp;
 use zk_wire::request::{DeleteRequest, SetDataRequest};
 use zoobridge_core::model::ZnodePath;
+use zoobridge_core::record::{RecordKey, Records};
 
 use super::error::WriteError;
 use super::failures::FailedWrite;
@@ -24,18 +25,6 @@ use super::pool::Pool;
 use super::reconnect::BACKOFF;
 use super::tree::Tree;
 use crate::delays::Delays;
-
-/// The directory and the name of a record.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RecordKey {
-    /// The directory below `<own>/state`.
-    pub directory: String,
-    /// The name in that directory.
-    pub name: String,
-}
-
-/// Records by their keys.
-pub type Records = BTreeMap<RecordKey, Bytes>;
 
 /// The records of a leader.
 #[derive(Debug, Default)]
@@ -65,22 +54,15 @@ const BATCH_BYTES: usize = 256 * 1024;
 const BATCH_RECORDS: usize = 500;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
-impl RecordKey {
-    /// The name may be any string, except for an empty one, `.` and `..`.
-    pub fn new(directory: impl Into<String>, name: impl Into<String>) -> Self {
-        RecordKey { directory: directory.into(), name: name.into() }
-    }
+fn record_path(key: &RecordKey, own: &Own) -> String {
+    format!("{}/{}/{}", own.state(), key.directory, utf8_percent_encode(&key.name, ESCAPED))
+}
 
-    fn path(&self, own: &Own) -> String {
-        format!("{}/{}/{}", own.state(), self.directory, utf8_percent_encode(&self.name, ESCAPED))
-    }
-
-    /// The key of the record at this path; `None` if no key has this path.
-    pub fn of(path: &ZnodePath, own: &Own) -> Option<Self> {
-        let name = percent_decode_str(path.name()).decode_utf8().ok()?;
-        let key = RecordKey::new(path.parent()?.name(), name);
-        (key.path(own) == path.as_str()).then_some(key)
-    }
+/// The key of the record at this path; `None` if no key has this path.
+pub fn record_key_at(path: &ZnodePath, own: &Own) -> Option<RecordKey> {
+    let name = percent_decode_str(path.name()).decode_utf8().ok()?;
+    let key = RecordKey::new(path.parent()?.name(), name);
+    (record_path(&key, own) == path.as_str()).then_some(key)
 }
 
 /// Reads the records of one directory, or of all. Records that this identity may not read have no data.
@@ -102,7 +84,7 @@ pub async fn read_state(
         );
     }
     let records = tree.znodes.into_iter().filter_map(|(path, znode)| {
-        let key = RecordKey::of(&path, own).filter(|key| key.directory != CONFIRMATIONS)?;
+        let key = record_key_at(&path, own).filter(|key| key.directory != CONFIRMATIONS)?;
         Some((key, znode.data.unwrap_or_default()))
     });
     Ok(records.collect())
@@ -269,7 +251,7 @@ impl Pool {
         let acl = &self.0.own.record_acl;
         let mut ops = Vec::new();
         for (key, data) in batch {
-            let path = key.path(own);
+            let path = record_path(key, own);
             let is_stored = lock(&self.state().inner).stored.contains(key);
             ops.push(match data.clone() {
                 None => WriteOp::Delete(DeleteRequest { path, version: -1 }),
@@ -295,12 +277,12 @@ mod tests {
     fn any_name_is_one_znode() {
         let own = Own::new(&ZnodePath::new("/zoobridge").unwrap(), "test").unwrap();
         let key = RecordKey::new("holds", "binding/a b\u{202e}%");
-        let path = ZnodePath::new(&key.path(&own)).unwrap();
+        let path = ZnodePath::new(&record_path(&key, &own)).unwrap();
         assert_eq!(path.as_str(), "/zoobridge/test/state/holds/binding%2Fa%20b%E2%80%AE%25");
-        assert_eq!(RecordKey::of(&path, &own), Some(key));
+        assert_eq!(record_key_at(&path, &own), Some(key));
         for other in ["/zoobridge/test/state/holds", "/zoobridge/test/state/holds/a/b", "/zoobridge/test/a/b"]
         {
-            assert_eq!(RecordKey::of(&ZnodePath::new(other).unwrap(), &own), None, "{other}");
+            assert_eq!(record_key_at(&ZnodePath::new(other).unwrap(), &own), None, "{other}");
         }
     }
 

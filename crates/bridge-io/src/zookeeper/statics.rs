@@ -15,12 +15,12 @@ use zk_wire::multi::WriteOp;
 use zk_wire::request::DeleteRequest;
 use zoobridge_core::compact_path::{CompactPath, PathKey};
 use zoobridge_core::model::ZnodePath;
+use zoobridge_core::publisher::{Inherited, Owned};
 
 use super::error::WriteError;
 use super::locked::lock;
 use super::own::created::{ATTEMPTS, CreationRecord, has_leaves};
 use super::own::{OwnZnodes, directories};
-use super::owned::{Inherited, Owned};
 use super::reads::{read, stat};
 use super::slots::Shared;
 

@@ -13,13 +13,13 @@ use zk_client::{Credentials, Opening, RequestError, WatchSet};
 use zk_wire::ids::{SessionId, Zxid};
 use zoobridge_core::compact_path::CompactPath;
 use zoobridge_core::model::ZnodePath;
+use zoobridge_core::publisher::{InheritedLeaves, LeafLists};
 
 use super::error::{PoolError, WriteError, is_transient};
 use super::failures::Failures;
 use super::holds::Holds;
 use super::locked::lock;
 use super::own::members;
-use super::owned::{InheritedLeaves, LeafLists};
 use super::reads::read;
 use super::slots::{Shared, Slot};
 use super::state::read_state;

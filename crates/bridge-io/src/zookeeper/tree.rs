@@ -9,10 +9,10 @@ use zk_wire::codes::ErrorCode;
 use zk_wire::ids::SessionId;
 use zk_wire::stat::Stat;
 use zoobridge_core::model::ZnodePath;
+use zoobridge_core::publisher::{Inherited, Owned, unreadable_stat};
 
 use super::own::Own;
 use super::own::created::{CreationRecord, Recorded};
-use super::owned::{Inherited, Owned, unreadable};
 use super::reads::stat;
 
 /// A set of znodes by path.
@@ -127,7 +127,7 @@ impl Znode {
     /// Whether we may read neither its data nor its stat.
     #[must_use]
     pub fn is_hidden(&self) -> bool {
-        self.stat == unreadable()
+        self.stat == unreadable_stat()
     }
 
     /// This znode in the form in which the pool caches its own ephemerals.

@@ -12,7 +12,7 @@ use zoobridge_core::guard::fingerprint;
 use zoobridge_core::model::{MemberSource, ServiceKey, ZnodePath, is_label};
 use zoobridge_io::kubernetes::{LeaseObject, Observation, PodMetadata, Store};
 use zoobridge_io::zookeeper::own::created::has_leaves;
-use zoobridge_io::zookeeper::{Own, RecordKey, Records, Tree};
+use zoobridge_io::zookeeper::{Own, Records, Tree, record_key_at};
 
 use super::super::imports::import_of;
 use super::super::installation::{Installation, children};
@@ -157,7 +157,7 @@ async fn records_of(session: &Session, own: &Own, key: &ServiceKey) -> Result<Re
         }
     }
     let znodes = Tree::read(session, paths).await?.znodes.into_iter();
-    Ok(znodes.filter_map(|(path, znode)| Some((RecordKey::of(&path, own)?, znode.data?))).collect())
+    Ok(znodes.filter_map(|(path, znode)| Some((record_key_at(&path, own)?, znode.data?))).collect())
 }
 
 /// These subtrees, the metadata of the Dubbo 3 instances in them, and the paths of the bridge's persistent leaves.

@@ -1,0 +1,375 @@
+//! The state of the directories in which the bridge publishes: their foreign instances, and the format that our own
+//! Services use in each. A pure value that complements the [`super::ledger::Ledger`].
+//!
+//! ```text
+//!   list of a directory ────────listed──┐
+//!   events of foreign znodes ──noticed──┴─▶ pending reads ──(seen)──▶ others ──▶ Services to plan again
+//! ```
+//!
+//! *Foreign instances.* When a foreign znode is created or changed, the bridge reads it. If the znode changes during
+//! the read, the result is discarded and the read repeated. The recursive watch that each directory has anyway reports
+//! all changes.
+//!
+//! *Formats.* Instances of Curator, Spring Cloud and Dubbo 3 can be below the same root, and readers of one format fail
+//! on the payload of another. The first Service with a leaf decides the format of its directory, for as long as any
+//! Service wants that format there. After a failover this is the Service that already has leaves there. Until it is
+//! known, no Service with another format is published.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use litemap::LiteMap;
+
+use super::owned::{ForeignZnode, ReadResult};
+use crate::format::{Format, Registered};
+use crate::model::{Holds, ServiceKey, ZnodePath};
+use crate::publish::{Beside, Desired, FilledAs, Others, Roots};
+
+/// All directories in which our Services are published.
+#[derive(Debug, Default)]
+pub(super) struct Directories {
+    roots: Roots,
+    /// The directories that any Service has wanted since this process became the leader. They stay watched, so they
+    /// stay in this map.
+    directories: BTreeMap<ZnodePath, WantedDirectory>,
+    /// The directories that each Service wants. Services that want none are left out.
+    wanted: BTreeMap<ServiceKey, BTreeSet<ZnodePath>>,
+    /// The Services whose last plan has omitted leaves until more is known about a directory.
+    waiting: BTreeSet<ServiceKey>,
+    /// Whether each Service of the initial list has been planned.
+    all_planned: bool,
+    /// Znodes whose read is queued or in flight.
+    pending_reads: BTreeMap<ZnodePath, ReadState>,
+    queued: BTreeSet<ZnodePath>,
+    /// Services to plan again.
+    due: BTreeSet<ServiceKey>,
+    /// Directories to relist.
+    unlisted: BTreeSet<ZnodePath>,
+}
+
+#[derive(Debug, Default)]
+struct WantedDirectory {
+    /// The Services that want this directory.
+    users: LiteMap<ServiceKey, User>,
+    /// The format of the first Service that had a leaf here.
+    format: Option<Format>,
+    /// Whether one of our Services has been published here, and some Service has wanted the directory ever
+    /// since.
+    is_held: bool,
+    /// Whether the directory was listed and each znode in it was read.
+    is_known: bool,
+    /// Znodes from the list that have not been read. `None` before the initial list, and once everything is known.
+    unseen: Option<BTreeSet<ZnodePath>>,
+    others: Others,
+}
+
+#[derive(Debug)]
+struct User {
+    /// Its format, if Services of other formats may use the directory too.
+    format: Option<Format>,
+    /// Whether it has a ready endpoint there.
+    is_serving: bool,
+}
+
+/// The read state of a znode that may be foreign.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ReadState {
+    Queued,
+    InFlight,
+    /// The znode changed during the read.
+    Void,
+}
+
+/// The maximum number of foreign instances that are cached for one directory. Consumers read lists of at most 1 MiB.
+const MAX_FOREIGN_INSTANCES: usize = 10_000;
+/// The maximum number of pending reads.
+const MAX_PENDING_READS: usize = 100_000;
+
+impl Directories {
+    pub(super) fn new(roots: Roots) -> Self {
+        Directories { roots, ..Directories::default() }
+    }
+
+    /// The state of a directory, as input to a Service's plan. `has_ours` says whether we have a leaf there now.
+    pub(super) fn beside(&self, key: &ServiceKey, directory: &ZnodePath, has_ours: bool) -> Beside<'_> {
+        let known = self.directories.get(directory);
+        let filled = match known.and_then(|known| known.format) {
+            Some(format) if known.is_some_and(|known| known.is_wanted_by_another_than(key, format)) => {
+                FilledAs::Only(format)
+            }
+            None if has_ours && !self.all_planned => FilledAs::NotKnown,
+            Some(_) | None => FilledAs::Any,
+        };
+        Beside {
+            is_held: has_ours || known.is_some_and(|known| known.is_held),
+            others: known.filter(|known| known.is_known).map(|known| &known.others),
+            filled,
+        }
+    }
+
+    /// Whether a directory has foreign instances, or ready endpoints of another Service than this one.
+    pub(super) fn is_served_by_others(&self, key: &ServiceKey, directory: &ZnodePath) -> bool {
+        self.directories.get(directory).is_some_and(|directory| {
+            !directory.others.is_empty()
+                || directory.users.iter().any(|(other, user)| other != key && user.is_serving)
+        })
+    }
+
+    /// Records what a Service wants now, and the directories in which it has ready endpoints.
+    pub(super) fn planned(&mut self, key: &ServiceKey, desired: &Desired, serving: &BTreeSet<ZnodePath>) {
+        if desired.waits {
+            self.waiting.insert(key.clone())
+        } else {
+            self.waiting.remove(key)
+        };
+        let directories =
+            desired.companions.iter().filter(|shared_znode| shared_znode.holds == Holds::Anything);
+        let now: BTreeSet<_> = directories.map(|shared_znode| shared_znode.path.clone()).collect();
+        for path in &now {
+            let directory = self.directories.entry(path.clone()).or_default();
+            if directory.users.is_empty() {
+                // Most directories have one user.
+                directory.users = LiteMap::with_capacity(1);
+            }
+            let user =
+                User { format: desired.formats.get(path).copied(), is_serving: serving.contains(path) };
+            self.due.extend(directory.set_user(key, Some(user)));
+        }
+        let before = self.wanted.remove(key).unwrap_or_default();
+        for path in before.difference(&now) {
+            if let Some(directory) = self.directories.get_mut(path) {
+                self.due.extend(directory.set_user(key, None));
+                directory.is_held &= !directory.users.is_empty();
+            }
+        }
+        // The Service may no longer want a directory, or may want it in another format.
+        before.union(&now).for_each(|path| self.settle_format(path));
+        let mut last = "";
+        for path in desired.leaves.keys() {
+            if let Some((parent, _)) = path.as_str().rsplit_once('/')
+                && std::mem::replace(&mut last, parent) != parent
+                && let Some(directory) = self.directories.get_mut(parent)
+            {
+                directory.is_held = true;
+                if directory.format.is_none()
+                    && let Some(User { format: Some(format), .. }) = directory.users.get(key)
+                {
+                    directory.format = Some(*format);
+                    self.due.extend(directory.users.keys().filter(|user| *user != key).cloned());
+                }
+            }
+        }
+        if !now.is_empty() {
+            self.wanted.insert(key.clone(), now);
+        }
+    }
+
+    /// Each Service of the initial list has been planned, so directories without a leaf of ours are free for any
+    /// format. Returns whether this is new.
+    pub(super) fn all_planned(&mut self) -> bool {
+        if std::mem::replace(&mut self.all_planned, true) {
+            return false;
+        }
+        let open = self.directories.values().filter(|directory| directory.format.is_none());
+        let users = open.flat_map(|directory| &directory.users).filter(|(_, user)| user.format.is_some());
+        self.due.extend(users.map(|(user, _)| user.clone()));
+        true
+    }
+
+    /// Processes the children of a directory. `is_ours` says which znodes are certainly ours.
+    pub(super) fn listed(
+        &mut self,
+        path: &ZnodePath,
+        names: &[String],
+        is_ours: impl Fn(&ZnodePath) -> bool,
+    ) {
+        let Some(directory) = self.directories.get_mut(path) else { return };
+        directory.others.and_more = names.len() > MAX_FOREIGN_INSTANCES;
+        // ZooKeeper sends only valid names.
+        let listed = names.iter().take(MAX_FOREIGN_INSTANCES).filter_map(|name| path.child(name).ok());
+        let mut foreign: BTreeSet<_> = listed.filter(|path| !is_ours(path)).collect();
+        // Earlier instances and znodes with pending reads may be gone by now. Read them again, since their events may
+        // have been lost.
+        foreign.extend(directory.others.instances.keys().cloned());
+        let prefix = format!("{path}/");
+        let below = self.pending_reads.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
+        let below = below.map(|(path, _)| path).take_while(|path| path.as_str().starts_with(&prefix));
+        foreign.extend(below.filter(|below| below.parent().as_ref() == Some(path)).cloned());
+        directory.unseen = Some(foreign.clone());
+        foreign.into_iter().for_each(|path| self.mark_dirty(path));
+        self.mark_known(path);
+    }
+
+    /// A znode that may be foreign was created or changed.
+    pub(super) fn noticed(&mut self, path: &str) {
+        if let Some(path) = self.in_a_directory(path) {
+            self.mark_dirty(path);
+        }
+    }
+
+    /// A znode was deleted.
+    pub(super) fn deleted(&mut self, path: &str) {
+        let Some(path) = self.in_a_directory(path) else { return };
+        if self.pending_reads.contains_key(&path) {
+            // A read is queued or in flight and will detect the deletion.
+            self.mark_dirty(path);
+        } else {
+            self.settle(&path, None);
+        }
+    }
+
+    /// Takes up to `limit` znodes to read. Each is returned once until its result is reported with
+    /// [`Directories::seen`] or [`Directories::again`].
+    pub(super) fn take_pending_reads(&mut self, limit: usize) -> Vec<ZnodePath> {
+        let mut taken = Vec::new();
+        while taken.len() < limit
+            && let Some(path) = self.queued.pop_first()
+        {
+            self.pending_reads.insert(path.clone(), ReadState::InFlight);
+            taken.push(path);
+        }
+        taken
+    }
+
+    /// Queues a znode for another read.
+    pub(super) fn again(&mut self, path: ZnodePath) {
+        self.pending_reads.insert(path.clone(), ReadState::Queued);
+        self.queued.insert(path);
+    }
+
+    pub(super) fn seen(&mut self, path: ZnodePath, result: &ReadResult) {
+        match (self.pending_reads.get(&path).copied(), result) {
+            (Some(ReadState::InFlight), ReadResult::Failed) | (Some(ReadState::Void), _) => {
+                return self.again(path);
+            }
+            (Some(ReadState::InFlight), _) => drop(self.pending_reads.remove(&path)),
+            (Some(ReadState::Queued) | None, _) => return,
+        }
+        let instance = match result {
+            ReadResult::Theirs(ForeignZnode { was_ours: false, is_ephemeral, data, .. }) => {
+                let registered = self.roots.registered(&path, data);
+                // A directory or a lock that another client keeps here is not an instance.
+                (*is_ephemeral || registered.is_some()).then_some(registered)
+            }
+            ReadResult::Theirs(_) | ReadResult::Absent | ReadResult::Ours(_) | ReadResult::Failed => None,
+        };
+        self.settle(&path, instance);
+        let Some(parent) = path.parent() else { return };
+        if let Some(unseen) =
+            self.directories.get_mut(&parent).and_then(|directory| directory.unseen.as_mut())
+        {
+            unseen.remove(&path);
+            self.mark_known(&parent);
+        }
+    }
+
+    /// Takes the Services to plan again.
+    pub(super) fn take_due(&mut self) -> BTreeSet<ServiceKey> {
+        std::mem::take(&mut self.due)
+    }
+
+    /// Takes the directories to relist.
+    pub(super) fn take_unlisted(&mut self) -> BTreeSet<ZnodePath> {
+        std::mem::take(&mut self.unlisted)
+    }
+
+    /// The number of znodes whose read is queued or in flight.
+    pub(super) fn pending(&self) -> usize {
+        self.pending_reads.len()
+    }
+
+    fn in_a_directory(&self, path: &str) -> Option<ZnodePath> {
+        let (parent, _) = path.rsplit_once('/')?;
+        self.directories.get(parent)?;
+        ZnodePath::new(path).ok()
+    }
+
+    fn mark_dirty(&mut self, path: ZnodePath) {
+        let is_full = self.pending_reads.len() >= MAX_PENDING_READS;
+        let Some(directory) = path.parent().and_then(|parent| self.directories.get_mut(&parent)) else {
+            return;
+        };
+        match self.pending_reads.get(&path).copied() {
+            Some(ReadState::InFlight) => drop(self.pending_reads.insert(path, ReadState::Void)),
+            Some(ReadState::Queued | ReadState::Void) => {}
+            None if is_full || directory.others.instances.len() >= MAX_FOREIGN_INSTANCES => {
+                if !directory.others.instances.contains_key(&path) {
+                    directory.others.and_more = true;
+                }
+                if let Some(unseen) = &mut directory.unseen {
+                    unseen.remove(&path);
+                }
+            }
+            None => self.again(path),
+        }
+    }
+
+    /// Records whether a znode is a foreign instance.
+    fn settle(&mut self, path: &ZnodePath, instance: Option<Option<Registered>>) {
+        let Some(parent) = path.parent() else { return };
+        let Some(directory) = self.directories.get_mut(&parent) else { return };
+        let instances = &mut directory.others.instances;
+        let is_news = match instance {
+            Some(registered) => {
+                instances.insert(path.clone(), registered.clone()).is_none_or(|before| before != registered)
+            }
+            None => instances.remove(path).is_some(),
+        };
+        if !is_news {
+            return;
+        }
+        self.due.extend(directory.users.keys().cloned());
+        if directory.others.and_more && directory.others.instances.len() < MAX_FOREIGN_INSTANCES / 2 {
+            self.unlisted.insert(parent);
+        }
+    }
+
+    /// If no Service wants the directory in its present format any more, the next Service with a leaf
+    /// decides.
+    fn settle_format(&mut self, path: &ZnodePath) {
+        let Some(directory) = self.directories.get_mut(path) else { return };
+        if directory.format.is_some() && !directory.users.values().any(|user| user.format == directory.format)
+        {
+            directory.format = None;
+            self.due.extend(directory.users.keys().cloned());
+        }
+    }
+
+    /// Marks the directory as known once everything in it has been read.
+    fn mark_known(&mut self, path: &ZnodePath) {
+        let Some(directory) = self.directories.get_mut(path) else { return };
+        if directory.unseen.as_ref().is_some_and(BTreeSet::is_empty) {
+            directory.unseen = None;
+            if !std::mem::replace(&mut directory.is_known, true) {
+                // A plan that did not wait has assumed that there are no foreign instances.
+                let is_affected =
+                    |user: &&ServiceKey| !directory.others.is_empty() || self.waiting.contains(*user);
+                self.due.extend(directory.users.keys().filter(is_affected).cloned());
+            }
+        }
+    }
+}
+
+impl WantedDirectory {
+    fn is_wanted_by_another_than(&self, key: &ServiceKey, format: Format) -> bool {
+        self.users.iter().any(|(other, user)| other != key && user.format == Some(format))
+    }
+
+    /// Adds, replaces or removes a user. If the directory gets its first ready endpoint or loses its last one, returns
+    /// the other users, which may keep unready endpoints only while it has none.
+    fn set_user(&mut self, key: &ServiceKey, user: Option<User>) -> Vec<ServiceKey> {
+        let is_served = |directory: &Self| directory.users.values().any(|user| user.is_serving);
+        let was_served = is_served(self);
+        match user {
+            Some(user) => self.users.insert(key.clone(), user),
+            None => self.users.remove(key),
+        };
+        if is_served(self) == was_served {
+            return Vec::new();
+        }
+        self.users.keys().filter(|other| *other != key).cloned().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

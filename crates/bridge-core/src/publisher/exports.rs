@@ -1,0 +1,222 @@
+//! The planner's knowledge of what pods export, and its records for the next leader.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::event::RegistrationEvent;
+use super::store::StoreView;
+use crate::exports::{
+    Comparison, ExportProblem, ExportSources, Grants, IgnoredRegistration, Partition, PodSlice, RecordChange,
+    Source, Tracker,
+};
+use crate::guard::fingerprint;
+use crate::model::{PodId, Service, ServiceKey, Slice};
+use crate::record::{RecordKey, Records};
+use crate::rules::Rules;
+
+/// The exports of the pods of all Services.
+#[derive(Debug, Default)]
+pub struct Exports {
+    sources: ExportSources,
+    tracker: Tracker,
+    /// How long an endpoint may be up with unknown exports before that is reported.
+    report_after: Duration,
+    /// Since when the exports of these endpoints have been unknown.
+    unknown: HashMap<ServiceKey, BTreeMap<IpAddr, Duration>>,
+    /// Those of them that register themselves where consumers read.
+    self_registered: HashMap<ServiceKey, BTreeMap<IpAddr, PodId>>,
+    /// Records that are to be stored.
+    changed: BTreeMap<RecordKey, Option<Bytes>>,
+}
+
+/// A pod may become ready a little before it registers.
+pub const REPORT_AFTER: Duration = Duration::from_secs(30);
+/// After this time, the roots that consumers read are searched for such a pod. Reading them is expensive.
+const SEARCH_AFTER: Duration = Duration::from_secs(5);
+/// The prefix of the 16 directories with records.
+const DIRECTORIES: &str = "exports-";
+/// The number of addresses in a message.
+const NAMED: usize = 5;
+
+impl Exports {
+    /// Continues from the records of the previous leader.
+    pub fn new(sources: ExportSources, records: &Records, report_after: Duration) -> Self {
+        let mut by_service = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (key, data) in records.iter().filter(|(key, _)| key.directory.starts_with(DIRECTORIES)) {
+            // Namespaces and Services have no dots.
+            if let [namespace, name, record] = key.name.splitn(3, '.').collect::<Vec<_>>()[..] {
+                by_service.entry(ServiceKey::new(namespace, name)).or_default().insert(record, data);
+            }
+        }
+        let mut tracker = Tracker::default();
+        by_service.into_iter().for_each(|(key, records)| tracker.restore(key, &records));
+        Exports { sources, tracker, report_after, ..Exports::default() }
+    }
+
+    /// The Services that have exports or records.
+    pub(super) fn services(&self) -> Vec<ServiceKey> {
+        BTreeSet::from_iter(self.tracker.services().cloned()).into_iter().collect()
+    }
+
+    /// Processes an event of the staging root. Returns the Services to plan again.
+    pub(super) fn staged(&mut self, event: RegistrationEvent) -> Vec<ServiceKey> {
+        match event {
+            RegistrationEvent::Begin => {
+                self.tracker.registrations.begin();
+                Vec::new()
+            }
+            RegistrationEvent::Found(found) => {
+                let addresses = found
+                    .into_iter()
+                    .flat_map(|(path, registration)| self.tracker.registrations.set(&path, registration));
+                let addresses: BTreeSet<_> = addresses.collect();
+                let services = addresses.into_iter().flat_map(|ip| self.tracker.changed(ip)).collect();
+                if self.tracker.registrations.is_complete() { services } else { Vec::new() }
+            }
+            RegistrationEvent::Complete => {
+                self.tracker.complete();
+                self.services()
+            }
+        }
+    }
+
+    /// Updates the exports of a Service's pods, before its plan. Returns when to plan it again.
+    pub(super) fn update(
+        &mut self,
+        store: &impl StoreView,
+        grants: &Grants<'_>,
+        slices: &[&Slice],
+        source: Source,
+        comparison: &mut Comparison,
+        now: Duration,
+    ) -> Option<Duration> {
+        let Grants { service, rules, .. } = *grants;
+        let key = &service.key;
+        let pod_slices = with_pods(store, key, slices);
+        let (changes, wake) = match source {
+            Source::Service | Source::Pod => (self.tracker.forget(key), None),
+            Source::Registration => self.tracker.update(grants, &pod_slices, now),
+        };
+        self.record(key, changes);
+        let before = self.unknown.remove(key).unwrap_or_default();
+        let unknown = self.partition(store, (service, slices), (rules, source), now).unknown(slices);
+        let since: BTreeMap<_, _> =
+            unknown.into_iter().map(|ip| (ip, *before.get(&ip).unwrap_or(&now))).collect();
+        let search_after = SEARCH_AFTER.min(self.report_after);
+        self.self_registered.remove(key);
+        if source == Source::Registration {
+            let overdue = since.iter().filter(|(_, since)| now >= **since + search_after).map(|(ip, _)| *ip);
+            let found = comparison.self_registered(grants, &pod_slices, &overdue.collect());
+            self.self_registered.extend((!found.is_empty()).then(|| (key.clone(), found)));
+        }
+        let reports = since
+            .values()
+            .flat_map(|since| [*since + search_after, *since + self.report_after])
+            .filter(|at| *at > now);
+        let wake = reports.chain(wake).min();
+        if !since.is_empty() {
+            self.unknown.insert(key.clone(), since);
+        }
+        wake
+    }
+
+    /// Forgets a Service that is gone, or whose pods have no exports of their own.
+    pub(super) fn forget(&mut self, key: &ServiceKey) {
+        self.unknown.remove(key);
+        self.self_registered.remove(key);
+        let changes = self.tracker.forget(key);
+        self.record(key, changes);
+    }
+
+    fn record(&mut self, key: &ServiceKey, changes: Vec<RecordChange>) {
+        for (record, data) in changes {
+            let service = format!("{}.{}", key.namespace, key.name);
+            let directory = format!("{DIRECTORIES}{}", &fingerprint([&service])[..1]);
+            self.changed.insert(RecordKey::new(directory, format!("{service}.{record}")), data);
+        }
+    }
+
+    /// Takes the records that have changed.
+    pub fn take_records(&mut self) -> BTreeMap<RecordKey, Option<Bytes>> {
+        std::mem::take(&mut self.changed)
+    }
+
+    /// The cohorts of a Service, as of its last update.
+    pub(super) fn partition(
+        &self,
+        store: &impl StoreView,
+        (service, slices): (&Service, &[&Slice]),
+        (rules, source): (&Rules, Source),
+        now: Duration,
+    ) -> Partition {
+        let key = &service.key;
+        let mut partition = match source {
+            Source::Service => return Partition::whole(),
+            Source::Pod => {
+                Partition::of_pods(&with_pods(store, key, slices), |pod| store.pod_annotations(pod))
+            }
+            Source::Registration => {
+                Partition::of_registrations(service, rules, &with_pods(store, key, slices), &self.tracker)
+            }
+        };
+        partition.report(self.problem(key, source, now));
+        partition
+    }
+
+    /// Why the exports of a Service's pods are unknown, if they have been for too long.
+    pub(super) fn problem(&self, key: &ServiceKey, source: Source, now: Duration) -> Option<ExportProblem> {
+        let unknown = self.unknown.get(key).into_iter().flatten();
+        let overdue = unknown.filter(|(_, since)| now >= **since + self.report_after);
+        let registers_itself =
+            |ip: &&IpAddr| self.self_registered.get(key).is_some_and(|all| all.contains_key(ip));
+        let (self_registered, addresses): (Vec<_>, Vec<_>) =
+            overdue.map(|(ip, _)| ip).partition(registers_itself);
+        let named =
+            |all: &[&IpAddr]| all.iter().take(NAMED).map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        let disabled = |key| Some(ExportProblem::Disabled { source_name: source.name(), key });
+        match (source, self.sources.staging.clone()) {
+            (Source::Pod, _) if !self.sources.pod_annotations => disabled("podAnnotations: true"),
+            (Source::Registration, None) => disabled("paths.staging"),
+            _ if addresses.is_empty() => {
+                (!self_registered.is_empty()).then(|| ExportProblem::SelfRegistered(named(&self_registered)))
+            }
+            (Source::Registration, Some(staging)) => {
+                Some(ExportProblem::Unregistered { addresses: named(&addresses), staging })
+            }
+            _ => Some(ExportProblem::UnknownPods(named(&addresses))),
+        }
+    }
+
+    /// Whether a pod has registered so recently that more may follow.
+    pub(super) fn is_registering(&self, key: &ServiceKey, pod: PodId, now: Duration) -> bool {
+        self.tracker.is_registering(key, pod, now)
+    }
+
+    /// Whether a pod registers only where consumers read.
+    pub(super) fn registers_itself(&self, key: &ServiceKey, pod: PodId) -> bool {
+        self.self_registered.get(key).is_some_and(|all| all.values().any(|other| *other == pod))
+    }
+
+    /// See [`Tracker::ignored`].
+    pub(super) fn ignored(
+        &self,
+        store: &impl StoreView,
+        grants: &Grants<'_>,
+        slices: &[&Slice],
+    ) -> BTreeSet<IgnoredRegistration> {
+        self.tracker.ignored(grants, &with_pods(store, &grants.service.key, slices))
+    }
+
+    /// See [`Tracker::take_due`].
+    pub(super) fn take_due(&mut self) -> BTreeSet<ServiceKey> {
+        self.tracker.take_due()
+    }
+}
+
+/// `slices` are those of the store, in its order, or copies with other conditions.
+fn with_pods<'a>(store: &'a impl StoreView, key: &ServiceKey, slices: &[&'a Slice]) -> Vec<PodSlice<'a>> {
+    slices.iter().copied().zip(store.pods_of(key)).collect()
+}

@@ -1,0 +1,72 @@
+//! Decides which members each group has, from their last heartbeats.
+//!
+//! A znode has one owner, so groups share the work queue and the ledger with Services. Only their desired znodes are
+//! computed differently.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::store::StoreView;
+use crate::groups::{Groups, GroupsContext, Signs};
+use crate::model::{Known, MemberSource, ZnodePath};
+use crate::publish::Desired;
+
+/// The groups of one ensemble.
+#[derive(Debug, Default)]
+pub(super) struct GroupPlanner {
+    groups: Groups,
+    /// The start of the planner's clock, in milliseconds since 1970.
+    began_ms: i64,
+    /// Since when the API server has been continuously available.
+    available_since: Duration,
+    heartbeats: BTreeMap<MemberSource, Signs>,
+}
+
+impl GroupPlanner {
+    pub(super) fn new(groups: Groups, began_ms: i64) -> Self {
+        GroupPlanner { groups, began_ms, ..GroupPlanner::default() }
+    }
+
+    /// The source of the members of each directory.
+    pub(super) fn directories(&self) -> impl Iterator<Item = (ZnodePath, MemberSource)> {
+        self.groups.0.iter().map(|group| (group.path.clone(), group.source()))
+    }
+
+    /// The API server is unavailable at this time.
+    pub(super) fn api_unavailable(&mut self, now: Duration) {
+        self.available_since = now;
+    }
+
+    /// Like [`GroupPlanner::desired`], but stores the heartbeats for the next plan.
+    pub(super) fn plan(
+        &mut self,
+        store: &impl StoreView,
+        source: &MemberSource,
+        now: Duration,
+        is_there: &dyn Fn(&ZnodePath) -> bool,
+    ) -> Option<Desired> {
+        let (desired, heartbeats) = self.desired(store, source, now, is_there)?;
+        self.heartbeats.insert(source.clone(), heartbeats);
+        Some(desired)
+    }
+
+    /// The znodes that should exist for the members from this source. `None` until the source has been listed.
+    pub(super) fn desired(
+        &self,
+        store: &impl StoreView,
+        source: &MemberSource,
+        now: Duration,
+        is_there: &dyn Fn(&ZnodePath) -> bool,
+    ) -> Option<(Desired, Signs)> {
+        let Known::Known(members) = store.members(source) else { return None };
+        let none = Signs::new();
+        let context = GroupsContext {
+            signs: self.heartbeats.get(source).unwrap_or(&none),
+            now,
+            answers_since: self.available_since,
+            now_ms: self.began_ms.saturating_add(i64::try_from(now.as_millis()).unwrap_or(i64::MAX)),
+            is_there,
+        };
+        Some(self.groups.desired(source, members, &context))
+    }
+}

@@ -1,0 +1,102 @@
+//! New holders for orphans: leaves of ours that no Service has claimed. A previous leader or a restore has left them.
+
+use std::collections::BTreeMap;
+
+use super::{Cached, Leaf, Ledger};
+use crate::compact_path::CompactPath;
+use crate::format::Format;
+use crate::model::Host;
+use crate::owner::Owner;
+
+/// The Services that an orphan may go to. They are collected for all orphans at once, since that reads every leaf.
+struct Candidates {
+    /// For each endpoint that has an orphan, the first Service with another leaf for it.
+    by_endpoint: BTreeMap<(Format, Host), Option<Owner>>,
+    /// The Services for which an invalid annotation leaves undetermined what they want.
+    undetermined: Vec<Owner>,
+}
+
+impl Candidates {
+    fn holds(&mut self, owner: &Owner, endpoint: Option<(Format, Host)>) {
+        if let Some(first) = endpoint.and_then(|endpoint| self.by_endpoint.get_mut(&endpoint))
+            && *owner != Owner::Nobody
+            && first.as_ref().is_none_or(|first| owner < first)
+        {
+            *first = Some(owner.clone());
+        }
+    }
+}
+
+impl Leaf {
+    fn is_orphan(&self) -> bool {
+        self.holder.is_none() && matches!(self.there, Cached::Ours(_))
+    }
+}
+
+impl Ledger {
+    /// Once every Service of the initial list has been planned, gives each unclaimed leaf a new holder.
+    pub(super) fn settle_inheritance(&mut self) {
+        if !self.all_planned() {
+            return;
+        }
+        self.wants_lists = true;
+        let orphans = self.leaves.iter().filter(|(_, leaf)| leaf.is_orphan()).map(|(path, _)| path.clone());
+        for path in orphans.collect::<Vec<_>>() {
+            self.settle(&path);
+        }
+        self.assign_orphans();
+    }
+
+    /// Gives each orphan a holder. One that has become dirty is an orphan again after its read.
+    pub(super) fn assign_orphans(&mut self) {
+        let mut orphans = std::mem::take(&mut self.orphans);
+        orphans.retain(|path| self.leaves.get(path).is_some_and(|leaf| leaf.is_orphan() && !leaf.dirty));
+        if orphans.is_empty() {
+            return;
+        }
+        let mut candidates = self.candidates(orphans.iter());
+        for path in orphans {
+            let holder = self.next_holder(&path, &candidates);
+            candidates.holds(&holder, self.roots.endpoint_of(&path.expand()));
+            self.give(&path, holder);
+        }
+    }
+
+    fn candidates<'p>(&self, orphans: impl Iterator<Item = &'p CompactPath>) -> Candidates {
+        let endpoint = |path: &CompactPath| self.roots.endpoint_of(&path.expand());
+        let by_endpoint = orphans.filter_map(endpoint).map(|endpoint| (endpoint, None)).collect();
+        let mut candidates = Candidates { by_endpoint, undetermined: Vec::new() };
+        for (owner, state) in self.owners.iter().filter(|(owner, _)| **owner != Owner::Nobody) {
+            state.leaves.iter().for_each(|path| candidates.holds(owner, endpoint(path)));
+            candidates.undetermined.extend((!state.undetermined.is_empty()).then(|| owner.clone()));
+        }
+        candidates
+    }
+
+    /// Chooses the holder of an orphan. In this order:
+    /// - a Service that waits for the leaf;
+    /// - the source of the group's members, which may not be listed yet;
+    /// - a Service with another leaf for the same endpoint, which must not lose this one before the other
+    ///   exists;
+    /// - a Service that might want it, if an invalid annotation leaves that undetermined;
+    /// - [`Owner::Nobody`], so that the leaf is deleted.
+    fn next_holder(&self, path: &CompactPath, candidates: &Candidates) -> Owner {
+        if let Some(waiting) = self.waiting.get(path).and_then(|waiting| waiting.first()) {
+            return waiting.clone();
+        }
+        if let Some(source) = self.source_of(path) {
+            return source.clone();
+        }
+        let Some(endpoint @ (format, host)) = &self.roots.endpoint_of(&path.expand()) else {
+            return Owner::Nobody;
+        };
+        let may_want = |owner: &&Owner| {
+            let kept = self.owners.get(*owner).and_then(|state| state.undetermined.get(format));
+            kept.is_some_and(|kept| kept.has(host))
+        };
+        let has_another = candidates.by_endpoint.get(endpoint).and_then(Option::as_ref);
+        has_another
+            .or_else(|| candidates.undetermined.iter().find(may_want))
+            .map_or(Owner::Nobody, Owner::clone)
+    }
+}

@@ -1,0 +1,64 @@
+//! The state of each Service, computed without iterating over its leaves. The status page needs it for all Services at
+//! once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Ledger, OwnerState};
+use crate::compact_path::CompactPath;
+use crate::model::{ServiceKey, SharedZnode, ZnodePath};
+use crate::owner::Owner;
+use crate::publish::Refusal;
+
+/// The state of a Service that is published or refused.
+#[derive(Debug)]
+pub struct ServiceState<'l> {
+    /// The Service.
+    pub key: &'l ServiceKey,
+    /// Znodes of ready endpoints that are not in ZooKeeper.
+    pub missing: usize,
+    /// Whether it has any instance znodes.
+    pub has_leaves: bool,
+    /// The refusals that were reported in its Events.
+    pub refusals: &'l BTreeSet<Refusal>,
+    /// Its directories and other shared znodes.
+    pub shared_znodes: &'l [SharedZnode],
+}
+
+impl Ledger {
+    /// All Services that are published or refused, sorted by key.
+    pub fn service_states(&self) -> impl Iterator<Item = ServiceState<'_>> {
+        let all = self.owners.iter().filter(|(_, state)| {
+            !state.leaves.is_empty() || !state.shared_znodes.is_empty() || !state.reported.is_empty()
+        });
+        all.filter_map(|(owner, state)| self.state_of(owner, state))
+    }
+
+    /// The state of one Service; `None` if the ledger does not know it.
+    pub fn service_state(&self, key: &ServiceKey) -> Option<ServiceState<'_>> {
+        let (owner, state) = self.owners.get_key_value(&Owner::Service(key.clone()))?;
+        self.state_of(owner, state)
+    }
+
+    fn state_of<'l>(&'l self, owner: &'l Owner, state: &'l OwnerState) -> Option<ServiceState<'l>> {
+        let lost = self.lost.get(owner).map_or(0, BTreeMap::len);
+        Some(ServiceState {
+            key: owner.service()?,
+            missing: state.missing.len() + lost,
+            has_leaves: !state.leaves.is_empty(),
+            refusals: &state.reported,
+            shared_znodes: &state.shared_znodes,
+        })
+    }
+
+    /// The leaves of all owners in a directory.
+    pub(in crate::publisher) fn leaves_in(&self, directory: &ZnodePath) -> impl Iterator<Item = ZnodePath> {
+        super::ours_in(&self.leaves, directory).map(|(path, _)| path.expand())
+    }
+
+    /// The leaves that a Service has in ZooKeeper.
+    pub fn leaves_of(&self, key: &ServiceKey) -> impl Iterator<Item = ZnodePath> {
+        let leaves =
+            self.owners.get(&Owner::Service(key.clone())).into_iter().flat_map(|state| &state.leaves);
+        leaves.filter(|path| self.owned(*path).is_some()).map(CompactPath::expand)
+    }
+}

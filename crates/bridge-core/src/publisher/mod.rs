@@ -1,0 +1,32 @@
+//! The planner of the publish controller, and all state that it keeps between plans.
+//!
+//! [`Planner`] combines the steps in [`crate::publish`], [`crate::exports`] and [`crate::groups`]. It reads Kubernetes
+//! through a [`StoreView`], and keeps what it knows of ZooKeeper in a [`Ledger`].
+
+mod audit;
+mod directories;
+mod event;
+mod exports;
+mod groups;
+mod guard;
+mod ledger;
+mod limit;
+mod outcome;
+mod owned;
+mod planner;
+mod postponed;
+mod store;
+
+pub use audit::Audit;
+pub use event::{PoolEvent, RegistrationEvent};
+pub use exports::{Exports, REPORT_AFTER};
+pub use guard::{Applied, AppliedBindings, Guard, stored_expiry};
+pub use ledger::{Change, Counts, Drift, LeafRead, Ledger, ServiceState, Settled};
+pub use limit::Limits;
+pub use outcome::{End, Outcome};
+pub use owned::{
+    DirtyZnode, ForeignZnode, Inherited, InheritedLeaves, LeafLists, Owned, ReadResult, unreadable_stat,
+};
+pub use planner::{Leading, PendingRead, Planned, Planner, Registration, ServicePods};
+pub use postponed::Postponed;
+pub use store::StoreView;

@@ -1,0 +1,134 @@
+//! The part of the planner that says whether the pods of a Service are published: for gates, `verify` and `explain`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::Planner;
+use crate::exports::{Grants, IgnoredRegistration, PodExports, Source};
+use crate::model::{Host, PodId, Service, Slice, ZnodePath};
+use crate::owner::Owner;
+use crate::publish::{Desired, Refusal};
+use crate::publisher::store::StoreView;
+
+/// The registration state of a pod for one or several Services. Of several, the maximum applies.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Registration {
+    /// There is nothing to publish, for these reasons if the Service asks for something.
+    NotPublished(BTreeSet<String>),
+    /// All its leaves exist.
+    Registered,
+    /// Leaves are about to be written.
+    Waits,
+    /// Leaves cannot be written without manual intervention.
+    Refused(BTreeSet<String>),
+}
+
+/// What a Service should have, and the exports of its ready pods.
+pub struct ServicePods<'a> {
+    service: &'a Service,
+    source: Source,
+    desired: Desired,
+    /// Empty if the Service's annotations have the exports.
+    pods: BTreeMap<PodId, PodExports>,
+}
+
+fn slices<'s>(store: &'s impl StoreView, service: &Service) -> Vec<&'s Slice> {
+    store.slices_of(&service.key).map(|(slice, _)| slice).collect()
+}
+
+impl Planner {
+    /// What [`Planner::registration`] needs, computed once for all pods of a Service.
+    pub fn service_pods<'a>(
+        &self,
+        store: &impl StoreView,
+        service: &'a Service,
+        now: Duration,
+    ) -> ServicePods<'a> {
+        let desired = self.desired(store, &Owner::Service(service.key.clone()), now);
+        let source = self.guard.source(service, &self.rules);
+        let pods = match source {
+            Source::Service => BTreeMap::new(),
+            _ => self.resolve(store, service, &slices(store, service), now).pods(&desired, &self.roots),
+        };
+        ServicePods { service, source, desired, pods }
+    }
+
+    /// Why consumers lack exports of a Service's ready pods.
+    pub fn withheld(&self, store: &impl StoreView, service: &Service, now: Duration) -> BTreeSet<String> {
+        if self.guard.source(service, &self.rules) == Source::Service {
+            return BTreeSet::new();
+        }
+        let ServicePods { source, mut pods, .. } = self.service_pods(store, service, now);
+        pods.retain(|pod, _| !self.exports.registers_itself(&service.key, *pod));
+        let has_unknown = pods.values().any(|pod| pod.is_unknown);
+        let unknown = self.exports.problem(&service.key, source, now).filter(|_| has_unknown);
+        pods.into_values()
+            .flat_map(|pod| pod.withheld)
+            .chain(unknown.map(|problem| problem.to_string()))
+            .collect()
+    }
+
+    /// The registrations at the addresses of a Service's ready pods that are none of their exports.
+    pub fn ignored(&self, store: &impl StoreView, service: &Service) -> BTreeSet<IgnoredRegistration> {
+        let grants = Grants::new(service, &self.rules, self.guard.held_rules(), store.nodes());
+        self.exports.ignored(store, &grants, &slices(store, service))
+    }
+
+    /// The registration state of a pod that the Service selects.
+    pub fn registration(
+        &self,
+        store: &impl StoreView,
+        ServicePods { service, source, desired, pods }: &ServicePods<'_>,
+        pod: PodId,
+        now: Duration,
+    ) -> Registration {
+        let key = &service.key;
+        let addresses = match pods.get(&pod) {
+            _ if *source == Source::Service => {
+                store.slices_of(key).flat_map(|(slice, _)| slice.addresses_of(pod)).collect()
+            }
+            // Kubernetes has not listed the pod yet.
+            None => return Registration::Waits,
+            Some(_) if self.exports.registers_itself(key, pod) => return Registration::Registered,
+            Some(exports) if exports.is_unknown => {
+                let problem = self.exports.problem(key, *source, now);
+                return problem.map_or(Registration::Waits, |problem| {
+                    Registration::Refused([problem.to_string()].into())
+                });
+            }
+            Some(exports) if !exports.withheld.is_empty() => {
+                return Registration::Refused(exports.withheld.clone());
+            }
+            Some(_) if self.exports.is_registering(key, pod, now) => return Registration::Waits,
+            Some(exports) => exports.addresses.clone(),
+        };
+        let hosts: BTreeSet<_> = addresses.into_iter().map(Host::Ip).collect();
+        let is_its =
+            |path: &ZnodePath| self.roots.endpoint_of(path).is_some_and(|(_, host)| hosts.contains(&host));
+        let reasons = || desired.refusals.iter().map(Refusal::to_string).collect();
+        if desired.companions.is_empty() && desired.undetermined.is_empty() {
+            return Registration::NotPublished(reasons());
+        }
+        // Kubernetes has not listed the pod yet, or the bridge does not know the directory's other instances yet.
+        if hosts.is_empty() || desired.waits {
+            return Registration::Waits;
+        }
+        // The leaves of older pods stay, but this pod would not get any.
+        if desired.undetermined.values().any(|kept| hosts.iter().any(|host| kept.has(host))) {
+            return Registration::Refused(reasons());
+        }
+        let leaves = || desired.leaves.keys().filter(|path| is_its(path));
+        let missing: Vec<_> = leaves().filter(|path| !self.ledger.is_settled(path)).collect();
+        let owner = Owner::Service(service.key.clone());
+        let refused = missing.iter().filter_map(|path| self.ledger.refusal_of(&owner, path));
+        let refused: BTreeSet<_> = refused.map(Refusal::to_string).collect();
+        match (refused.is_empty(), missing.is_empty()) {
+            (false, _) => Registration::Refused(refused),
+            (true, false) => Registration::Waits,
+            (true, true) if leaves().next().is_some() || desired.theirs.keys().any(is_its) => {
+                Registration::Registered
+            }
+            (true, true) => Registration::NotPublished(reasons()),
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! The part of a Service's plan that keeps endpoints which Kubernetes does not report as ready: those of silent kubelets,
+//! and those whose slices are missing.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use super::Planner;
+use crate::guard::{NO_SLICES, NOT_READY};
+use crate::model::{Holds, Host, PodId, Service, ServiceKey, Slice, SliceEndpoint, Writer, ZnodePath};
+use crate::owner::Owner;
+use crate::publish::budget::Size;
+use crate::publish::{Desired, Emptied, KeepReason, KeptZnodes, PodCheck, PodList, awaits_slices};
+use crate::publisher::store::StoreView;
+
+/// How often all endpoints are searched for reused addresses, while any unready one is kept.
+const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
+
+impl Planner {
+    /// Begins, continues or ends the outage of a Service, given the directories in which it has ready endpoints.
+    pub(super) fn update_outage(
+        &mut self,
+        store: &impl StoreView,
+        key: &ServiceKey,
+        desired: &Desired,
+        serving: &BTreeSet<ZnodePath>,
+        now: Duration,
+    ) {
+        let unready: Vec<_> = unready_pods(store, key).filter(|_| !store.is_being_deleted(key)).collect();
+        let is_empty = |directory: &&ZnodePath| {
+            !serving.contains(*directory) && !self.directories.is_served_by_others(key, directory)
+                || failpoints::is_active("holds-unready-majority") && unready.len() > desired.leaves.len()
+                || failpoints::is_active("holds-all-tenants") && self.guard.kubelets.is_active(now)
+        };
+        let mut emptied = BTreeMap::new();
+        for directory in directories(desired).take_while(|_| !unready.is_empty()).filter(is_empty) {
+            let hosts: BTreeSet<_> = self.ledger.hosts_in(directory).map(|(_, host, _)| host).collect();
+            // An undetermined leaf is that of a ready endpoint.
+            if desired.undetermined.values().all(|undetermined| undetermined.hosts.is_disjoint(&hosts)) {
+                emptied.insert(directory.clone(), hosts);
+            }
+        }
+        let inherited = self.guard.inherited_expiry(key, NOT_READY, now);
+        self.guard.kubelets.update(key, Emptied { directories: emptied, unready }, inherited, now);
+    }
+
+    /// Adds the leaves of the unready endpoints that stay or return. Returns them, and if there are any, the size
+    /// of the Service with them.
+    pub(super) fn keep_silent(
+        &self,
+        store: &impl StoreView,
+        service: &Service,
+        desired: &mut Desired,
+        now: Duration,
+    ) -> (KeptZnodes, Option<Size>) {
+        let mut kept = KeptZnodes::new();
+        let mut size = None;
+        let Some(outage) = self.guard.kubelets.outage(&service.key) else { return (kept, size) };
+        let returning: HashSet<_> = outage.returning(now).collect();
+        let staying = outage.staying(now).filter(|pod| !returning.contains(pod)).collect();
+        for (pods, hosts) in [(returning, None), (staying, Some(&outage.last_hosts))] {
+            if pods.is_empty() {
+                continue;
+            }
+            let slices = with_ready(store, &service.key, &pods);
+            let slices: Vec<_> = slices.iter().collect();
+            let resolution = self.resolve(store, service, &slices, now);
+            let (ready, ready_size) = self.desired_for(store, service, &slices, resolution, now);
+            for (path, data) in ready.leaves {
+                let Some((_, host)) = self.roots.endpoint_of(&path) else { continue };
+                let is_kept = path.parent().is_some_and(|directory| outage.directories.contains(&directory))
+                    && hosts.is_none_or(|hosts| hosts.contains(&host))
+                    && !desired.leaves.contains_key(&path);
+                if is_kept {
+                    desired.statics.extend(ready.statics.get(&path).cloned());
+                    desired
+                        .first_ready
+                        .extend(ready.first_ready.get(&host).map(|first| (host.clone(), *first)));
+                    desired.leaves.insert(path.clone(), data);
+                    kept.insert(path, KeepReason::SilentKubelet);
+                }
+            }
+            if !kept.is_empty() {
+                desired.companions.extend(ready.companions);
+                size.get_or_insert(ready_size);
+            }
+        }
+        (kept, size)
+    }
+
+    /// The slices of a Service in which the pods that are kept, or are about to be, count as ready. `None` if there are
+    /// no such pods.
+    pub(super) fn slices_with_kept(
+        &self,
+        store: &impl StoreView,
+        key: &ServiceKey,
+        now: Duration,
+    ) -> Option<Vec<Slice>> {
+        let has_ready = || endpoints(store, key).any(|(_, endpoint, _)| endpoint.conditions.is_up());
+        let pods: HashSet<_> = match self.guard.kubelets.outage(key) {
+            Some(outage) => outage.staying(now).collect(),
+            None if has_ready() || !self.may_have_leaves(key, NOT_READY, now) => return None,
+            None => unready_pods(store, key).map(|(pod, _)| pod).collect(),
+        };
+        (!pods.is_empty()).then(|| with_ready(store, key, &pods))
+    }
+
+    /// Whether a Service has leaves, or may be about to claim those of an inherited hold with this subject.
+    pub(super) fn may_have_leaves(&self, key: &ServiceKey, subject: &str, now: Duration) -> bool {
+        self.ledger.service_state(key).is_some_and(|state| state.has_leaves)
+            || self.guard.inherited_expiry(key, subject, now).is_some()
+    }
+
+    /// Keeps the existing leaves of a Service that waits for its slices.
+    pub(super) fn await_slices(
+        &mut self,
+        store: &impl StoreView,
+        key: &ServiceKey,
+        slices: &[&Slice],
+        desired: &mut Desired,
+        now: Duration,
+    ) {
+        let mut endpoints = BTreeSet::new();
+        if store.service(key).is_some_and(|service| awaits_slices(service, slices))
+            && !store.is_being_deleted(key)
+        {
+            let is_its = |holder: Option<&Owner>| holder.is_none_or(|holder| holder.service() == Some(key));
+            let leaves = directories(desired).flat_map(|directory| self.ledger.hosts_in(directory));
+            endpoints.extend(
+                leaves.filter(|(.., holder)| is_its(*holder)).map(|(format, host, _)| (format, host)),
+            );
+        }
+        let hosts: BTreeSet<_> = endpoints.iter().map(|(_, host)| host).collect();
+        let inherited = self.guard.inherited_expiry(key, NO_SLICES, now);
+        let Some(wake) = self.guard.slices.update(key, hosts.len(), inherited, now) else { return };
+        desired.wake = desired.wake.into_iter().chain([wake]).min();
+        for (format, host) in endpoints {
+            desired.undetermined.entry(format).or_default().hosts.insert(host);
+        }
+    }
+
+    /// Processes a list of pods.
+    pub fn pods_listed(&mut self, check: PodCheck, list: &PodList, now: Duration) {
+        let changed = self.guard.kubelets.checked(check, list, now);
+        self.observed(changed.into_iter().map(Owner::Service));
+    }
+
+    /// Stops keeping the pods whose address another pod has now.
+    pub(super) fn drop_displaced(&mut self, store: &impl StoreView, now: Duration) {
+        if now < self.next_search || !self.guard.kubelets.is_active(now) {
+            return;
+        }
+        self.next_search = now + SEARCH_INTERVAL;
+        let changed = self.guard.kubelets.set_displaced(displaced_pods(store));
+        self.observed(changed.into_iter().map(Owner::Service));
+    }
+}
+
+/// The directories in which a plan has leaves that consumers may call.
+pub(super) fn serving_directories(
+    desired: &Desired,
+    host_of: impl Fn(&ZnodePath) -> Option<Host>,
+) -> BTreeSet<ZnodePath> {
+    let draining: HashSet<_> = desired.draining.keys().map(|endpoint| &endpoint.host).collect();
+    let is_draining =
+        |path: &ZnodePath| !draining.is_empty() && host_of(path).is_some_and(|host| draining.contains(&host));
+    let mut serving = BTreeSet::<ZnodePath>::new();
+    for path in desired.leaves.keys().chain(&desired.withheld) {
+        let is_known = path.as_str().rsplit_once('/').is_some_and(|(parent, _)| serving.contains(parent));
+        if !is_known && !is_draining(path) {
+            serving.extend(path.parent());
+        }
+    }
+    serving
+}
+
+fn directories(desired: &Desired) -> impl Iterator<Item = &ZnodePath> {
+    desired.companions.iter().filter(|znode| znode.holds == Holds::Anything).map(|znode| &znode.path)
+}
+
+/// The endpoints of a Service, each with its slice and its pod.
+fn endpoints<'s, S: StoreView>(
+    store: &'s S,
+    key: &ServiceKey,
+) -> impl Iterator<Item = (&'s Slice, &'s SliceEndpoint, Option<PodId>)> + use<'s, S> {
+    store.slices_of(key).zip(store.pods_of(key)).flat_map(|((slice, _), pods)| {
+        slice.endpoints.iter().zip(pods).map(move |(endpoint, pod)| (slice, endpoint, *pod))
+    })
+}
+
+/// The pods that the node controller may have marked.
+fn unready_pods<'s, S: StoreView>(
+    store: &'s S,
+    key: &ServiceKey,
+) -> impl Iterator<Item = (PodId, &'s SliceEndpoint)> + use<'s, S> {
+    endpoints(store, key).filter_map(|(slice, endpoint, pod)| {
+        let conditions = endpoint.conditions;
+        let is_ready = conditions.ready && conditions.serving || conditions.awaits_bridge;
+        let is_on_a_node = slice.writer == Writer::Controller && endpoint.placement.node.is_some();
+        (is_on_a_node && !is_ready && !conditions.terminating).then_some((pod?, endpoint))
+    })
+}
+
+/// Copies of a Service's slices in which these pods are ready.
+fn with_ready(store: &impl StoreView, key: &ServiceKey, ready: &HashSet<PodId>) -> Vec<Slice> {
+    let copy = |((slice, _), pods): ((&Slice, _), &[Option<PodId>])| {
+        let mut slice = slice.clone();
+        for (endpoint, pod) in slice.endpoints.iter_mut().zip(pods) {
+            if pod.is_some_and(|pod| ready.contains(&pod)) && !endpoint.conditions.terminating {
+                endpoint.conditions.ready = true;
+                endpoint.conditions.serving = true;
+            }
+        }
+        slice
+    };
+    store.slices_of(key).zip(store.pods_of(key)).map(copy).collect()
+}
+
+/// The unready pods whose address is also that of another pod, in any Service.
+fn displaced_pods(store: &impl StoreView) -> HashSet<PodId> {
+    let mut unready = HashMap::<IpAddr, BTreeSet<PodId>>::new();
+    for (pod, endpoint) in store.services().flat_map(|service| unready_pods(store, &service.key)) {
+        unready.entry(endpoint.ip).or_default().insert(pod);
+    }
+    let mut displaced = HashSet::new();
+    for (_, endpoint, pod) in store.services().flat_map(|service| endpoints(store, &service.key)) {
+        if let Some(pod) = pod.filter(|_| !endpoint.conditions.terminating) {
+            displaced.extend(unready.get(&endpoint.ip).into_iter().flatten().filter(|other| **other != pod));
+        }
+    }
+    displaced
+}

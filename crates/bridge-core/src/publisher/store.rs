@@ -1,0 +1,48 @@
+//! What the planner reads of Kubernetes.
+
+use std::sync::Arc;
+
+use crate::exports::Annotations;
+use crate::model::{Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice};
+
+/// Read access to the current objects in Kubernetes.
+pub trait StoreView {
+    /// Whether all watches have completed a list. Before that, an object that is not in the store may still exist.
+    fn is_synced(&self) -> bool;
+
+    /// A Service and its slices; unknown until all watches have completed a list.
+    fn get(&self, key: &ServiceKey) -> Known<(Option<&Service>, Vec<&Slice>)>;
+
+    /// The Service, as far as the watches have reported it.
+    fn service(&self, key: &ServiceKey) -> Option<&Service>;
+
+    /// All Services, in no particular order.
+    fn services(&self) -> impl Iterator<Item = &Service>;
+
+    /// The key of every Service that exists or has slices.
+    fn keys(&self) -> impl Iterator<Item = ServiceKey>;
+
+    /// Whether only finalizers keep the Service from being deleted.
+    fn is_being_deleted(&self, key: &ServiceKey) -> bool;
+
+    /// The Service's slices with their versions, as far as the watches have reported them.
+    fn slices_of<'s>(
+        &'s self,
+        key: &ServiceKey,
+    ) -> impl Iterator<Item = (&'s Slice, &'s Origin)> + use<'s, Self>;
+
+    /// The pods of the endpoints of each slice, in the order of [`StoreView::slices_of`].
+    fn pods_of<'s>(&'s self, key: &ServiceKey) -> impl Iterator<Item = &'s [Option<PodId>]> + use<'s, Self>;
+
+    /// The annotations of a pod; `None` if it is not known.
+    fn pod_annotations(&self, pod: PodId) -> Option<Arc<Annotations>>;
+
+    /// All nodes; `None` if the bridge does not watch them, or before their list is complete.
+    fn nodes(&self) -> Option<&Nodes>;
+
+    /// The members that come from this source. Unknown before its list is complete.
+    fn members(&self, source: &MemberSource) -> Known<Members<'_>>;
+
+    /// The sources of members whose list is complete.
+    fn listed_sources(&self) -> impl Iterator<Item = MemberSource>;
+}
