@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde::de::Error;
-use zoobridge_core::publish::budget;
+use zoobridge_core::rules;
 use zoobridge_io::zookeeper::SESSION_CAPACITY;
 
 /// Limits for each tenant, so that none can exhaust the bridge's memory. They are reloaded with the rules. Raise the
@@ -30,16 +30,16 @@ const NAMESPACE_PERCENTAGE: u64 = 95;
 
 impl Default for Budgets {
     fn default() -> Self {
-        let budget::Budgets { service, namespace, bindings, .. } = budget::Budgets::default();
+        let rules::Budgets { service, namespace, bindings, .. } = rules::Budgets::default();
         Budgets { service, namespace, bindings }
     }
 }
 
 impl Budgets {
     /// The budgets of a bridge that may open this many sessions.
-    pub(super) fn with_sessions(&self, sessions: usize) -> budget::Budgets {
+    pub(super) fn with_sessions(&self, sessions: usize) -> rules::Budgets {
         let capacity = sessions.saturating_mul(SESSION_CAPACITY) as u64;
-        budget::Budgets {
+        rules::Budgets {
             service: self.service,
             namespace: self.namespace,
             bindings: self.bindings,

@@ -5,7 +5,8 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde::de::Error;
 use zoobridge_core::model::value::duration;
-use zoobridge_core::publish::{DEFAULT_WINDOW, MAX_WINDOW};
+use zoobridge_core::publish::MAX_WINDOW;
+use zoobridge_core::rules::DEFAULT_WINDOW;
 
 /// A duration, or 0.
 #[derive(Deserialize, schemars::JsonSchema)]

@@ -13,9 +13,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kube::Client;
-use zoobridge_core::exports::Source;
 use zoobridge_core::model::{EnsembleName, GatedPod, PodId};
-use zoobridge_core::publish::{LastGood, publications};
+use zoobridge_core::publish::{LastGood, Source, publications};
 use zoobridge_core::publisher::{Planner, Registration};
 use zoobridge_core::queue::{Backoff, Deadlines};
 use zoobridge_io::kubernetes::Store;

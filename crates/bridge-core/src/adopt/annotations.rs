@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use super::providers::Provider;
 use super::{Adopted, Grants};
-use crate::exports::{ADDRESS_ANNOTATION, ANNOTATION, Annotations, Source, behavior};
+use crate::exports::behavior;
 use crate::format::{Asking, Export, Format, ServiceExport, annotations_of, shortened};
 use crate::model::{Host, Service, ServiceKey, ViewName};
-use crate::publish::MAX_VIEWS;
+use crate::publish::source::{ADDRESS_ANNOTATION, ANNOTATION};
+use crate::publish::{Annotations, MAX_VIEWS, Source};
 
 /// An object can have 256 KiB of annotations, and `kubectl apply` stores them twice.
 const MAX_BYTES: usize = 120 << 10;

@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use self::providers::Provider;
-pub use self::rules::NamespaceRule;
-use crate::exports::{Annotations, Source};
 use crate::format::Format;
 use crate::model::{ServiceKey, ZnodePath};
-use crate::publish::Roots;
+use crate::publish::{Annotations, Roots, Source};
+
+pub use self::rules::NamespaceRule;
 
 /// Labels by name.
 pub type Labels = BTreeMap<String, String>;

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 
 use super::partition::members;
 use super::registrations::WhyUnusable;
-use super::{ExportProblem, Grants, PodSlice, Registration, RegistrationRoots, Registrations};
+use super::{Grants, PodSlice, Registration, RegistrationRoots, Registrations};
 use crate::format::{Export, Format, shortened};
 use crate::model::{Holds, PodId, ServiceKey, ZnodePath};
-use crate::publish::{Desired, Roots};
+use crate::publish::{Desired, ExportProblem, Roots};
 
 /// The Services whose endpoints register themselves, and those registrations.
 #[derive(Debug, Default)]

@@ -4,11 +4,11 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::overlay::{registered_as, requested};
-use super::{Overlay, registers_at_nodes};
 use crate::format::{Export, Format};
 use crate::model::{AddressKind, Nodes, Service, Texts};
-use crate::publish::{Asked, Refusal, read_one};
+use crate::publish::overlay::{registered_as, requested};
+use crate::publish::source::registers_at_nodes;
+use crate::publish::{Asked, Overlay, Refusal, read_one};
 use crate::rules::Rules;
 
 /// Whether each name is granted.

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::overlay::requested;
-use super::{Annotations, ExportProblem, Overlay, Source, Tracker};
+use super::Tracker;
 use crate::format::shortened;
 use crate::model::{ChosenPort, Nodes, PodId, Protocol, Service, Slice, SliceEndpoint};
-use crate::publish::Refusal;
+use crate::publish::overlay::requested;
+use crate::publish::{Annotations, ExportProblem, Overlay, Refusal, Source};
 use crate::rules::Rules;
 
 /// A slice, and the pod of each of its endpoints.

@@ -5,17 +5,17 @@ mod pods;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use super::overlay::registered_as;
 use super::partition::{Members, Partition, subset};
-use super::{ExportProblem, Overlay, Source};
 use crate::format::{BadValue, Registered};
 use crate::model::{AddressKind, Host, Service, Slice, ZnodePath, ready_hosts};
 use crate::publish::budget::{Measured, Share, measure};
+use crate::publish::overlay::registered_as;
 use crate::publish::{
-    Asked, Desired, Explained, FirstReady, KeepReason, KeptPublications, LastGood, PlanContext, Publication,
-    Refusal, Resolved, Resolver, Roots, WarmUp, desired_share, explain_for,
+    Asked, Desired, Explained, ExportProblem, FirstReady, KeepReason, KeptPublications, LastGood, Overlay,
+    PlanContext, Publication, Refusal, Resolved, Resolver, Roots, Source, WarmUp, desired_share, explain_for,
 };
 use crate::rules::PublicationKey;
+
 pub use pods::PodExports;
 
 /// The publications of all cohorts of a Service.

@@ -17,9 +17,12 @@ use super::tracker::SESSION_EXPIRY;
 use super::tracker::pod::SETTLE;
 use super::*;
 use crate::format::{Export, Format};
-use crate::model::{AddressKind, Holds, Nodes, PodId, Point, ServicePort, Slice};
+use crate::model::{AddressKind, Holds, Nodes, PodId, Point, Service, ServicePort, Slice};
 use crate::publish::tests::{roots, slice};
-use crate::publish::{Beside, Desired, Drains, PlanContext, Resolver, WarmUp};
+use crate::publish::{
+    Annotations, Beside, Desired, Drains, LastGood, Overlay, PlanContext, Resolver, Source, WarmUp,
+};
+use crate::rules::Rules;
 
 const RULES: &str = "[{formats: [curator, dubbo, dubbo3, spring, hostport], names: ['shop.*', orders], \
                      addresses: [pod, cluster-ip], parameters: [token, payload, zone]}]";

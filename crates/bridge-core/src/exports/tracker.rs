@@ -12,14 +12,16 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use zk_wire::ids::SessionId;
 
+use super::Grants;
 use super::partition::{MAX_PROBLEMS, Member, PodSlice, members};
 use super::registrations::Registrations;
-use super::{ExportProblem, Grants};
 use crate::format::Export;
 use crate::model::{PodId, ServiceKey};
-pub use attribution::IgnoredRegistration;
+use crate::publish::ExportProblem;
 use attribution::Sessions;
 use pod::Pod;
+
+pub use attribution::IgnoredRegistration;
 
 /// The exports of the pods of all Services that publish registrations.
 #[derive(Debug, Default)]

@@ -30,6 +30,7 @@ mod instance;
 mod member;
 mod name;
 mod nerve;
+mod option_name;
 mod registered;
 mod serverset;
 mod spring;
@@ -51,6 +52,7 @@ pub use instance::{Drain, Instance};
 pub use member::GroupFormat;
 pub use member::member_id;
 pub use name::MAX_NAME_BYTES;
+pub(crate) use option_name::OptionName;
 pub use registered::{MAX_RECORD_BYTES, Registered, Unreadable};
 
 use crate::model::Host;

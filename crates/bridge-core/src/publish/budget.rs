@@ -13,22 +13,10 @@ use super::desired::PlanContext;
 use super::publication::Publication;
 use crate::format::Instance;
 use crate::model::{Selection, Service, ServiceKey, Slice, ZnodePath};
+use crate::rules::Budgets;
 
 /// What each leaf counts in addition to its path and data.
 pub const LEAF_OVERHEAD: u64 = 512;
-
-/// The configured limits, in bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Budgets {
-    /// For the [`Size::bytes`] of a Service.
-    pub service: u64,
-    /// For the [`Size::bytes`] of all Services in a namespace.
-    pub namespace: u64,
-    /// For the [`Size::session_bytes`] of all Services in a namespace.
-    pub namespace_in_sessions: u64,
-    /// For the keys and values that the labelled ConfigMaps of a namespace write.
-    pub bindings: u64,
-}
 
 /// The size of some leaves.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -72,17 +60,6 @@ pub(crate) struct Measured {
     /// The part of `size` that is data.
     pub(crate) data: u64,
     pub(crate) directories: Vec<ZnodePath>,
-}
-
-impl Default for Budgets {
-    fn default() -> Self {
-        Budgets {
-            service: 128 << 20,
-            namespace: 384 << 20,
-            namespace_in_sessions: u64::MAX,
-            bindings: 128 << 20,
-        }
-    }
 }
 
 impl Size {

@@ -14,8 +14,6 @@ use crate::model::ZnodePath;
 use crate::owner::Owner;
 use crate::queue::Deadlines;
 
-/// The default of `coalesceFor`.
-pub const DEFAULT_WINDOW: Duration = Duration::from_secs(1);
 /// The longest window. It leaves half a second of the 2 s in which a dead endpoint must disappear.
 pub const MAX_WINDOW: Duration = Duration::from_millis(1_500);
 /// A list is large if its names have this many bytes, as those of about 60 Dubbo providers do.

@@ -14,15 +14,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::overlay::Overlay;
 use super::publication::{Asked, Publication, concerns, read, read_one};
 use super::replacement::Added;
+use super::source::{self, Annotations, Source};
 use super::{BadValue, KeepReason, Refusal};
-use crate::exports::{self, Annotations, Overlay, Source};
 use crate::format::DubboError;
 use crate::list::{Items, items};
 use crate::model::{ChosenPort, Nodes, PortChoice, Service, Slice, words};
-use crate::rules::PublicationKey;
-use crate::rules::Rules;
+use crate::rules::{PublicationKey, Rules};
 
 /// What a Service has published, for each annotation like `outside.curator`. The newest request comes first; older ones
 /// stay as long as something is published from them.
@@ -105,7 +105,7 @@ impl LastGood {
     /// The source of exports with which the Service was published.
     pub(crate) fn source(&self) -> Source {
         let mut recorded =
-            self.0.values().flatten().filter_map(|request| request.annotations.get(exports::ANNOTATION));
+            self.0.values().flatten().filter_map(|request| request.annotations.get(source::ANNOTATION));
         recorded.next().and_then(|value| Source::parse(value).ok()).unwrap_or(Source::Service)
     }
 
@@ -398,7 +398,7 @@ impl Resolver<'_> {
         let mut annotations: Annotations = self.service.annotations.iter().filter_map(concerning).collect();
         let source = self.overlay.source();
         if source != Source::Service {
-            annotations.insert(exports::ANNOTATION.to_owned(), source.name().to_owned());
+            annotations.insert(source::ANNOTATION.to_owned(), source.name().to_owned());
         }
         let pod = match self.overlay {
             Overlay::Pod(pod) => pod.iter().filter_map(concerning).collect(),

@@ -15,6 +15,7 @@ mod coalesce;
 mod desired;
 mod diff;
 mod explain;
+mod export_problem;
 mod grant;
 mod invalid_annotations;
 mod keep;
@@ -22,6 +23,7 @@ mod last_good;
 mod missing_slices;
 mod options;
 mod others;
+pub(crate) mod overlay;
 mod policy;
 mod publication;
 mod reason;
@@ -29,6 +31,7 @@ mod refused;
 mod replacement;
 mod revoked;
 mod silent_kubelets;
+pub mod source;
 #[cfg(test)]
 pub(crate) mod tests;
 #[cfg(test)]
@@ -37,25 +40,28 @@ mod warm_up;
 
 pub use batch::{Op, Step, Steps, steps};
 pub use cause::{Because, Cause, Evidence, causes};
-pub use coalesce::{Coalescer, DEFAULT_WINDOW, MAX_WINDOW};
+pub use coalesce::{Coalescer, MAX_WINDOW};
 pub use desired::desired_for;
 pub(crate) use desired::desired_share;
 pub use desired::{Desired, Drains, Kept, PlanContext, Roots, desired};
 pub use diff::{Changes, Held, diff};
 pub use explain::explain_for;
 pub use explain::{Explained, Fate, WhyNot, explain};
+pub use export_problem::ExportProblem;
 pub use invalid_annotations::InvalidRuleAnnotation;
 pub use keep::{KeepReason, KeptPublications, KeptStatus, KeptZnodes};
 pub use last_good::{LastGood, Resolved, Resolver};
 pub use missing_slices::{MissingSlices, awaits_slices};
 pub use options::{Draining, InvalidOption, PublishOptions};
 pub use others::{Beside, FilledAs, Others};
+pub use overlay::Overlay;
 pub(crate) use publication::read_one;
 pub use publication::{Asked, MAX_VIEWS, Publication, annotations, publications};
 pub use reason::Reason;
 pub use refused::Refused;
 pub use revoked::revoked_directories;
 pub use silent_kubelets::{Emptied, Outage, PodCheck, PodList, PodState, SilentKubelets};
+pub use source::{Annotations, Source};
 pub use warm_up::{FirstReady, WarmUp};
 
 use crate::format::{BadValue, Format, without_query};
@@ -257,7 +263,7 @@ pub enum Refusal {
     },
     /// The exports of the Service's pods are unknown or invalid.
     #[error("{0}")]
-    Exports(crate::exports::ExportProblem),
+    Exports(ExportProblem),
 }
 
 /// What follows from a parameter without a grant.

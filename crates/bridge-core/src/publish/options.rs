@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::format::{BadValue, Drain, Format};
+use crate::format::{BadValue, Drain, Format, OptionName};
 use crate::list::{Items, items};
 use crate::model::{
     AddressKind, FamilyPolicy, PortChoice, Readiness, Said, Selection, Service, Topology, ViewName,
@@ -42,18 +42,6 @@ pub struct Draining {
     pub grace: Duration,
 }
 
-/// One of the annotations, without the name of a format.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum OptionName {
-    Port,
-    Address,
-    Families,
-    Readiness,
-    Topology,
-    Drain,
-    DrainGrace,
-}
-
 /// An annotation as written on the Service.
 struct Annotation<'a> {
     annotation: String,
@@ -68,28 +56,6 @@ const GRACE: Duration = Duration::from_secs(30);
 const MAX_GRACE: Duration = Duration::from_secs(3600);
 
 impl OptionName {
-    const ALL: [OptionName; 7] = [
-        OptionName::Port,
-        OptionName::Address,
-        OptionName::Families,
-        OptionName::Readiness,
-        OptionName::Topology,
-        OptionName::Drain,
-        OptionName::DrainGrace,
-    ];
-
-    fn name(self) -> &'static str {
-        match self {
-            OptionName::Port => "port",
-            OptionName::Address => "address",
-            OptionName::Families => "families",
-            OptionName::Readiness => "readiness",
-            OptionName::Topology => "topology",
-            OptionName::Drain => "drain",
-            OptionName::DrainGrace => "drain-grace",
-        }
-    }
-
     fn written<'s>(self, service: &'s Service, viewed: &PublicationKey) -> Option<Annotation<'s>> {
         let own = self.of(viewed.format);
         let of_view = |view: &ViewName| {
@@ -99,11 +65,6 @@ impl OptionName {
             })
         };
         of_view(&viewed.view).or_else(|| of_view(&ViewName::UNNAMED))
-    }
-
-    /// The annotation's name for one format.
-    fn of(self, format: Format) -> String {
-        format!("{format}-{}", self.name())
     }
 }
 

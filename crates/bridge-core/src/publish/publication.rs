@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::grant::{GrantCheck, MAX_REFUSALS};
 use super::options::{InvalidOption, PublishOptions};
+use super::overlay::Overlay;
+use super::source::{self, Source};
 use super::{BadValue, Refusal};
-use crate::exports::{self, Overlay, Source};
 use crate::format::{Asking, BadAnnotation, Format, Target};
 use crate::model::{ANNOTATION_PREFIX, Service, ViewName, nearest};
-use crate::rules::PublicationKey;
-use crate::rules::{Completed, Grant, Rules};
+use crate::rules::{Completed, Grant, PublicationKey, Rules};
 
 /// The publication of a Service in one directory.
 #[derive(Debug)]
@@ -92,14 +92,13 @@ pub(super) fn read(
         unknown().filter(|name| reports_for_all || !own.contains_key(*name)).collect(),
         rules,
     );
-    if let Some(Err(reason)) = service.annotations.get(exports::ANNOTATION).map(|value| Source::parse(value))
-    {
-        general.refusals.push(Refusal::BadAnnotation { annotation: exports::ANNOTATION.to_owned(), reason });
+    if let Some(Err(reason)) = service.annotations.get(source::ANNOTATION).map(|value| Source::parse(value)) {
+        general.refusals.push(Refusal::BadAnnotation { annotation: source::ANNOTATION.to_owned(), reason });
     }
-    if let Err(reason) = exports::registers_at_nodes(&service.annotations) {
+    if let Err(reason) = source::registers_at_nodes(&service.annotations) {
         general
             .refusals
-            .push(Refusal::BadAnnotation { annotation: exports::ADDRESS_ANNOTATION.to_owned(), reason });
+            .push(Refusal::BadAnnotation { annotation: source::ADDRESS_ANNOTATION.to_owned(), reason });
     }
     let mut views = Vec::from_iter(views(service, rules));
     views.sort_by_key(|view| *view != ViewName::UNNAMED && !published.contains(view));
@@ -176,7 +175,7 @@ fn views(service: &Service, rules: &Rules) -> BTreeSet<ViewName> {
 
 /// Whether this annotation exists under `zoobridge.io/`.
 fn is_known(annotation: &str, rules: &Rules) -> bool {
-    if [exports::ANNOTATION, exports::ADDRESS_ANNOTATION].contains(&annotation) {
+    if [source::ANNOTATION, source::ADDRESS_ANNOTATION].contains(&annotation) {
         return true;
     }
     let Some((_, annotation)) = ViewName::of(annotation) else { return false };
@@ -201,7 +200,7 @@ fn annotations_under(rules: &Rules) -> Vec<&'static str> {
         .formats()
         .flat_map(of_format)
         .chain(PublishOptions::names())
-        .chain([exports::ANNOTATION, exports::ADDRESS_ANNOTATION])
+        .chain([source::ANNOTATION, source::ADDRESS_ANNOTATION])
         .collect()
 }
 
@@ -252,7 +251,7 @@ impl Asked {
             asked.report_options_without_format(service, rules, viewed);
             return asked;
         };
-        let source = service.annotations.get(exports::ANNOTATION).map(|value| Source::parse(value));
+        let source = service.annotations.get(source::ANNOTATION).map(|value| Source::parse(value));
         let registered = overlay.registered(format);
         if registered.is_empty()
             && value.is_empty()

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use super::event::RegistrationEvent;
 use super::store::StoreView;
 use crate::exports::{
-    Comparison, ExportProblem, ExportSources, Grants, IgnoredRegistration, Partition, PodSlice, RecordChange,
-    Source, Tracker,
+    Comparison, ExportSources, Grants, IgnoredRegistration, Partition, PodSlice, RecordChange, Tracker,
 };
 use crate::guard::fingerprint;
 use crate::model::{PodId, Service, ServiceKey, Slice};
+use crate::publish::{ExportProblem, Source};
 use crate::record::{RecordKey, Records};
 use crate::rules::Rules;
 

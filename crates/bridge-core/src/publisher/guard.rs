@@ -14,12 +14,12 @@ use bytes::Bytes;
 
 use super::exports::Exports;
 use super::store::StoreView;
-use crate::exports::{Overlay, Resolution, Source};
+use crate::exports::Resolution;
 use crate::guard::{
     ActiveHold, HeldEndpoints, Hold, HoldKind, NO_SLICES, NOT_READY, is_mass_deletion, ms_after, time_until,
 };
 use crate::model::{Service, ServiceKey, Slice};
-use crate::publish::{LastGood, MissingSlices, Resolver, Roots, SilentKubelets};
+use crate::publish::{LastGood, MissingSlices, Overlay, Resolver, Roots, SilentKubelets, Source};
 use crate::record::{RecordKey, Records};
 use crate::rules::Rules;
 use expiries::{Expiries, Expiry};

@@ -35,7 +35,7 @@ use super::outcome::{End, Outcome};
 use super::owned::{DirtyZnode, InheritedLeaves, LeafLists, ReadResult};
 use super::postponed::Postponed;
 use super::store::StoreView;
-use crate::exports::{Comparison, Grants, Resolution, Source};
+use crate::exports::{Comparison, Grants, Resolution};
 use crate::groups::Groups;
 use crate::guard::{Hold, NO_SLICES, RELIST_TIMEOUT};
 use crate::model::{Known, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
@@ -43,12 +43,13 @@ use crate::owner::Owner;
 use crate::publish::budget::{Size, Usage};
 use crate::publish::{
     Beside, Desired, Drains, Explained, FirstReady, KeepReason, KeptStatus, KeptZnodes, PlanContext, Refusal,
-    Roots, WarmUp, awaits_slices, revoked_directories,
+    Roots, Source, WarmUp, awaits_slices, revoked_directories,
 };
 use crate::queue::Deadlines;
 use crate::rules::{Policy, Rules};
-pub use pods::{Registration, ServicePods};
 use unready::serving_directories;
+
+pub use pods::{Registration, ServicePods};
 
 /// The bridge's view of Kubernetes and ZooKeeper, and its pending work.
 #[derive(Debug)]

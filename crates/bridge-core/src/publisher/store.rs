@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::exports::Annotations;
 use crate::model::{Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice};
+use crate::publish::Annotations;
 
 /// Read access to the current objects in Kubernetes.
 pub trait StoreView {

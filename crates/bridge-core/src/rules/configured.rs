@@ -1,4 +1,6 @@
 //! The bindings of the configuration file. They travel with the rules, so a reload replaces both at once.
+//!
+//! This is the only file in which `rules` depends on `bindings`. The exported methods below require it.
 
 use std::sync::Arc;
 

@@ -2,6 +2,7 @@
 
 mod bindings;
 mod configured;
+mod limits;
 mod pattern;
 mod policy;
 mod publication_key;
@@ -10,6 +11,7 @@ mod rule;
 mod template;
 
 pub use bindings::{BindingGrant, Direction};
+pub use limits::{Budgets, DEFAULT_WINDOW};
 pub(crate) use pattern::anything;
 pub(crate) use pattern::grants_parameter;
 pub use pattern::matches;

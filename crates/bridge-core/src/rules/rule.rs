@@ -12,13 +12,13 @@ use serde::{Deserialize, Serialize};
 
 use super::bindings::BindingGrant;
 use super::configured::Configured;
+use super::limits::{Budgets, DEFAULT_WINDOW};
 use super::pattern::{NamePattern, Pattern, anything, grants_parameter, matches};
 use super::publication_key::PublicationKey;
 use super::template::Template;
 use crate::format::{Claim, Format};
 use crate::guard::DEFAULT_HOLD;
 use crate::model::{AddressKind, EnsembleName, Service, ServiceKey, Texts, trimmed, words};
-use crate::publish::budget::Budgets;
 
 /// All rules, from the point of view of one ensemble: only the rules for this ensemble grant anything. Anything that no
 /// rule grants is not published.
@@ -147,7 +147,7 @@ impl From<Vec<Rule>> for Rules {
             list,
             ensemble: EnsembleName::default(),
             hold_for: DEFAULT_HOLD,
-            coalesce_for: crate::publish::DEFAULT_WINDOW,
+            coalesce_for: DEFAULT_WINDOW,
             budgets: Budgets::default(),
             pod_annotations: false,
             custom: Vec::new(),

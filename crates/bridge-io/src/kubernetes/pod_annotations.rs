@@ -10,8 +10,9 @@ use kube::Resource;
 use kube::core::NamespaceResourceScope;
 use kube::runtime::watcher::Event;
 use serde::Deserialize;
-use zoobridge_core::exports::{Annotations, Interner};
+use zoobridge_core::exports::Interner;
 use zoobridge_core::model::{ANNOTATION_PREFIX, PodId};
+use zoobridge_core::publish::Annotations;
 
 use super::objects::{Metadata, PodObject, part_of};
 use super::pods::id;

@@ -12,11 +12,12 @@ use std::sync::Arc;
 
 use kube::runtime::watcher;
 use litemap::LiteMap;
-use zoobridge_core::exports::{Annotations, ExportSources};
+use zoobridge_core::exports::ExportSources;
 use zoobridge_core::model::{
     GatedPod, Kind, Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice,
 };
 use zoobridge_core::owner::Owner;
+use zoobridge_core::publish::Annotations;
 
 use super::decode::{self, Malformed};
 use super::leases::LeaseStore;

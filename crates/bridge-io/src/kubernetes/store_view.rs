@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use zoobridge_core::exports::Annotations;
 use zoobridge_core::model::{Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice};
+use zoobridge_core::publish::Annotations;
 use zoobridge_core::publisher::StoreView;
 
 use super::store::Store;

@@ -12,9 +12,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use zk_wire::ids::SessionId;
 use zoobridge_core::adopt::{Adopted, Adoption, Live, NamespaceRule, adopt};
-use zoobridge_core::exports::Source;
 use zoobridge_core::format::{Format, printable};
 use zoobridge_core::model::{ANNOTATION_PREFIX, ServiceKey};
+use zoobridge_core::publish::Source;
 
 use self::cluster::Cluster;
 use self::patch::{Patch, Target};

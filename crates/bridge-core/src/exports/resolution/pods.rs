@@ -5,10 +5,9 @@ use std::net::IpAddr;
 
 use super::{Cohort, Resolution};
 use crate::exports::partition::Members;
-use crate::exports::{ExportProblem, Overlay, Source};
 use crate::format::{BadValue, DubboError, Format, Target};
 use crate::model::{AddressKind, PodId};
-use crate::publish::{Desired, Publication, Refusal, Roots};
+use crate::publish::{Desired, ExportProblem, Overlay, Publication, Refusal, Roots, Source};
 
 /// The exports of a pod that is ready, or waits only for its gate.
 #[derive(Debug, Default)]

@@ -14,11 +14,11 @@ use zk_wire::ids::SessionId;
 
 use super::{Ownership, Pod, SESSION_EXPIRY, Tracked, Tracker};
 use crate::exports::Grants;
-use crate::exports::overlay::requested;
 use crate::exports::partition::{Member, PodSlice, members};
 use crate::exports::registrations::Stored;
 use crate::format::{Export, Format, shortened};
 use crate::model::PodId;
+use crate::publish::overlay::requested;
 
 /// An address at which a pod may have registered.
 pub(super) struct Address<'a> {

@@ -10,9 +10,8 @@ use super::layout::{Layout, Reader};
 use super::publication::{Writer, Znode};
 use super::template::{Part, Template, Variable};
 use super::{Custom, intern};
-use crate::format::{Format, shortened};
+use crate::format::{Format, OptionName, shortened};
 use crate::model::{Host, ZnodePath, is_qualified_name, trimmed};
-use crate::publish::PublishOptions;
 
 /// A custom format. Templates may contain `{host}`, `{port}`, `{name}` (the published name), `{namespace}`, `{service}`,
 /// `{created}` (the Service's creation time in milliseconds), `{label:KEY}` and `{parameter:KEY}`.
@@ -194,8 +193,11 @@ impl CustomFormat {
         let is_valid = name.len() <= Custom::MAX_NAME_BYTES
             && name.starts_with(|c: char| c.is_ascii_lowercase())
             && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
-        let mut reserved =
-            Format::ALL.map(Format::name).into_iter().chain(PublishOptions::names()).chain(RESERVED);
+        let mut reserved = Format::ALL
+            .map(Format::name)
+            .into_iter()
+            .chain(OptionName::ALL.map(OptionName::name))
+            .chain(RESERVED);
         if reserved.any(|reserved| reserved == name) {
             Err(invalid("name", name, "is reserved for the bridge; choose another name"))
         } else if !is_valid {

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Planner;
-use crate::exports::{Grants, IgnoredRegistration, PodExports, Source};
+use crate::exports::{Grants, IgnoredRegistration, PodExports};
 use crate::model::{Host, PodId, Service, Slice, ZnodePath};
 use crate::owner::Owner;
-use crate::publish::{Desired, Refusal};
+use crate::publish::{Desired, Refusal, Source};
 use crate::publisher::store::StoreView;
 
 /// The registration state of a pod for one or several Services. Of several, the maximum applies.

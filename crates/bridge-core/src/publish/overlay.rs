@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::{ANNOTATION, Annotations, Source};
+use super::source::{ANNOTATION, Annotations, Source};
 use crate::format::{Export, Format, ServiceExport, annotations_of};
 use crate::model::{Service, Texts, ViewName};
 use crate::rules::{PublicationKey, Rules};
@@ -23,7 +23,7 @@ pub enum Overlay {
 }
 
 /// The format of the registrations that can be published in this format.
-pub(super) fn registered_as(format: Format) -> Option<Format> {
+pub(crate) fn registered_as(format: Format) -> Option<Format> {
     match format {
         Format::Dubbo | Format::Dubbo3 => Some(Format::Dubbo),
         Format::Curator | Format::Spring => Some(format),
@@ -33,7 +33,7 @@ pub(super) fn registered_as(format: Format) -> Option<Format> {
 
 /// The formats and views in which a Service with these annotations publishes registrations of this format. If the
 /// unnamed view requests none that a registration can fill, each registration is published there in its own format.
-pub(super) fn requested(annotations: &Texts, format: Format) -> Vec<PublicationKey> {
+pub(crate) fn requested(annotations: &Texts, format: Format) -> Vec<PublicationKey> {
     // No registration can fill a custom format, so the rules do not matter.
     let all = annotations.keys().filter_map(|name| PublicationKey::parse(name, &Rules::default()));
     let mut all: Vec<_> = all.filter(|key| registered_as(key.format).is_some()).collect();
@@ -47,7 +47,7 @@ pub(super) fn requested(annotations: &Texts, format: Format) -> Vec<PublicationK
 impl Overlay {
     /// One overlay for all Dubbo interfaces of a pod, and one for each other export. `service_port` maps a pod's port to
     /// the Service's. Exports that are disabled, or have a port without such a mapping, are left out.
-    pub(super) fn of_exports(
+    pub(crate) fn of_exports(
         exports: &[&Arc<Export>],
         service_port: impl Fn(u16) -> Option<u16>,
     ) -> Vec<Overlay> {

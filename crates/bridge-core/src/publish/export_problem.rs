@@ -1,0 +1,106 @@
+//! The refusals that concern the exports of pods.
+
+use super::{Reason, Refusal};
+use crate::format::Format;
+use crate::model::ZnodePath;
+use crate::rules::PublicationKey;
+
+/// A problem with the exports of a Service's pods.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+#[non_exhaustive]
+pub enum ExportProblem {
+    /// The configuration does not enable the source.
+    #[error(
+        "zoobridge.io/exports: {source_name} requires {key} in zoobridge.yaml; until then existing znodes stay, and no \
+         new pod is published"
+    )]
+    Disabled {
+        /// The annotation's value.
+        source_name: &'static str,
+        /// The missing configuration key.
+        key: &'static str,
+    },
+    /// Endpoints refer to pods that the bridge has not seen.
+    #[error("the pods of the endpoints {0} are unknown, so they get no new znodes; check their targetRef")]
+    UnknownPods(String),
+    /// Ready pods have not registered.
+    #[error(
+        "the ready pods at {addresses} have no usable registration, so they get no new znodes; it must be an ephemeral \
+         znode below {staging}/dubbo or {staging}/services, with the pod's IP address (not a host name) and a targetPort \
+         of the Service, under a granted name and in a requested format; for a host port, set \
+         zoobridge.io/registered-address: node and grant addresses: [pod, node]"
+    )]
+    Unregistered {
+        /// Some of their addresses.
+        addresses: String,
+        /// The staging root.
+        staging: ZnodePath,
+    },
+    /// Ready pods have registered only where consumers read.
+    #[error(
+        "the ready pods at {0} still register themselves where consumers read, and not below the staging root, so they do \
+         not follow readiness; `zoobridge adopt` prints the setting that moves them"
+    )]
+    SelfRegistered(String),
+    /// A registration at a pod's address has a name without a grant.
+    #[error(
+        "the {format} registration {name:?} at a pod's address is ignored, since no rule grants this name to the Service; \
+         only if it is the pod's own, add it to the rule's names in zoobridge.yaml"
+    )]
+    NotGranted {
+        /// The format of the registration.
+        format: Format,
+        /// The service or interface.
+        name: String,
+    },
+    /// Pods have registered a port that the Service does not have.
+    #[error(
+        "a pod has registered {name:?} at port {port}, which is not published; add a port with this targetPort"
+    )]
+    Port {
+        /// One service at this port.
+        name: String,
+        /// The pod's port.
+        port: u16,
+    },
+    /// Pods behind one address expect different tokens.
+    #[error(
+        "{0}: pods behind the same address have different tokens, so calls fail at all but one; use a fixed token"
+    )]
+    Tokens(PublicationKey),
+    /// Pods register themselves, and the bridge would publish something else for them.
+    #[error(
+        "pods register themselves, and consumers will see a difference when they stop: {0}; `zoobridge adopt \
+         --annotations` prints matching annotations"
+    )]
+    Differs(String),
+    /// A refusal that is caused by pods, and not by the Service.
+    #[error("in {place}: {refusal}")]
+    OfPod {
+        /// Where the refused value is.
+        place: &'static str,
+        /// The refusal.
+        refusal: Box<Refusal>,
+    },
+}
+
+impl ExportProblem {
+    /// See [`Refusal::is_warning`].
+    pub(crate) fn is_warning(&self) -> bool {
+        matches!(self, ExportProblem::SelfRegistered(_) | ExportProblem::NotGranted { .. })
+    }
+
+    pub(crate) fn reason(&self) -> Reason {
+        match self {
+            ExportProblem::Disabled { .. }
+            | ExportProblem::UnknownPods(_)
+            | ExportProblem::SelfRegistered(_)
+            | ExportProblem::Unregistered { .. } => Reason::ExportsUnknown,
+            ExportProblem::NotGranted { .. } => Reason::NotGranted,
+            ExportProblem::Port { .. } => Reason::PortNotFound,
+            ExportProblem::Tokens(_) => Reason::Conflict,
+            ExportProblem::Differs(_) => Reason::RegistrationDiffers,
+            ExportProblem::OfPod { refusal, .. } => refusal.reason(),
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The annotations that say where the exports of a Service's endpoints come from.
+
+use std::collections::BTreeMap;
+
+use super::last_good::LastGood;
+use crate::format::{BadValue, shortened};
+use crate::model::{Service, Texts, nearest};
+use crate::rules::Rules;
+
+/// The annotation that selects the source.
+pub const ANNOTATION: &str = "exports";
+
+/// The annotation that lets pods register the address of their node.
+pub const ADDRESS_ANNOTATION: &str = "registered-address";
+
+/// Annotations by name, without their prefix.
+pub type Annotations = BTreeMap<String, String>;
+
+/// Where the exports of a Service's endpoints come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Source {
+    /// The Service's annotations.
+    Service,
+    /// Each pod's annotations, which override the Service's.
+    Pod,
+    /// Each pod's registration below the staging root.
+    Registration,
+}
+
+/// Reads [`ADDRESS_ANNOTATION`].
+pub(crate) fn registers_at_nodes(annotations: &Texts) -> Result<bool, BadValue> {
+    match annotations.get(ADDRESS_ANNOTATION).map(String::as_str) {
+        None | Some("pod") => Ok(false),
+        Some("node") => Ok(true),
+        Some(other) => Err(BadValue::NoneOf { value: shortened(other), allowed: "pod, node".to_owned() }),
+    }
+}
+
+impl Source {
+    const ALL: [Source; 3] = [Source::Service, Source::Pod, Source::Registration];
+
+    /// The annotation's value.
+    pub fn name(self) -> &'static str {
+        match self {
+            Source::Service => "service",
+            Source::Pod => "pod",
+            Source::Registration => "registration",
+        }
+    }
+
+    pub(crate) fn parse(value: &str) -> Result<Source, BadValue> {
+        Source::ALL.into_iter().find(|source| source.name() == value).ok_or_else(|| BadValue::NoneOf {
+            value: shortened(value),
+            allowed: Source::ALL.map(Source::name).join(", "),
+        })
+    }
+
+    /// The source that a Service selects. After a typo in the annotation, it is the last known good one.
+    pub fn of(service: &Service, rules: &Rules, last_good: &LastGood) -> Source {
+        let is_misspelled = || service.annotations.keys().any(|name| nearest(name, [ANNOTATION]).is_some());
+        let recorded = last_good.source();
+        let source = match rules.complete(service).annotations.get(ANNOTATION) {
+            Some(value) => Source::parse(value).unwrap_or(recorded),
+            None if recorded != Source::Service && is_misspelled() => recorded,
+            None => return Source::Service,
+        };
+        if rules.are_about(service) && !service.is_imported { source } else { Source::Service }
+    }
+}
