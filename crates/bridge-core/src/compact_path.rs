@@ -249,7 +249,10 @@ fn compare<'p>(mut left: Pieces<'p>, mut right: Pieces<'p>) -> Ordering {
             return one.len().cmp(&other.len());
         }
         match one[..common].cmp(&other[..common]) {
-            Ordering::Equal => (one, other) = (&one[common..], &other[common..]),
+            Ordering::Equal => {
+                one = &one[common..];
+                other = &other[common..];
+            }
             unequal => return unequal,
         }
     }

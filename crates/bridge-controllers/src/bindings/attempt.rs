@@ -434,7 +434,10 @@ impl BindingState {
                     .metrics
                     .bindings
                     .wrote(Wrote::Kubernetes, write.set.len() + write.remove.len()),
-                Err(KubernetesError::Changed) => (written, next) = (Written::No, changed()),
+                Err(KubernetesError::Changed) => {
+                    written = Written::No;
+                    next = changed();
+                }
                 Err(KubernetesError::Refused(answer)) => {
                     written = Written::No;
                     next = self.object_refused(answer, only_removes);

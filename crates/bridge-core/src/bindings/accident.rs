@@ -78,11 +78,13 @@ pub(super) fn of_object(terms: &Terms, last: Option<Last<'_>>, object: Option<&O
     if object.resource_version.parse().is_ok_and(|version: u64| Some(version) < recorded) {
         return Some(Accident::ObjectRestored);
     }
-    let expected = match written == Written::Yes && revision.writes_kubernetes() {
-        true => Some(revision.new_mark(name, number)),
+    let expected = if written == Written::Yes && revision.writes_kubernetes() {
+        Some(revision.new_mark(name, number))
+    } else if revision.resource_version.is_none() {
         // The bridge was about to create the object, and another writer did.
-        false if revision.resource_version.is_none() => return Some(Accident::ObjectRecreated),
-        false => revision.mark.clone(),
+        return Some(Accident::ObjectRecreated);
+    } else {
+        revision.mark.clone()
     };
     if !is_marked || mark == expected.as_deref() {
         return None;

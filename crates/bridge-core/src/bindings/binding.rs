@@ -128,13 +128,8 @@ impl Binding {
     /// The patterns of the granted keys, or `None` for all. The error names the rule that is missing.
     pub(super) fn grant(&self, rules: &Rules) -> Result<Option<Vec<Pattern>>, String> {
         let Binding { ensemble, namespace, secret, path, direction, .. } = self;
-        match rules.granted_keys(
-            ensemble,
-            [namespace, self.stable_name()],
-            secret.as_deref(),
-            path,
-            *direction,
-        ) {
+        match rules.granted_keys(ensemble, namespace, self.stable_name(), secret.as_deref(), path, *direction)
+        {
             Some(keys) if keys.is_empty() => {
                 let secrets = secret.as_ref().map(|name| format!(", secrets: [{name}]")).unwrap_or_default();
                 Err(format!("a rule for namespace {namespace} needs bindings: {{paths: [{path}]{secrets}}}"))

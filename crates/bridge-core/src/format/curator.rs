@@ -57,7 +57,9 @@ pub(super) struct Optional<'a> {
 
 const ANNOTATION: &str = "curator";
 const PAYLOAD: &str = "curator-payload";
-const OPTIONS: [&str; 3] = ["curator-ssl-port", "curator-uri-spec", PAYLOAD];
+const SSL_PORT: &str = "curator-ssl-port";
+const URI_SPEC: &str = "curator-uri-spec";
+const OPTIONS: [&str; 3] = [SSL_PORT, URI_SPEC, PAYLOAD];
 
 impl Definition for Format {
     fn root(&self) -> &'static str {
@@ -82,8 +84,10 @@ impl Definition for Format {
         registered: &[ServiceExport],
     ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
         let payload = json_option::<Option<Box<RawValue>>>(asked, PAYLOAD, "JSON", registered);
-        match (payload.map(|payload| payload.as_deref().map(normalized)), InstanceOptions::of(asked, OPTIONS))
-        {
+        match (
+            payload.map(|payload| payload.as_deref().map(normalized)),
+            InstanceOptions::of(asked, SSL_PORT, URI_SPEC),
+        ) {
             (Ok(payload), Ok(options)) => {
                 asked.single_with(ANNOTATION, registered, |name| Curator { name, payload, options })
             }

@@ -42,7 +42,8 @@ impl InstanceOptions {
     /// Reads the annotations with these names.
     pub(super) fn of(
         asked: &Asking<'_>,
-        [ssl_port, uri_spec, _]: [&'static str; 3],
+        ssl_port: &'static str,
+        uri_spec: &'static str,
     ) -> Result<Self, BadAnnotation> {
         let mut options = InstanceOptions::default();
         match asked.option(ssl_port) {

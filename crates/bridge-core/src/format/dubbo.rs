@@ -308,7 +308,7 @@ impl Definition for Format {
         targets.extend(providers.take(MAX_KEYS).map(|provided| match provided {
             Ok((_, provider)) => Ok(Box::new(Dubbo { provider, ipv6 }) as Box<dyn Target>),
             Err(reason) => Err(BadAnnotation {
-                annotation: Part::with(&reason).of([ANNOTATION, APPLICATION, PARAMETERS]),
+                annotation: Part::with(&reason).of(ANNOTATION, APPLICATION, PARAMETERS),
                 reason,
             }),
         }));
@@ -380,8 +380,13 @@ impl Part {
         }
     }
 
-    /// The annotation for this part, from a list in the order of the enum.
-    pub(super) fn of(self, [key, application, parameters]: [&'static str; 3]) -> &'static str {
+    /// Which of these annotations has this part.
+    pub(super) fn of(
+        self,
+        key: &'static str,
+        application: &'static str,
+        parameters: &'static str,
+    ) -> &'static str {
         match self {
             Part::Key => key,
             Part::Application => application,

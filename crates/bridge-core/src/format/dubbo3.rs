@@ -168,7 +168,7 @@ impl Definition for Format {
                     let part = Part::with(&reason);
                     let list = if part == Part::Key { &mut bad_keys } else { &mut bad };
                     list.push(BadAnnotation {
-                        annotation: part.of([ANNOTATION, APPLICATION, PARAMETERS]),
+                        annotation: part.of(ANNOTATION, APPLICATION, PARAMETERS),
                         reason,
                     });
                 }

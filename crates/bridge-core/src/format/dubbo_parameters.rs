@@ -59,8 +59,8 @@ impl Parameters {
             .map_err(|reason| DubboError::Key { part: KeyPart::Application, reason })?;
         let mut new = Parameters::default();
         new.values.insert("application".to_owned(), application.to_owned());
-        (new.to_be_granted, new.left_out) = new.insert(&list::parameters(parameters))?;
-        Ok(new)
+        let (to_be_granted, left_out) = new.insert(&list::parameters(parameters))?;
+        Ok(Parameters { to_be_granted, left_out, ..new })
     }
 
     /// The parameters of an interface that has these of its own. They take precedence.
@@ -69,8 +69,8 @@ impl Parameters {
     /// See [`DubboError`].
     pub(super) fn with_own(&self, own: &[(&str, Option<&str>)]) -> Result<Self, DubboError> {
         let mut new = self.clone();
-        (new.own_to_be_granted, new.own_left_out) = new.insert(own)?;
-        Ok(new)
+        let (own_to_be_granted, own_left_out) = new.insert(own)?;
+        Ok(Parameters { own_to_be_granted, own_left_out, ..new })
     }
 
     /// Adds the parameters of a registration. They take precedence.

@@ -40,7 +40,9 @@ struct Payload<'a> {
 
 const ANNOTATION: &str = "spring";
 const METADATA: &str = "spring-metadata";
-const OPTIONS: [&str; 3] = ["spring-ssl-port", "spring-uri-spec", METADATA];
+const SSL_PORT: &str = "spring-ssl-port";
+const URI_SPEC: &str = "spring-uri-spec";
+const OPTIONS: [&str; 3] = [SSL_PORT, URI_SPEC, METADATA];
 pub(super) const STATUS: &str = "instance_status";
 pub(super) const CLASS: &str = "org.springframework.cloud.zookeeper.discovery.ZookeeperInstance";
 
@@ -76,7 +78,7 @@ impl Definition for Format {
     ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
         let metadata =
             json_option(asked, METADATA, r#"a JSON object of strings, like {"version": "2"}"#, registered);
-        match (metadata, InstanceOptions::of(asked, OPTIONS)) {
+        match (metadata, InstanceOptions::of(asked, SSL_PORT, URI_SPEC)) {
             (Ok(metadata), Ok(options)) => {
                 asked.single_with(ANNOTATION, registered, |name| Spring { name, metadata, options })
             }

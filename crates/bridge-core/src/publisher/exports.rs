@@ -102,7 +102,7 @@ impl Exports {
         };
         self.record(key, changes);
         let before = self.unknown.remove(key).unwrap_or_default();
-        let unknown = self.partition(store, (service, slices), (rules, source), now).unknown(slices);
+        let unknown = self.partition(store, service, slices, rules, source, now).unknown(slices);
         let since: BTreeMap<_, _> =
             unknown.into_iter().map(|ip| (ip, *before.get(&ip).unwrap_or(&now))).collect();
         let search_after = SEARCH_AFTER.min(self.report_after);
@@ -148,8 +148,10 @@ impl Exports {
     pub(super) fn partition(
         &self,
         store: &impl StoreView,
-        (service, slices): (&Service, &[&Slice]),
-        (rules, source): (&Rules, Source),
+        service: &Service,
+        slices: &[&Slice],
+        rules: &Rules,
+        source: Source,
         now: Duration,
     ) -> Partition {
         let key = &service.key;

@@ -12,14 +12,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::exports::Exports;
-use super::store::StoreView;
 use crate::exports::Resolution;
 use crate::guard::{
     ActiveHold, HeldEndpoints, Hold, HoldKind, NO_SLICES, NOT_READY, is_mass_deletion, ms_after, time_until,
 };
-use crate::model::{Service, ServiceKey, Slice};
-use crate::publish::{LastGood, MissingSlices, Overlay, Resolver, Roots, SilentKubelets, Source};
+use crate::model::{Service, ServiceKey};
+use crate::publish::{LastGood, MissingSlices, Roots, SilentKubelets, Source};
 use crate::record::{RecordKey, Records};
 use crate::rules::Rules;
 use expiries::{Expiries, Expiry};
@@ -266,43 +264,13 @@ impl Guard {
     }
 
     /// The record of a Service. One that cannot be read counts as empty.
-    fn last_good(&self, key: &ServiceKey) -> LastGood {
+    pub(super) fn last_good(&self, key: &ServiceKey) -> LastGood {
         self.last_good.get(key).and_then(|data| serde_json::from_slice(data).ok()).unwrap_or_default()
-    }
-
-    /// The publications of a Service, with those that it keeps.
-    pub(super) fn resolve(
-        &self,
-        observed: (&impl StoreView, &Exports),
-        service: &Service,
-        slices: &[&Slice],
-        rules: &Rules,
-        now: Duration,
-    ) -> Resolution {
-        self.resolve_under(observed, service, slices, (rules, self.held_rules()), now)
     }
 
     /// The rules from before a change that is held.
     pub(super) fn held_rules(&self) -> Option<&Rules> {
         self.rule_hold.as_ref().map(|held| &held.previous)
-    }
-
-    /// Like [`Guard::resolve`], as if a change from `previous` were held.
-    pub(super) fn resolve_under(
-        &self,
-        (store, exports): (&impl StoreView, &Exports),
-        service: &Service,
-        slices: &[&Slice],
-        (rules, previous): (&Rules, Option<&Rules>),
-        now: Duration,
-    ) -> Resolution {
-        let overlay = &Overlay::None;
-        let last_good = &self.last_good(&service.key);
-        let partition =
-            exports.partition(store, (service, slices), (rules, Source::of(service, rules, last_good)), now);
-        let resolver =
-            Resolver { service, overlay, slices, nodes: store.nodes(), rules, previous, last_good };
-        Resolution::new(resolver, partition)
     }
 
     /// Records what a plan publishes for a Service, which may no longer exist. Returns whether its request is new.

@@ -7,7 +7,7 @@
 //!   time ──run_due────┘   Directories ─────┴── deadline
 //! ```
 //!
-//! A plan has five steps: *resolve* the publications (`guard.rs`), compute the *desired* znodes, *diff* them with the
+//! A plan has five steps: *resolve* the publications, compute the *desired* znodes, *diff* them with the
 //! ledger, *limit* the changes (`limit.rs`), and *record* them in the ledger. Each step that keeps a znode gives it a
 //! [`KeepReason`].
 //!
@@ -42,8 +42,8 @@ use crate::model::{Known, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
 use crate::owner::Owner;
 use crate::publish::budget::{Size, Usage};
 use crate::publish::{
-    Beside, Desired, Drains, Explained, FirstReady, KeepReason, KeptStatus, KeptZnodes, PlanContext, Refusal,
-    Roots, Source, WarmUp, awaits_slices, revoked_directories,
+    Beside, Desired, Drains, Explained, FirstReady, KeepReason, KeptStatus, KeptZnodes, Overlay, PlanContext,
+    Refusal, Resolver, Roots, Source, WarmUp, awaits_slices, revoked_directories,
 };
 use crate::queue::Deadlines;
 use crate::rules::{Policy, Rules};
@@ -297,8 +297,7 @@ impl Planner {
             let Known::Known((Some(service), slices)) = store.get(key) else { continue };
             let with_kept = self.slices_with_kept(store, key, now);
             let slices = with_kept.as_ref().map_or(slices, |slices| slices.iter().collect());
-            let rules = (&self.rules, Some(previous));
-            let resolution = self.guard.resolve_under((store, &self.exports), service, &slices, rules, now);
+            let resolution = self.resolve_under(store, service, &slices, Some(previous), now);
             withdrawal.published += resolution.published;
             withdrawal.withdrawn += resolution.withdrawn;
             withdrawal.services.extend((resolution.withdrawn > 0).then(|| key.clone()));
@@ -582,6 +581,7 @@ impl Planner {
         desired
     }
 
+    /// The publications of a Service, with those that it keeps.
     fn resolve(
         &self,
         store: &impl StoreView,
@@ -589,7 +589,26 @@ impl Planner {
         slices: &[&Slice],
         now: Duration,
     ) -> Resolution {
-        self.guard.resolve((store, &self.exports), service, slices, &self.rules, now)
+        self.resolve_under(store, service, slices, self.guard.held_rules(), now)
+    }
+
+    /// Like [`Planner::resolve`], as if a change from the `previous` rules were held.
+    fn resolve_under(
+        &self,
+        store: &impl StoreView,
+        service: &Service,
+        slices: &[&Slice],
+        previous: Option<&Rules>,
+        now: Duration,
+    ) -> Resolution {
+        let rules = &self.rules;
+        let overlay = &Overlay::None;
+        let last_good = &self.guard.last_good(&service.key);
+        let source = Source::of(service, rules, last_good);
+        let partition = self.exports.partition(store, service, slices, rules, source, now);
+        let resolver =
+            Resolver { service, overlay, slices, nodes: store.nodes(), rules, previous, last_good };
+        Resolution::new(resolver, partition)
     }
 
     /// The znodes of these publications, and their size.

@@ -109,14 +109,15 @@ impl Rules {
         path: &ZnodePath,
         direction: Direction,
     ) -> bool {
-        self.granted_keys(self.ensemble(), [namespace, "{name}"], secret, path, direction).is_none()
+        self.granted_keys(self.ensemble(), namespace, "{name}", secret, path, direction).is_none()
     }
 
     /// The patterns of the keys that an object may bind in this path; `None` if it may bind all.
     pub(crate) fn granted_keys(
         &self,
         ensemble: &EnsembleName,
-        [namespace, name]: [&str; 2],
+        namespace: &str,
+        name: &str,
         secret: Option<&str>,
         path: &ZnodePath,
         direction: Direction,

@@ -229,13 +229,10 @@ impl CredentialStore {
 fn remains(secret: &Secret) -> Option<String> {
     let ObjectMeta { namespace, name, .. } = &secret.metadata;
     let [namespace, name] = [namespace, name].map(|part| part.as_deref().unwrap_or_default());
-    match is_ours(secret) {
-        true => Some(format!("Secret {namespace}/{name}")),
-        false if secret.data.as_ref()?.contains_key(KEY) => {
-            Some(format!("{KEY} of Secret {namespace}/{name}"))
-        }
-        false => None,
+    if is_ours(secret) {
+        return Some(format!("Secret {namespace}/{name}"));
     }
+    secret.data.as_ref()?.contains_key(KEY).then(|| format!("{KEY} of Secret {namespace}/{name}"))
 }
 
 /// Whether the Secret holds only what the bridge writes.
