@@ -8,8 +8,8 @@ use tokio::sync::watch;
 use tracing::Span;
 use zk_client::Session;
 use zoobridge_core::bindings::{
-    Admission, Cause, Checkpoint, Decision, Digest, Fate, Memory, Object, Observed, Plan, Reason, Revision,
-    Side, Spec, Subject, Verdict, Wins, Written, reconcile,
+    Admission, Cause, Checkpoint, Decision, Digest, Fate, Memory, Metadata, Object, ObjectWrite, Observed,
+    Plan, Reason, Revision, Side, Spec, Subject, Verdict, Wins, Written, reconcile,
 };
 use zoobridge_core::rules;
 use zoobridge_io::clock::now_ms;
@@ -344,20 +344,8 @@ impl BindingState {
             ))
         };
         if let Some(write) = &object {
-            // The fence does not protect Kubernetes, so first make sure that we lead.
-            self.shared.pool.leads().await;
             // Dry run: a write that Kubernetes would reject must not be recorded as agreed.
-            match kubernetes::write(
-                &self.shared.binder.client,
-                &self.spec.binding,
-                there,
-                write,
-                metadata.as_ref(),
-                None,
-                true,
-            )
-            .await
-            {
+            match self.write_object(there, write, metadata.as_ref(), None).await {
                 Ok(()) => {}
                 Err(KubernetesError::Changed) => return Ok(changed()),
                 Err(error @ KubernetesError::Throttled(_)) => return Err(error.into()),
@@ -415,19 +403,8 @@ impl BindingState {
         let mut next = RoundOutcome::Again;
         let mut written = Written::Yes;
         if let Some(write) = &object {
-            self.shared.pool.leads().await;
             let mark = recorded.revision.new_mark(&self.spec.binding.name, number);
-            match kubernetes::write(
-                &self.shared.binder.client,
-                &self.spec.binding,
-                there,
-                write,
-                metadata.as_ref(),
-                Some(&mark),
-                false,
-            )
-            .await
-            {
+            match self.write_object(there, write, metadata.as_ref(), Some(&mark)).await {
                 Ok(()) => self
                     .shared
                     .binder
@@ -459,6 +436,21 @@ impl BindingState {
         self.prune_if_due(history, session).await;
         // The next round confirms that both sides are equal, or writes the rest.
         Ok(next)
+    }
+
+    /// Writes the object with the `mark` of a revision. Without one, the API server only validates the write.
+    async fn write_object(
+        &self,
+        current: Option<&Object>,
+        write: &ObjectWrite,
+        metadata: Option<&Metadata>,
+        mark: Option<&str>,
+    ) -> Result<(), KubernetesError> {
+        // The fence does not protect Kubernetes, so first make sure that we lead.
+        self.shared.pool.leads().await;
+        let client = &self.shared.binder.client;
+        let is_dry_run = mark.is_none();
+        kubernetes::write(client, &self.spec.binding, current, write, metadata, mark, is_dry_run).await
     }
 
     /// Leaves values out of the next write of the object, and removals too if they were refused alone.
