@@ -13,6 +13,7 @@ use zoobridge_core::model::EnsembleName;
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::kubernetes::connection::Connection;
 use zoobridge_io::kubernetes::lease::{Election, Elector, Leadership, Timing};
+use zoobridge_io::replica::pod_name;
 
 use super::ConfigFile;
 use crate::config::{Config, Reload, ReloadMetrics};
@@ -86,7 +87,7 @@ async fn status_page(address: Option<SocketAddr>, overview: Overview) -> Option<
 /// Creates a candidate for the Lease, with a unique identity. Without leader election, this process is the only
 /// replica.
 fn elector(config: &Config, connection: &Connection, namespace: &str) -> (Elector, Leadership) {
-    let pod = std::env::var("POD_NAME").unwrap_or_else(|_| "zoobridge".to_owned());
+    let pod = pod_name();
     let me = format!("{pod}_{}", Uuid::new_v4());
     if !config.leader_election.enabled {
         return connection.sole_replica(&me);

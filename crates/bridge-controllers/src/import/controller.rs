@@ -15,6 +15,7 @@ use zoobridge_core::import::{Import, ImportPlanner, RegistryEvent};
 use zoobridge_core::model::ServiceKey;
 use zoobridge_core::queue::Deadlines;
 use zoobridge_core::rules::Rules;
+use zoobridge_io::replica::process_name;
 use zoobridge_io::zookeeper::{Ensemble, Pool};
 
 use super::history::note;
@@ -259,7 +260,6 @@ impl Reconciler<'_> for Controller {
 impl Controller {
     fn new(importer: Importer) -> Self {
         let Importing { imports, owner, .. } = &importer.importing;
-        let by = std::env::var("POD_NAME");
         Controller {
             problems: Problems::new(&importer.events),
             planner: ImportPlanner::new(imports.clone(), Arc::clone(&owner.elsewhere)),
@@ -268,7 +268,7 @@ impl Controller {
             leader: None,
             is_active: !imports.is_empty(),
             relisted: Duration::ZERO,
-            by: by.unwrap_or_else(|_| format!("zoobridge (process {})", std::process::id())),
+            by: process_name(),
             importer,
         }
     }

@@ -20,11 +20,12 @@ use zoobridge_core::rules::Rules;
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::kubernetes::lease::Leadership;
 use zoobridge_io::kubernetes::{Observation, Relisting, Store};
+use zoobridge_io::replica::process_name;
 use zoobridge_io::zookeeper::{Ensemble, Pool, ReadResult};
 
 use super::bridge::BridgeError;
 use super::gates::Gates;
-use super::history::{Notes, process_name};
+use super::history::Notes;
 use super::metrics::Instruments;
 use super::pods::list_pods;
 use super::queries::LeaderView;
@@ -187,7 +188,7 @@ impl<O> Leader<O> {
             reporter,
             instruments,
             stop,
-            name: process_name(),
+            name: process_name().into(),
             received: HashMap::new(),
             origins: HashMap::new(),
             writes: HashMap::new(),

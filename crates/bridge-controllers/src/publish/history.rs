@@ -86,11 +86,6 @@ impl Notes {
     }
 }
 
-/// The name of this process in the records.
-pub(super) fn process_name() -> Arc<str> {
-    std::env::var("POD_NAME").unwrap_or_else(|_| format!("zoobridge (process {})", std::process::id())).into()
-}
-
 /// The writes that an op consists of.
 fn written(op: &Op) -> impl Iterator<Item = (Verb, &ZnodePath)> {
     let [first, second] = match op {

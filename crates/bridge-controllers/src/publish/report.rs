@@ -10,6 +10,7 @@ use zoobridge_core::problem::{ObjectReference, Problem, reference};
 use zoobridge_core::publish::Refusal;
 use zoobridge_core::publisher::Planner;
 use zoobridge_io::kubernetes::Store;
+use zoobridge_io::replica::pod_name;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
 use super::groups;
@@ -32,7 +33,7 @@ pub(super) struct Reporter {
 impl Reporter {
     /// `namespace` is that of this process.
     pub(super) fn new(events: Events, pool: Pool, namespace: &str) -> Self {
-        let name = std::env::var("POD_NAME").unwrap_or_else(|_| "zoobridge".to_owned());
+        let name = pod_name();
         let holds = [HoldKind::Rules, HoldKind::Endpoints].map(|kind| Holds::new(kind, &pool, &events));
         let refused = Problems::new(&events);
         let failing = Problems::new(&events);

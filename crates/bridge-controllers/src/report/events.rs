@@ -18,6 +18,7 @@ use zoobridge_core::model::EnsembleName;
 use zoobridge_core::problem::{ObjectReference, Problem};
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::kubernetes::api_error::said;
+use zoobridge_io::replica::pod_name;
 
 use super::metrics::{EventOutcome, ReportMetrics};
 
@@ -64,7 +65,7 @@ impl Events {
     /// Events for the first ensemble do not mention its name.
     pub fn new(client: Client, ensemble: &EnsembleName, metrics: ReportMetrics) -> Self {
         let ensemble = if ensemble.is_default() { String::new() } else { format!("ensemble {ensemble}: ") };
-        let instance = std::env::var("POD_NAME").unwrap_or_else(|_| CONTROLLER.to_owned());
+        let instance = pod_name();
         Events(Arc::new(Shared {
             client,
             instance,
