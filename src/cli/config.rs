@@ -1,5 +1,5 @@
 //! `zoobridge config`: checks a configuration without a cluster or ZooKeeper. The commands for binding revisions are in
-//! `operator/agreed.rs`.
+//! `tools/agreed.rs`.
 
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};

@@ -11,7 +11,6 @@ use zk_client::Session;
 use zoobridge_controllers::bindings::{History, Requests, Sides, add_candidates, inherit, stored_refusals};
 use zoobridge_core::bindings::{Binding, Cause, Fate, Resolver, Side, Spec, Succession};
 use zoobridge_core::format::printable;
-use zoobridge_core::model::ServiceKey;
 use zoobridge_core::publish::Refused;
 use zoobridge_core::rules::Rules;
 use zoobridge_io::kubernetes::api_error::with_causes;
@@ -19,6 +18,7 @@ use zoobridge_io::zookeeper::{Answers, FailedWrite, read_failures};
 
 use super::ToolResult;
 use super::observed::session;
+use super::selection::BoundObject;
 use super::table::table;
 use crate::config::Config;
 
@@ -53,18 +53,6 @@ pub(super) struct Write {
     side: Side,
     /// The znode, or `data[KEY]` of the object.
     pub(super) path: String,
-}
-
-/// Whether a name on the command line is that of a bound object.
-pub(super) fn is_object(key: &ServiceKey) -> bool {
-    let parts: Vec<_> = key.name.split('/').collect();
-    matches!(parts[..], ["configmap" | "secret", _, _])
-}
-
-/// The name of a binding's object on the command line.
-pub(super) fn key_of(binding: &Binding) -> ServiceKey {
-    let name = format!("{}/{}/{}", binding.kind().to_lowercase(), binding.namespace, binding.object_name());
-    ServiceKey::new("", &name)
 }
 
 /// The bindings of an ensemble under these rules: those of the file, and those that ConfigMaps ask for now.
@@ -102,14 +90,14 @@ pub(super) fn is_superseded(spec: &Spec) -> bool {
 pub(super) async fn read(
     config: &Config,
     client: &Client,
-    is_about: impl Fn(&ServiceKey) -> bool,
+    is_about: impl Fn(&BoundObject) -> bool,
 ) -> ToolResult<Vec<Bound>> {
     let mut result = ToolResult::from(Vec::new());
     let mut selected = specs(config, &config.rules, client).await.unwrap_or_else(|error| {
         result.problems.push(with_causes(error.as_ref()));
         Vec::new()
     });
-    selected.retain(|spec| is_about(&key_of(&spec.binding)));
+    selected.retain(|spec| is_about(&BoundObject::of(&spec.binding)));
     if selected.len() > 1 {
         selected.retain(|spec| !is_superseded(spec));
     }
@@ -177,7 +165,7 @@ impl Bound {
     fn empty(binding: &Binding, history: &History) -> Bound {
         Bound {
             name: binding.name.clone(),
-            object: key_of(binding).name.to_string(),
+            object: BoundObject::of(binding).to_string(),
             path: binding.path.to_string(),
             revision: history.last.as_ref().map(|last| last.number),
             keys: Vec::new(),

@@ -69,7 +69,7 @@ pub(in crate::cli) async fn run(args: SomeArgs) -> anyhow::Result<ExitCode> {
     let of = async |config: &Config| {
         let observed = ObservedState::read(config, &client, &namespace).await?;
         let ToolResult { what: bound, problems, .. } =
-            bindings::read(config, &client, |key| args.is_about(key)).await;
+            bindings::read(config, &client, |object| args.is_about_object(object)).await;
         Ok(ToolResult { problems, ..diff(&args, &observed, bound) })
     };
     args.common.each(&meant, of, human).await

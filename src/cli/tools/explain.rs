@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use jiff::Timestamp;
+use kube::Client;
 use serde::Serialize;
 use zoobridge_controllers::publish::{StoredRefusal, Summary};
 use zoobridge_core::format::printable;
@@ -19,9 +20,9 @@ use super::imports::Imported;
 use super::kept::KeptZnode;
 use super::members::explain_members;
 use super::observed::ObservedState;
+use super::selection::{BoundObject, Selected};
 use super::table::table;
-use super::terminal;
-use super::{OneArgs, ToolResult};
+use super::{Common, OneArgs, ToolResult, terminal};
 use crate::cli::kubernetes;
 use crate::config::Config;
 
@@ -77,37 +78,44 @@ pub(super) struct Endpoint {
 pub(in crate::cli) async fn run(Args { of: args, full }: Args) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
     let (client, namespace) = kubernetes().await?;
-    if bindings::is_object(&args.service) {
-        let mut is_bound = false;
-        for config in &meant {
-            let specs = bindings::specs(config, &config.rules, &client).await?;
-            is_bound |= specs.iter().any(|spec| bindings::key_of(&spec.binding) == args.service);
-        }
-        if !is_bound {
-            bail!(
-                "no binding has {}; {}",
-                args.service.name,
-                if meant.iter().any(|config| config.rules.binds_by_label()) {
-                    "check that it exists and has the label (not the annotation) zoobridge.io/bind=true"
-                } else {
-                    "add it to `bindings` in the configuration, or set `bindByLabel` and label it"
-                }
-            );
-        }
-        let of =
-            async |config: &Config| Ok(bindings::read(config, &client, |key| *key == args.service).await);
-        return args.common.each(&meant, of, |bound| bound.iter().try_for_each(Bound::explain)).await;
-    }
+    let key = match &args.service {
+        Selected::Key(key) => key,
+        Selected::Object(object) => return explain_bindings(object, &args.common, &meant, &client).await,
+    };
     let of = async |config: &Config| {
-        let (observed, why) =
-            ObservedState::read_about(config, &client, &namespace, &args.service, full).await?;
-        let result = match MemberSource::of(&args.service) {
+        let (observed, why) = ObservedState::read_about(config, &client, &namespace, key, full).await?;
+        let result = match MemberSource::of(key) {
             Some(source) => explain_members(&source, config, &observed),
-            None => explain(&args.service, &config.roots()?, &observed),
+            None => explain(key, &config.roots()?, &observed),
         };
         Ok(ToolResult { problems: why.iter().map(|why| with_causes(why.as_ref())).collect(), ..result? })
     };
     args.common.each(&meant, of, human).await
+}
+
+async fn explain_bindings(
+    object: &BoundObject,
+    common: &Common,
+    meant: &[Config],
+    client: &Client,
+) -> anyhow::Result<ExitCode> {
+    let mut is_bound = false;
+    for config in meant {
+        let specs = bindings::specs(config, &config.rules, client).await?;
+        is_bound |= specs.iter().any(|spec| BoundObject::of(&spec.binding) == *object);
+    }
+    if !is_bound {
+        bail!(
+            "no binding has {object}; {}",
+            if meant.iter().any(|config| config.rules.binds_by_label()) {
+                "check that it exists and has the label (not the annotation) zoobridge.io/bind=true"
+            } else {
+                "add it to `bindings` in the configuration, or set `bindByLabel` and label it"
+            }
+        );
+    }
+    let of = async |config: &Config| Ok(bindings::read(config, client, |other| other == object).await);
+    common.each(meant, of, |bound| bound.iter().try_for_each(Bound::explain)).await
 }
 
 fn explain(

@@ -17,6 +17,7 @@ use zoobridge_io::zookeeper::ServiceHash;
 
 use super::OneArgs;
 use super::observed::session;
+use super::selection::Selected;
 use super::table::table;
 use crate::config::Config;
 
@@ -50,9 +51,9 @@ struct Entry {
 /// Reads only ZooKeeper, since the Service may no longer exist.
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let Args { of: OneArgs { common, service }, since, last } = args;
-    if super::bindings::is_object(&service) {
+    let Selected::Key(service) = service else {
         anyhow::bail!("bindings have a separate history; run `zoobridge config log BINDING`");
-    }
+    };
     let service = service.to_string();
     let since = match since {
         Some(since) => Timestamp::now().checked_sub(since)?,

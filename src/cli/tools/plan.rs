@@ -64,7 +64,7 @@ async fn plan(
     let mut keys: Vec<_> = store.keys().chain(store.sources()).filter(|key| args.is_about(key)).collect();
     keys.sort();
     let ToolResult { what: bindings, mut problems, .. } =
-        bindings::read(config, client, |key| args.is_about(key)).await;
+        bindings::read(config, client, |object| args.is_about_object(object)).await;
     let mut plan = Plan { services: Vec::new(), imports: Vec::new(), bindings };
     for key in keys {
         let Known::Known((service, slices)) = store.get(&key) else { continue };

@@ -1,11 +1,14 @@
 //! The Services that a command line names, also in kubectl's forms.
 
+use std::fmt;
+
 use k8s_openapi::api::core::v1::Service;
 use kube::Api;
 use kube::api::ListParams;
+use zoobridge_core::bindings::Binding;
 use zoobridge_core::model::{MemberSource, ServiceKey};
 
-use super::{Common, bindings};
+use super::Common;
 use crate::cli::kubernetes::{current_namespace, kubernetes};
 
 // The command line of tools for some Services, or for all.
@@ -16,7 +19,7 @@ pub(in crate::cli) struct SomeArgs {
     /// Only these Services. `nodes` and `lease/NAMESPACE/NAME` stand for the members of groups,
     /// `configmap/NAMESPACE/NAME` and `secret/NAMESPACE/NAME` for bindings. With -n, leave out the namespace.
     #[arg(value_name = "[NAMESPACE/]SERVICE", value_parser = service)]
-    pub(super) services: Vec<ServiceKey>,
+    pub(super) services: Vec<Selected>,
     /// Without `services`, all in this namespace.
     #[arg(skip)]
     pub(super) within_namespace: Option<String>,
@@ -30,14 +33,47 @@ pub(in crate::cli) struct OneArgs {
     /// The Service. `nodes` and `lease/NAMESPACE/NAME` stand for the members of groups,
     /// `configmap/NAMESPACE/NAME` and `secret/NAMESPACE/NAME` for bindings. With -n, leave out the namespace.
     #[arg(value_name = "[NAMESPACE/]SERVICE", value_parser = service)]
-    pub(super) service: ServiceKey,
+    pub(super) service: Selected,
+}
+
+/// What a name on the command line stands for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Selected {
+    /// A Service, or the key of a [`MemberSource`].
+    Key(ServiceKey),
+    /// The object of a binding.
+    Object(BoundObject),
+}
+
+/// A ConfigMap or a Secret. It is displayed as on the command line: `configmap/shop/orders`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct BoundObject {
+    kind: String,
+    namespace: String,
+    name: String,
+}
+
+impl BoundObject {
+    fn new(kind: &str, namespace: &str, name: &str) -> Self {
+        BoundObject { kind: kind.to_lowercase(), namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+
+    pub(super) fn of(binding: &Binding) -> Self {
+        BoundObject::new(binding.kind(), &binding.namespace, binding.object_name())
+    }
+}
+
+impl fmt::Display for BoundObject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}/{}", self.kind, self.namespace, self.name)
+    }
 }
 
 impl SomeArgs {
     /// Applies `-n`.
     pub(in crate::cli) async fn qualify(&mut self, namespace: Option<String>) -> anyhow::Result<()> {
-        for key in &mut self.services {
-            *key = resolved(key, namespace.as_deref()).await?;
+        for selected in &mut self.services {
+            *selected = resolved(selected, namespace.as_deref()).await?;
         }
         self.within_namespace = namespace;
         Ok(())
@@ -46,11 +82,27 @@ impl SomeArgs {
     /// Whether the command line selects this Service.
     pub(super) fn is_about(&self, key: &ServiceKey) -> bool {
         if !self.services.is_empty() {
-            return self.services.contains(key);
+            return self.named_keys().any(|named| named == key);
         }
-        // Leases and bound objects have their namespace in their name.
+        // Leases have their namespace in their name.
         let namespace = key.name.split('/').nth(1).unwrap_or(&key.namespace);
         self.within_namespace.as_deref().is_none_or(|selected| selected == namespace)
+    }
+
+    /// Whether the command line selects this ConfigMap or Secret.
+    pub(super) fn is_about_object(&self, object: &BoundObject) -> bool {
+        if !self.services.is_empty() {
+            return self.services.contains(&Selected::Object(object.clone()));
+        }
+        self.within_namespace.as_ref().is_none_or(|selected| *selected == object.namespace)
+    }
+
+    /// The Services and sources of members that the command line names.
+    pub(super) fn named_keys(&self) -> impl Iterator<Item = &ServiceKey> {
+        self.services.iter().filter_map(|selected| match selected {
+            Selected::Key(key) => Some(key),
+            Selected::Object(_) => None,
+        })
     }
 
     /// Whether the command line also selects what belongs to no Service.
@@ -68,29 +120,29 @@ impl OneArgs {
 }
 
 /// Parses a name. Without a namespace it must still be [`qualified`].
-fn service(text: &str) -> Result<ServiceKey, String> {
+fn service(text: &str) -> Result<Selected, String> {
     let whole = ServiceKey::new("", text);
     match text.split('/').collect::<Vec<_>>()[..] {
-        _ if !is_service(&whole) => Ok(whole),
-        [name] if !name.is_empty() => Ok(whole),
+        [kind @ ("configmap" | "secret"), namespace, name] => {
+            Ok(Selected::Object(BoundObject::new(kind, namespace, name)))
+        }
+        _ if MemberSource::of(&whole).is_some() => Ok(Selected::Key(whole)),
+        [name] if !name.is_empty() => Ok(Selected::Key(whole)),
         [namespace, name] if !namespace.is_empty() && !name.is_empty() => {
-            Ok(ServiceKey::new(namespace, name))
+            Ok(Selected::Key(ServiceKey::new(namespace, name)))
         }
         _ => Err("expected NAME or NAMESPACE/NAME".to_owned()),
     }
 }
 
-fn is_service(key: &ServiceKey) -> bool {
-    MemberSource::of(key).is_none() && !bindings::is_object(key)
-}
-
 /// Without `-n`, `svc/NAME` is in the current namespace as in kubectl, unless a namespace `svc` has Services.
-async fn resolved(key: &ServiceKey, namespace: Option<&str>) -> anyhow::Result<ServiceKey> {
+async fn resolved(selected: &Selected, namespace: Option<&str>) -> anyhow::Result<Selected> {
+    let Selected::Key(key) = selected else { return Ok(selected.clone()) };
     let is_kind = matches!(&*key.namespace, "service" | "svc" | "configmap" | "secret" | "lease");
     if namespace.is_none() && is_kind && lacks_services(&key.namespace).await {
-        return qualified(key, Some(&current_namespace()?));
+        return qualified(selected, Some(&current_namespace()?));
     }
-    qualified(key, namespace)
+    qualified(selected, namespace)
 }
 
 async fn lacks_services(namespace: &str) -> bool {
@@ -101,16 +153,20 @@ async fn lacks_services(namespace: &str) -> bool {
 }
 
 /// With `-n`, `A/B` is KIND/NAME as in kubectl, if A is a kind. Otherwise A is the namespace.
-fn qualified(key: &ServiceKey, namespace: Option<&str>) -> anyhow::Result<ServiceKey> {
+fn qualified(selected: &Selected, namespace: Option<&str>) -> anyhow::Result<Selected> {
+    let Selected::Key(key) = selected else { return Ok(selected.clone()) };
     let name = &*key.name;
     Ok(match (&*key.namespace, namespace) {
-        _ if !is_service(key) => key.clone(),
-        ("", None) => ServiceKey::new(&current_namespace()?, name),
-        ("" | "service" | "svc", Some(namespace)) => ServiceKey::new(namespace, name),
-        (kind @ ("configmap" | "secret" | "lease"), Some(namespace)) => {
-            ServiceKey::new("", &format!("{kind}/{namespace}/{name}"))
+        _ if MemberSource::of(key).is_some() => selected.clone(),
+        ("", None) => Selected::Key(ServiceKey::new(&current_namespace()?, name)),
+        ("" | "service" | "svc", Some(namespace)) => Selected::Key(ServiceKey::new(namespace, name)),
+        ("lease", Some(namespace)) => {
+            Selected::Key(MemberSource::Lease(ServiceKey::new(namespace, name)).key())
         }
-        _ => key.clone(),
+        (kind @ ("configmap" | "secret"), Some(namespace)) => {
+            Selected::Object(BoundObject::new(kind, namespace, name))
+        }
+        _ => selected.clone(),
     })
 }
 

@@ -22,6 +22,7 @@ use zoobridge_core::publish::{Reason, Roots};
 use super::observed::ObservedState;
 use super::output::count;
 use super::relay::Relay;
+use super::selection::Selected;
 use super::table::table;
 use super::{SomeArgs, ToolResult};
 use crate::cli::kubernetes;
@@ -106,7 +107,7 @@ impl Verified {
 
 /// Exit code 3 if consumers see other endpoints than the ready ones.
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
-    if args.some.services.iter().any(super::bindings::is_object) {
+    if args.some.services.iter().any(|selected| matches!(selected, Selected::Object(_))) {
         anyhow::bail!("verify does not support bindings; run `zoobridge config diff BINDING`");
     }
     let meant = args.some.common.load()?;

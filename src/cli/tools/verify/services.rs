@@ -27,7 +27,7 @@ pub(super) fn problems(args: &SomeArgs, observed: &ObservedState) -> Problems {
         // A difference is reported at its directory.
         let mut refusals = refusals
             .filter(|refusal| !refusal.is_warning() && refusal.reason() != Reason::RegistrationDiffers);
-        if args.services.contains(key) {
+        if args.named_keys().any(|named| named == key) {
             reasons.extend(refusals.map(ToString::to_string));
         } else if reasons.is_empty() && refusals.next().is_some() {
             problems.refused += 1;
@@ -37,7 +37,7 @@ pub(super) fn problems(args: &SomeArgs, observed: &ObservedState) -> Problems {
         }
     }
     // The members of groups have no namespace.
-    for key in args.services.iter().filter(|key| !key.namespace.is_empty() && !existing.contains(key)) {
+    for key in args.named_keys().filter(|key| !key.namespace.is_empty() && !existing.contains(key)) {
         problems.failed.insert(key.clone(), ["there is no such Service".to_owned()].into());
     }
     if let Some(namespace) =
