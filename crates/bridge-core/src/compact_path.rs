@@ -330,5 +330,4 @@ pub fn stored_bytes<'p>(paths: impl IntoIterator<Item = &'p CompactPath>) -> usi
 }
 
 #[cfg(test)]
-#[path = "compact_path_test.rs"]
 mod tests;

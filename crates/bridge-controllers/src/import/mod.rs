@@ -14,8 +14,6 @@
 //!   session that the pool ever had is ours. Imports start after the pool.
 //! - There is no loop, because the slices of imports are never published.
 
-#[cfg(test)]
-mod accidents_test;
 mod controller;
 mod dry_run;
 mod history;
@@ -23,12 +21,12 @@ mod imported;
 mod metrics;
 mod objects;
 mod observe;
-#[cfg(test)]
-mod planner_test;
 mod read;
 mod read_rules;
 mod report;
 mod resolver;
+#[cfg(test)]
+mod tests;
 mod watch;
 mod write;
 

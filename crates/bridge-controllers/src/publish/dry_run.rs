@@ -199,5 +199,4 @@ impl DryRun {
 }
 
 #[cfg(test)]
-#[path = "dry_run_test.rs"]
 mod tests;

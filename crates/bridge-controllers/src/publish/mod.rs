@@ -12,8 +12,6 @@
 //! nothing is written.
 
 mod bridge;
-#[cfg(test)]
-mod coalesce_test;
 mod controller;
 mod dry_run;
 mod gates;
@@ -29,6 +27,8 @@ mod report;
 mod standby;
 mod status;
 mod summary;
+#[cfg(test)]
+mod tests;
 mod warnings;
 mod watch;
 mod write;

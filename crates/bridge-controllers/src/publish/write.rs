@@ -424,5 +424,4 @@ fn batches(ops: Vec<Placed>) -> Vec<Vec<Placed>> {
 }
 
 #[cfg(test)]
-#[path = "write_test.rs"]
 mod tests;

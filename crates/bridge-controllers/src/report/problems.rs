@@ -111,5 +111,4 @@ async fn keep_alive(events: Events, all: watch::Receiver<Vec<Problem>>, failed: 
 }
 
 #[cfg(test)]
-#[path = "problems_test.rs"]
 mod tests;

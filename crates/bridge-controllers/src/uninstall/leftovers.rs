@@ -267,5 +267,4 @@ impl TreeAfterClose<'_> {
 }
 
 #[cfg(test)]
-#[path = "leftovers_test.rs"]
 mod tests;

@@ -10,8 +10,6 @@
 //! applies the deletion guard before `planner.rs` plans.
 
 mod accident;
-#[cfg(test)]
-mod accident_test;
 mod annotations;
 mod binding;
 mod budget;
@@ -25,8 +23,6 @@ mod inheritance;
 mod key;
 mod key_index;
 mod key_set;
-#[cfg(test)]
-mod limits_test;
 mod merge;
 mod planner;
 mod problem;
@@ -34,8 +30,6 @@ mod readers;
 mod reconcile;
 mod request;
 mod resolve;
-#[cfg(test)]
-mod resolve_test;
 mod retention;
 mod revision;
 mod spec;

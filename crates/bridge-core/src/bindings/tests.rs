@@ -1,5 +1,9 @@
 //! Two users edit both sides while a bridge plans, writes and is killed between any two of its steps.
 
+mod accident;
+mod limits;
+mod resolve;
+
 use proptest::prelude::*;
 
 use super::*;

@@ -749,9 +749,4 @@ fn host(name: &str) -> Option<Host> {
 }
 
 #[cfg(test)]
-#[path = "dubbo_readers_test.rs"]
-mod readers;
-
-#[cfg(test)]
-#[path = "dubbo_test.rs"]
 mod tests;

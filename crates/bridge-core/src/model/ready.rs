@@ -345,5 +345,4 @@ pub fn ready_hosts<'a>(
 }
 
 #[cfg(test)]
-#[path = "ready_test.rs"]
 mod tests;

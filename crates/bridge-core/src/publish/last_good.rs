@@ -459,5 +459,4 @@ fn added<'a>(asked: &'a Asked, old: &ByService, old_refusals: &[Refusal], is_mis
 }
 
 #[cfg(test)]
-#[path = "last_good_test.rs"]
 mod tests;

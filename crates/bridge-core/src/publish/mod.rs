@@ -34,8 +34,6 @@ mod silent_kubelets;
 pub mod source;
 #[cfg(test)]
 pub(crate) mod tests;
-#[cfg(test)]
-mod views_test;
 mod warm_up;
 
 pub use batch::{Op, Step, Steps, steps};

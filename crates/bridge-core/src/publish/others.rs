@@ -104,5 +104,4 @@ impl Beside<'_> {
 }
 
 #[cfg(test)]
-#[path = "others_test.rs"]
 mod tests;

@@ -1,5 +1,7 @@
 //! Properties of every plan, for arbitrary Services, slices and histories.
 
+mod views;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

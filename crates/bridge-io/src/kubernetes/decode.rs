@@ -475,5 +475,4 @@ fn number_of_port(number: i32) -> Option<u16> {
 }
 
 #[cfg(test)]
-#[path = "decode_test.rs"]
 mod tests;

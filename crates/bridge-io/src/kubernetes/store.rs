@@ -637,5 +637,4 @@ impl<T> Listing<T> {
 }
 
 #[cfg(test)]
-#[path = "store_test.rs"]
 mod tests;

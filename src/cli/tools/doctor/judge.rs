@@ -570,5 +570,4 @@ fn examples(named: Vec<String>, all: usize) -> String {
 }
 
 #[cfg(test)]
-#[path = "judge_test.rs"]
 mod tests;

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 
-use super::tests::{Leaves, carry_out, roots, slice};
-use super::*;
+use super::{Leaves, carry_out, roots, slice};
 use crate::format::Format;
 use crate::model::{
     Fingerprint, Host, HostName, Known, Point, Service, ServicePort, ServiceType, Slice, Texts, ViewName,
 };
+use crate::publish::*;
 use crate::rules::Rules;
 
 fn rules() -> Rules {
@@ -20,7 +20,7 @@ fn rules() -> Rules {
 }
 
 fn desire(service: &Service, slices: &[Slice], rules: &Rules) -> Desired {
-    super::tests::desire(Some(service), slices, rules)
+    super::desire(Some(service), slices, rules)
 }
 
 fn changes(desired: &Desired, held: &Leaves) -> Changes {

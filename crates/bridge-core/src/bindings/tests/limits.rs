@@ -1,9 +1,9 @@
 //! The planner at the stated limits of a binding, and with the largest objects that Kubernetes accepts.
 
-use super::accident_test::World;
-use super::planner::{Limits, plan_within};
-use super::tests::terms;
-use super::*;
+use super::accident::World;
+use super::terms;
+use crate::bindings::planner::{Limits, plan_within};
+use crate::bindings::*;
 use crate::rules::Direction;
 
 fn keys(count: usize, length: usize) -> BTreeMap<String, Bytes> {

@@ -1,6 +1,8 @@
 use super::*;
 use crate::model::Endpoint;
 
+mod readers;
+
 fn instance(host: &str) -> Instance<'static> {
     Instance::new(Box::leak(Box::new(Endpoint::tcp(host, 20880))), 7)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::*;
+use crate::bindings::*;
 use crate::rules::{Policy, Rules};
 
 const RULES: &str = "[{formats: [], bindings: {paths: ['/config/{namespace}.*', /open]}}, \

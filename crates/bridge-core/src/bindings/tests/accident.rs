@@ -3,10 +3,10 @@
 
 use fastrand::Rng;
 
-use super::accident::Accident;
-use super::guard::{QUIET_MS, WINDOW_MS};
-use super::tests::terms;
-use super::*;
+use super::terms;
+use crate::bindings::accident::Accident;
+use crate::bindings::guard::{QUIET_MS, WINDOW_MS};
+use crate::bindings::*;
 use crate::rules::Direction;
 
 type Values = BTreeMap<String, Bytes>;
@@ -574,7 +574,7 @@ fn a_hold_of_release_0_3_lasts_until_the_next_edit() {
     world.settle();
     world.edit(Side::Kubernetes, |values| *values = numbered(2));
     let stored = &mut world.zookeeper.history[0].checkpoint;
-    stored.removal = Some(super::guard::Removal::Held { of: 9, gone: 0 });
+    stored.removal = Some(crate::bindings::guard::Removal::Held { of: 9, gone: 0 });
     stored.target = None;
     world.settle();
     assert_eq!(

@@ -17,9 +17,9 @@ use zoobridge_core::import::{
 use zoobridge_core::model::{HostName, ServiceKey, ZnodePath};
 use zoobridge_core::problem::Problem;
 
-use super::objects::ImportOwner;
-use super::observe::Observation;
-use super::write::{Answer, failed};
+use crate::import::objects::ImportOwner;
+use crate::import::observe::Observation;
+use crate::import::write::{Answer, failed};
 
 const SERVICE: &str = "Service";
 const SLICE: &str = "EndpointSlice";

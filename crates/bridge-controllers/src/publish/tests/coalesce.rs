@@ -19,8 +19,8 @@ use zoobridge_core::publisher::{Audit, End, Outcome, Planned, Planner, Postponed
 use zoobridge_io::kubernetes::{Observation, Store};
 use zoobridge_io::zookeeper::{PoolEvent, Sessions, Tree};
 
-use super::in_memory_tree::{InMemoryTree, Write};
-use super::write::write;
+use crate::publish::in_memory_tree::{InMemoryTree, Write};
+use crate::publish::write::write;
 
 const WINDOW: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(100);

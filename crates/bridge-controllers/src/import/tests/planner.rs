@@ -24,9 +24,9 @@ use zoobridge_core::import::{
 };
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 
-use super::objects::ImportOwner;
-use super::observe::Observation;
-use super::write::{Answer, execute};
+use crate::import::objects::ImportOwner;
+use crate::import::observe::Observation;
+use crate::import::write::{Answer, execute};
 
 /// Instances of this session came from Kubernetes.
 const OURS: SessionId = SessionId(7);

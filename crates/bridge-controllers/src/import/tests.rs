@@ -1,0 +1,4 @@
+//! Tests of the import planner together with the decoder and the writer.
+
+mod accidents;
+mod planner;

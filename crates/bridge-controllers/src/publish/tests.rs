@@ -1,0 +1,3 @@
+//! Tests of the planner together with the store and the writer.
+
+mod coalesce;
