@@ -4,13 +4,12 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use ipnet::IpNet;
+
 /// A CIDR block like `10.0.0.0/8` or `fd00::/8`, or a single address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
 #[serde(try_from = "String")]
-pub struct Cidr {
-    first: IpAddr,
-    prefix: u8,
-}
+pub struct Cidr(IpNet);
 
 /// Why a text is not an address range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -26,25 +25,13 @@ impl Cidr {
     /// Whether this address is in the range.
     #[must_use]
     pub fn contains(&self, ip: IpAddr) -> bool {
-        match (self.first, ip) {
-            (IpAddr::V4(first), IpAddr::V4(ip)) => (u32::from(first) ^ u32::from(ip)) & self.mask_v4() == 0,
-            (IpAddr::V6(first), IpAddr::V6(ip)) => (u128::from(first) ^ u128::from(ip)) & self.mask_v6() == 0,
-            _ => false,
-        }
+        self.0.contains(&ip)
     }
 
     /// Whether `other` contains this whole range.
     #[must_use]
     pub fn is_within(&self, other: &Cidr) -> bool {
-        self.prefix >= other.prefix && other.contains(self.first)
-    }
-
-    fn mask_v4(&self) -> u32 {
-        u32::MAX.checked_shl(32 - u32::from(self.prefix)).unwrap_or(0)
-    }
-
-    fn mask_v6(&self) -> u128 {
-        u128::MAX.checked_shl(128 - u32::from(self.prefix)).unwrap_or(0)
+        other.0.contains(&self.0)
     }
 }
 
@@ -58,18 +45,12 @@ impl FromStr for Cidr {
             None => (text, None),
         };
         let first: IpAddr = first.parse().map_err(|_| error("it does not begin with an address"))?;
-        let longest = if first.is_ipv4() { 32 } else { 128 };
-        let prefix = match prefix.map(str::parse) {
-            None => longest,
-            Some(Ok(prefix)) if prefix <= longest => prefix,
-            Some(_) => return Err(error("the prefix length is invalid for this address family")),
+        let range = match prefix {
+            None => Some(IpNet::from(first)),
+            Some(prefix) => prefix.parse().ok().and_then(|length| IpNet::new(first, length).ok()),
         };
-        let cidr = Cidr { first, prefix };
-        let is_first = match first {
-            IpAddr::V4(ip) => u32::from(ip) & !cidr.mask_v4() == 0,
-            IpAddr::V6(ip) => u128::from(ip) & !cidr.mask_v6() == 0,
-        };
-        if is_first { Ok(cidr) } else { Err(error("its address has host bits set")) }
+        let range = range.ok_or_else(|| error("the prefix length is invalid for this address family"))?;
+        if range.network() == first { Ok(Cidr(range)) } else { Err(error("its address has host bits set")) }
     }
 }
 
@@ -83,7 +64,7 @@ impl TryFrom<String> for Cidr {
 
 impl fmt::Display for Cidr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.first, self.prefix)
+        write!(f, "{}", self.0)
     }
 }
 
