@@ -42,7 +42,7 @@ passwords:
 # `ca.crt`.
 credentials: ""
 
-# The number of replicas of the bridge. One publishes, and the others stand by.
+# The number of replicas of the bridge. One publishes, and the others are standbys.
 replicaCount: 2
 # The resources of each replica of the bridge. The limit is enough for 10,000 Services.
 resources:

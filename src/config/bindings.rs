@@ -217,22 +217,21 @@ fn both_write(first: &Spec, second: &Spec) -> Option<(&'static str, String)> {
 fn root_conflict(key: &str, root: &ZnodePath, Binding { path, .. }: &Binding) -> Option<&'static str> {
     let is_at = path == root || path.is_below(root) || root.is_below(path);
     let is_dubbo = key == format!("paths.{}", Format::Dubbo);
-    match is_at {
-        false => None,
+    if !is_at {
+        None
+    } else if is_dubbo {
         // Dubbo's config centre is below the root of its registry, also with a namespace such as `dubbo/dev`.
-        true if is_dubbo => {
-            let below = path.as_str().get(root.as_str().len()..).filter(|_| path.is_below(root));
-            let names: Vec<_> =
-                below.unwrap_or_default().split('/').filter(|name| !name.is_empty()).collect();
-            let is_config = match names[..] {
-                ["metadata" | "mapping", ..] => false,
-                ["config", ..] | [_, "config", ..] => true,
-                _ => false,
-            };
-            (!is_config)
-                .then_some("; only its child znode config, or config in one of its children, may be bound")
-        }
-        true => Some(""),
+        let below = path.as_str().get(root.as_str().len()..).filter(|_| path.is_below(root));
+        let names: Vec<_> = below.unwrap_or_default().split('/').filter(|name| !name.is_empty()).collect();
+        let is_config = match names[..] {
+            ["metadata" | "mapping", ..] => false,
+            ["config", ..] | [_, "config", ..] => true,
+            _ => false,
+        };
+        (!is_config)
+            .then_some("; only its child znode config, or config in one of its children, may be bound")
+    } else {
+        Some("")
     }
 }
 

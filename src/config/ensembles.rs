@@ -113,7 +113,7 @@ impl Config {
                         reason: format!("is already used by ensemble {}", other.ensemble),
                     });
                 }
-                errors.extend(overlaps((index, this), (other_index, other)));
+                errors.extend(overlaps(index, this, other_index, other));
             }
         }
         let unknown = |key: String, name: &EnsembleName| {
@@ -143,7 +143,7 @@ impl Config {
 /// Finds overlapping paths of two entries that are the same ensemble. Neither may write where the other
 /// writes, or import what the other has written. Two entries are known to be the same ensemble if they have a
 /// server in common.
-fn overlaps((index, this): (usize, &Config), (other_index, other): (usize, &Config)) -> Vec<ConfigError> {
+fn overlaps(index: usize, this: &Config, other_index: usize, other: &Config) -> Vec<ConfigError> {
     if !this.zookeeper.connect.shares_a_server_with(&other.zookeeper.connect) {
         return Vec::new();
     }

@@ -42,7 +42,7 @@ impl Ensemble {
         let mut delays = Delays::new(BACKOFF);
         let mut logged = None;
         while status.wait_for(|status| status.standing_by && status.synced).await.is_ok() {
-            // The first replica stands by only until it has the Lease, and needs no check.
+            // The first replica is a standby only until it has the Lease, and needs no check.
             sleep(delays.failed()).await;
             if !status.borrow().standing_by {
                 continue;

@@ -109,7 +109,7 @@ async fn a_restart_resumes_the_session_and_changes_nothing() {
     );
 }
 
-/// Invariant (failures): Of two bridges only the later one writes; the other stands by or exits.
+/// Invariant (failures): Of two bridges only the later one writes; the other becomes a standby or exits.
 #[tokio::test]
 async fn a_second_bridge_takes_over_and_the_first_one_ends() {
     let world = World::new().await;

@@ -200,13 +200,14 @@ fn a_variant_of_an_annotation_is_understood_or_refused_with_its_name() {
         let read = published(&variant);
         let told: Vec<_> = read.refusals.iter().map(ToString::to_string).collect();
         let part = annotation.rsplit(['-', '.']).next().unwrap();
-        match told.is_empty() {
-            true if read == clean => same += 1,
-            true => {
-                wrong.push(format!("{annotation}: {written:?} is read as something else: {:?}", read.leaves))
-            }
-            false if told.iter().all(|told| told.contains(part)) => refused += 1,
-            false => wrong.push(format!("{annotation}: {written:?} is told so: {told:?}")),
+        if told.is_empty() && read == clean {
+            same += 1;
+        } else if told.is_empty() {
+            wrong.push(format!("{annotation}: {written:?} is read as something else: {:?}", read.leaves));
+        } else if told.iter().all(|told| told.contains(part)) {
+            refused += 1;
+        } else {
+            wrong.push(format!("{annotation}: {written:?} is reported as {told:?}"));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

@@ -12,7 +12,7 @@ data:
     {{- include "zoobridge.config" . | nindent 4 }}
 ---
 {{- end }}
-# One replica publishes, the others stand by.
+# One replica publishes, the others are standbys.
 {{- with include "zoobridge.ignoredGlobal" . }}
 # {{ . }}
 {{- end }}

@@ -1,4 +1,4 @@
-# Two replicas: one publishes, the other stands by.
+# Two replicas: one publishes, the other is a standby.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

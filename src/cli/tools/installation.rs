@@ -48,7 +48,7 @@ impl Installation {
         if let Some(recorded) = recorded.filter(|recorded| *recorded != assumed)
             && election.namespace.is_none()
             && !has_bridge_namespace()
-            // A second installation may be standing by in the assumed namespace.
+            // A second installation may be a standby in the assumed namespace.
             && Api::<Lease>::namespaced(client.clone(), assumed).get(&election.lease).await.is_err()
         {
             namespace = recorded;

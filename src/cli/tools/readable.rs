@@ -63,11 +63,13 @@ pub(super) fn brief(path: &ZnodePath, data: &[u8]) -> String {
     match (instance, Data::of(data)) {
         (Some(instance), _) => {
             let address = instance.host.with_port(instance.port);
-            match instance.ready {
+            if !instance.ready {
+                format!("{address}, accepts no traffic")
+            } else if address == path.name() {
                 // The name already shows the address.
-                true if address == path.name() => String::new(),
-                true => address,
-                false => format!("{address}, accepts no traffic"),
+                String::new()
+            } else {
+                address
             }
         }
         (None, Data::Text(text)) => beginning(text.trim()),

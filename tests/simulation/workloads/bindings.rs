@@ -176,7 +176,8 @@ impl Binding {
         by: Option<usize>,
         side: Side,
         key: &str,
-        [before, after]: [Option<&str>; 2],
+        before: Option<&str>,
+        after: Option<&str>,
         cluster: &Cluster,
     ) -> Checked {
         let name = self.name;
@@ -292,9 +293,9 @@ impl Workload for Bindings {
                 continue;
             };
             let binding = self.0.iter_mut().find(|entry| entry.name == name).unwrap();
-            let values = [&change.before, &change.after]
+            let [before, after] = [&change.before, &change.after]
                 .map(|znode| znode.as_ref().map(|Znode { data, .. }| data.as_str()));
-            binding.changed(commit.by, Side::Zookeeper, key, values, cluster)?;
+            binding.changed(commit.by, Side::Zookeeper, key, before, after, cluster)?;
         }
         Ok(())
     }
@@ -304,9 +305,9 @@ impl Workload for Bindings {
             self.0.iter_mut().find(|entry| write.kind() == "ConfigMap" && entry.name == write.name());
         let Some(binding) = binding else { return Ok(()) };
         KEYS.into_iter().try_for_each(|key| {
-            let values = [&write.before, &write.after]
+            let [before, after] = [&write.before, &write.after]
                 .map(|value| value.as_deref().and_then(|object: &Value| object["data"][key].as_str()));
-            binding.changed(write.by, Side::Kubernetes, key, values, cluster)
+            binding.changed(write.by, Side::Kubernetes, key, before, after, cluster)
         })
     }
 

@@ -113,7 +113,8 @@ impl Changes {
     /// Records that proposal `zxid` sets a znode with its data. The znode was read with [`Changes::get`], or is new.
     pub fn put(&mut self, zxid: Zxid, key: Key<'_>, mut node: FutureNode, data: Option<&[u8]>) {
         let before = node.digest;
-        (node.data_bytes, node.digest) = (length(data), Digest::of_node(key.path(), data, &node.stat));
+        node.data_bytes = length(data);
+        node.digest = Digest::of_node(key.path(), data, &node.stat);
         self.change(zxid, key, before, Some(node));
     }
 
@@ -121,7 +122,8 @@ impl Changes {
     /// [`Changes::get`], and still has the stat from there.
     pub fn put_stat(&mut self, zxid: Zxid, key: Key<'_>, mut node: FutureNode, stat: StatPersisted) {
         let before = node.digest;
-        (node.stat, node.digest) = (stat, before.with_stat(key.path().as_bytes(), &node.stat, &stat));
+        node.digest = before.with_stat(key.path().as_bytes(), &node.stat, &stat);
+        node.stat = stat;
         self.change(zxid, key, before, Some(node));
     }
 

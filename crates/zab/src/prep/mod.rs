@@ -352,7 +352,7 @@ impl Prep {
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
-        self.remove_child(asked.zxid, (parent_key, parent), (key, &node));
+        self.remove_child(asked.zxid, parent_key, parent, key, &node);
         Ok(Txn::Delete(DeleteTxn { path: r.path }))
     }
 
@@ -376,15 +376,17 @@ impl Prep {
         }
         let parent = self.changes.get(tree, parent_key).ok_or(ErrorCode::NoNode)?;
         allow(asked.who, perms::DELETE, &parent.acl)?;
-        self.remove_child(asked.zxid, (parent_key, parent), (key, &node));
+        self.remove_child(asked.zxid, parent_key, parent, key, &node);
         Ok(Txn::DeleteContainer(DeleteTxn { path: r.path }))
     }
 
     fn remove_child(
         &mut self,
         zxid: Zxid,
-        (parent_key, mut parent): (Key<'_>, FutureNode),
-        (key, node): (Key<'_>, &FutureNode),
+        parent_key: Key<'_>,
+        mut parent: FutureNode,
+        key: Key<'_>,
+        node: &FutureNode,
     ) {
         parent.children = parent.children.saturating_sub(1);
         let stat = StatPersisted { pzxid: zxid, ..parent.stat };
@@ -452,7 +454,7 @@ impl Prep {
             if let (Some(parent), Some(node)) =
                 (self.changes.get(tree, parent_key), self.changes.get(tree, key))
             {
-                self.remove_child(asked.zxid, (parent_key, parent), (key, &node));
+                self.remove_child(asked.zxid, parent_key, parent, key, &node);
             }
         }
         self.logged(asked, Txn::CloseSession(Some(paths.into_iter().collect())))

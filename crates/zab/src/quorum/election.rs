@@ -485,10 +485,12 @@ impl Election {
 
     /// This member's state under the given leader.
     fn beside(&self, leader: Sid, tally: &Tally) -> MemberState {
-        match leader == self.me {
-            true => MemberState::Leading,
-            false if tally.is_active_voter(self.me) => MemberState::Following,
-            false => MemberState::Observing,
+        if leader == self.me {
+            MemberState::Leading
+        } else if tally.is_active_voter(self.me) {
+            MemberState::Following
+        } else {
+            MemberState::Observing
         }
     }
 

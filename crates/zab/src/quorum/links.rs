@@ -202,7 +202,8 @@ impl Links {
             if now < peer.opened_at + LAST_WAIT {
                 peer.call(now)
             } else {
-                (peer.wait, peer.call_at) = (FIRST_WAIT, now)
+                peer.wait = FIRST_WAIT;
+                peer.call_at = now;
             }
             if !peer.has_address {
                 self.peers.remove(&sid);

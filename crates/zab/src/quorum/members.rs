@@ -371,11 +371,10 @@ impl Members {
             let side = |sid: Sid| common.binary_search(&sid).ok().map(is_ours);
             self.is_quorum(|sid| side(sid) != Some(false)) && other.is_quorum(|sid| side(sid) != Some(true))
         };
-        match self.has_groups() || other.has_groups() {
-            true if common.len() <= MAX_DIVIDED => {
-                (0..1u32 << common.len()).any(|ours| splits(&|at| ours >> at & 1 == 1))
-            }
-            _ => (0..=common.len()).any(|ours| splits(&|at| at < ours)),
+        if (self.has_groups() || other.has_groups()) && common.len() <= MAX_DIVIDED {
+            (0..1u32 << common.len()).any(|ours| splits(&|at| ours >> at & 1 == 1))
+        } else {
+            (0..=common.len()).any(|ours| splits(&|at| at < ours))
         }
     }
 

@@ -67,11 +67,13 @@ impl Check {
 
 pub(super) fn file(File { path, diagnostics, is_usable }: &File) -> Check {
     let check = "configuration";
-    match is_usable {
-        true if diagnostics.is_empty() => Check::ok(check, path.display().to_string()),
-        true => Check::new(check, Verdict::Warning, diagnostics).remedy("fix it: this part has no effect"),
-        false => Check::new(check, Verdict::Problem, diagnostics)
-            .remedy("fix it. A running bridge keeps the last valid configuration, but would fail to restart"),
+    if !is_usable {
+        Check::new(check, Verdict::Problem, diagnostics)
+            .remedy("fix it. A running bridge keeps the last valid configuration, but would fail to restart")
+    } else if diagnostics.is_empty() {
+        Check::ok(check, path.display().to_string())
+    } else {
+        Check::new(check, Verdict::Warning, diagnostics).remedy("fix it: this part has no effect")
     }
 }
 

@@ -181,7 +181,8 @@ fn in_order(before: &[Element], after: &[Element]) -> Vec<Element> {
         if let (Some(left), Some(right)) = (before.peek(), rest.peek()) {
             if left == right {
                 order.extend(rest.next().cloned());
-                (_, _) = (before.next(), shared.next());
+                before.next();
+                shared.next();
                 continue;
             }
             if after.contains(left) && shared.peek().is_some_and(|next| next != left) {

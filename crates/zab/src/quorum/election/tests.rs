@@ -226,10 +226,12 @@ impl World {
         }
         let continues = self.chance.one_in(20);
         let node = self.node(leader);
-        node.last = match node.last.epoch() == epoch {
-            true if continues => node.last.next().unwrap(),
-            true => node.last,
-            false => Zxid::new(epoch, 1),
+        node.last = if node.last.epoch() != epoch {
+            Zxid::new(epoch, 1)
+        } else if continues {
+            node.last.next().unwrap()
+        } else {
+            node.last
         };
         let last = node.last;
         for sid in followers {

@@ -164,7 +164,8 @@ impl Core {
 
     /// Starts serving clients from a tree that has all committed transactions.
     pub(super) fn serve(&mut self, now: Now, serving: Serving) {
-        (self.serving, self.serving_since) = (Some(serving), now.uptime);
+        self.serving = Some(serving);
+        self.serving_since = now.uptime;
         if self.config.ensemble.is_some() {
             let members = self.quorum.tally().active();
             self.tree.set_members(&members.to_string(), Zxid(members.version), now.wall_ms);

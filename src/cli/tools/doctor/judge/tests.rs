@@ -127,8 +127,8 @@ fn each_fault_has_its_check() {
         ),
         (
             |facts| {
-                (facts.needs.session_timeout, facts.needs.lease_duration) =
-                    (Duration::from_secs(60), Duration::from_secs(20))
+                facts.needs.session_timeout = Duration::from_secs(60);
+                facts.needs.lease_duration = Duration::from_secs(20);
             },
             "Problem: session timeout: 30 s, which ZooKeeper grants instead of 60 s",
         ),
