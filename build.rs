@@ -5,10 +5,10 @@ use std::process::Command;
 
 fn main() {
     println!("cargo::rerun-if-env-changed=ZOOBRIDGE_REVISION");
-    let given = std::env::var("ZOOBRIDGE_REVISION").ok().filter(|revision| !revision.is_empty());
+    let from_environment = std::env::var("ZOOBRIDGE_REVISION").ok().filter(|revision| !revision.is_empty());
     // With a commit in them, debug builds and all tests would be compiled again after each commit.
     let is_release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
-    let revision = match given {
+    let revision = match from_environment {
         Some(revision) => revision,
         None if is_release => commit().unwrap_or_else(|| "unknown commit".to_owned()),
         None => "debug build".to_owned(),

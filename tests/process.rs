@@ -39,13 +39,13 @@ impl Server {
             .unwrap();
         let mut server = Server { process, address, _dir: dir };
         while TcpStream::connect(address).is_err() {
-            server.is_there();
+            server.assert_running();
             std::thread::sleep(Duration::from_millis(20));
         }
         server
     }
 
-    fn is_there(&mut self) {
+    fn assert_running(&mut self) {
         assert_eq!(self.process.try_wait().unwrap(), None, "it has ended");
     }
 
@@ -59,7 +59,7 @@ impl Server {
             asking.read_to_string(&mut answer).unwrap();
             assert!(answer.contains("Mode: standalone"), "{answer}");
         }
-        self.is_there();
+        self.assert_running();
     }
 
     async fn session(&self) -> Session {
@@ -105,7 +105,7 @@ async fn clients_leave_enough_file_descriptors_for_the_log() {
         };
         session.request(Request::Create(create)).await.unwrap();
     }
-    server.is_there();
+    server.assert_running();
     let is_served = |client: &&TcpStream| {
         client.set_nonblocking(true).unwrap();
         client.peek(&mut [0]).is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)

@@ -136,7 +136,7 @@ fn the_doctor_checks_the_rbac_permissions_of_the_manifests() {
     ] {
         let documents = components.iter().flat_map(|name| manifest(&format!("kustomize/{name}/rbac.yaml")));
         let roles = documents.filter(|one| one["kind"].as_str().unwrap().ends_with("Role"));
-        let given = roles.flat_map(|role| {
+        let granted = roles.flat_map(|role| {
             let is_of_cluster = role["kind"] == "ClusterRole";
             role["rules"]
                 .as_array()
@@ -145,11 +145,11 @@ fn the_doctor_checks_the_rbac_permissions_of_the_manifests() {
                 .map(|rule| (is_of_cluster, rule.to_string()))
                 .collect::<Vec<_>>()
         });
-        let asked = config.rights("zoobridge").into_iter().map(|right| {
+        let required = config.rights("zoobridge").into_iter().map(|right| {
             let rule: Vec<Value> = serde_saphyr::from_str(&right.rule()).unwrap();
             (right.namespace.is_none(), rule[0].to_string())
         });
-        assert_eq!(sorted(asked.collect()), sorted(given.collect()), "{components:?}");
+        assert_eq!(sorted(required.collect()), sorted(granted.collect()), "{components:?}");
     }
     // The chart's templates have the same rules, except for the objects' names.
     let without_names = |rule: &str| {
@@ -165,11 +165,11 @@ fn the_doctor_checks_the_rbac_permissions_of_the_manifests() {
         template.replace("{{ if ne $binding.direction \"to-zookeeper\" }}", "").replace("{{ end }}", "");
     let template =
         template.replace(r#"{{ $binding.secret | empty | ternary "configmaps" "secrets" }}"#, "configmaps");
-    let given: BTreeSet<_> =
+    let granted: BTreeSet<_> =
         template.lines().filter(|line| line.trim().starts_with("- {apiGroups")).map(without_names).collect();
-    let asked = Config::parse(everything).unwrap().rights("zoobridge");
-    let asked: BTreeSet<_> = asked.iter().map(|right| without_names(&right.rule())).collect();
-    assert_eq!(asked, given);
+    let required = Config::parse(everything).unwrap().rights("zoobridge");
+    let required: BTreeSet<_> = required.iter().map(|right| without_names(&right.rule())).collect();
+    assert_eq!(required, granted);
 }
 
 #[test]

@@ -21,7 +21,7 @@ struct Member {
 
 impl Member {
     /// The response to these bytes; empty if the port is closed.
-    fn ask(&self, port: u16, request: &str) -> String {
+    fn send_request(&self, port: u16, request: &str) -> String {
         let mut response = Vec::new();
         if let Ok(mut stream) = TcpStream::connect((self.ip, port)) {
             // Below the default of `admin.idleTimeout`.
@@ -33,7 +33,7 @@ impl Member {
     }
 
     fn get(&self, port: u16, path: &str) -> String {
-        self.ask(
+        self.send_request(
             port,
             &format!("GET {path} HTTP/1.1\r\nHost: a\r\nAuthorization: ip\r\nConnection: close\r\n\r\n"),
         )
@@ -85,7 +85,7 @@ fn in_each_role(number: u8, line: &str, check: impl Fn(&Member, &str)) {
     let began = Instant::now();
     for role in ["leader", "follower", "observer"] {
         let has_role = |member: &&Member| {
-            member.ask(member.client, "srvr").contains(&format!("Mode: {role}"))
+            member.send_request(member.client, "srvr").contains(&format!("Mode: {role}"))
                 && member.get(member.metrics, "/metrics").contains("znode_count")
         };
         let member = loop {
@@ -108,7 +108,7 @@ fn commands_and_metrics_are_served_as_configured() {
         member.assert_status("/commands/srvr", 404);
         // The default interval would refuse the second one.
         (0..2).for_each(|_| member.assert_status("/other/snapshot", 200));
-        assert_eq!(member.ask(member.admin, ""), "", "an idle connection is closed");
+        assert_eq!(member.send_request(member.admin, ""), "", "an idle connection is closed");
         let other_address = Ipv4Addr::from_bits(member.ip.to_bits() + (3 << 16));
         for port in [member.admin, member.metrics] {
             assert!(TcpStream::connect((other_address, port)).is_err(), "{port} is open on all addresses");

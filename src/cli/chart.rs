@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
 use tokio::time::timeout;
 use uuid::Uuid;
-use zab::quorum::members::{Kind, Member};
+use zab::quorum::members::{Member, MemberKind};
 use zab::{ConfigError, ServerConfig};
 
 // The options of `config check` that concern the servers.
@@ -93,7 +93,7 @@ async fn voters_at(address: SocketAddr, service: &str) -> anyhow::Result<Vec<Mem
     };
     let member = |line: &str| line.strip_prefix("server.")?.split_once('=')?.1.parse::<Member>().ok();
     let voters: Vec<_> =
-        lines.lines().filter_map(member).filter(|member| member.kind == Kind::Participant).collect();
+        lines.lines().filter_map(member).filter(|member| member.kind == MemberKind::Participant).collect();
     ensure!(
         voters.iter().any(|voter| voter.host.ends_with(service)),
         "{address} lists no voter of {service}"

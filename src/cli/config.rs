@@ -15,11 +15,11 @@ use crate::config::{Config, ConfigError};
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(subcommand)]
-    pub(super) command: Command,
+    pub(super) command: ConfigCommand,
 }
 
 #[derive(Debug, clap::Subcommand)]
-pub(super) enum Command {
+pub(super) enum ConfigCommand {
     #[command(flatten)]
     OfFile(OfFile),
     #[command(flatten)]
@@ -90,7 +90,7 @@ pub(super) enum OfFile {
 }
 
 /// The result of the command.
-pub(super) enum Verdict {
+pub(super) enum CommandResult {
     Good,
     /// The file is valid, and is to be compared with the live cluster.
     Compare(Box<Config>),
@@ -102,13 +102,13 @@ pub(super) enum Verdict {
 ///
 /// # Errors
 /// The result cannot be printed.
-pub(super) fn run(command: &OfFile) -> anyhow::Result<Verdict> {
+pub(super) fn run(command: &OfFile) -> anyhow::Result<CommandResult> {
     match command {
         OfFile::Check { file, config, live, .. } => check(config.as_ref().unwrap_or(file), *live),
         OfFile::Schema => {
             let schema = serde_json::to_string_pretty(&Config::schema())?;
             writeln!(std::io::stdout(), "{schema}")?;
-            Ok(Verdict::Good)
+            Ok(CommandResult::Good)
         }
     }
 }
@@ -119,24 +119,26 @@ pub(super) fn run(command: &OfFile) -> anyhow::Result<Verdict> {
 /// A read or write fails.
 pub(super) async fn run_online(args: Args, candidate: Option<Box<Config>>) -> anyhow::Result<ExitCode> {
     match args.command {
-        Command::OfFile(OfFile::Schema) => Ok(ExitCode::SUCCESS),
-        Command::OfFile(OfFile::Check { servers, .. }) => {
+        ConfigCommand::OfFile(OfFile::Schema) => Ok(ExitCode::SUCCESS),
+        ConfigCommand::OfFile(OfFile::Check { servers, .. }) => {
             servers.check().await?;
             match candidate {
                 Some(candidate) => super::tools::withdrawals(&candidate).await,
                 None => Ok(ExitCode::SUCCESS),
             }
         }
-        Command::Passwords { secret } => chart::create_passwords(&secret).await.map(|()| ExitCode::SUCCESS),
-        Command::OfBinding(OfBinding::Log(of)) => agreed::log(of).await,
-        Command::OfBinding(OfBinding::Diff { of, revision }) => agreed::diff(of, revision).await,
-        Command::OfBinding(OfBinding::Rollback { of, revision, yes }) => {
+        ConfigCommand::Passwords { secret } => {
+            chart::create_passwords(&secret).await.map(|()| ExitCode::SUCCESS)
+        }
+        ConfigCommand::OfBinding(OfBinding::Log(of)) => agreed::log(of).await,
+        ConfigCommand::OfBinding(OfBinding::Diff { of, revision }) => agreed::diff(of, revision).await,
+        ConfigCommand::OfBinding(OfBinding::Rollback { of, revision, yes }) => {
             agreed::rollback(of, revision, yes).await
         }
     }
 }
 
-fn check(file: &Path, live: bool) -> anyhow::Result<Verdict> {
+fn check(file: &Path, live: bool) -> anyhow::Result<CommandResult> {
     let read = if file.as_os_str() == "-" {
         let mut bytes = Vec::new();
         let read = std::io::stdin().read_to_end(&mut bytes);
@@ -151,17 +153,17 @@ fn check(file: &Path, live: bool) -> anyhow::Result<Verdict> {
                 writeln!(std::io::stderr(), "warning: {}", zoobridge_core::format::printable(&caution))?;
             }
             writeln!(std::io::stdout(), "{}: ok", file.display())?;
-            Ok(if live { Verdict::Compare(Box::new(config)) } else { Verdict::Good })
+            Ok(if live { CommandResult::Compare(Box::new(config)) } else { CommandResult::Good })
         }
         Err(ConfigError::Read { path, source }) => {
             writeln!(std::io::stderr(), "zoobridge: cannot read {}: {source}", path.display())?;
-            Ok(Verdict::Unreadable)
+            Ok(CommandResult::Unreadable)
         }
         Err(error) => {
             error.to_string().lines().try_for_each(|line| {
                 writeln!(std::io::stderr(), "{}", zoobridge_core::format::printable(line))
             })?;
-            Ok(Verdict::Bad)
+            Ok(CommandResult::Bad)
         }
     }
 }

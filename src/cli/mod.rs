@@ -209,12 +209,14 @@ impl Cli {
     #[must_use]
     pub fn run(self) -> ExitCode {
         let mut candidate = None;
-        if let Command::Config(config::Args { command: config::Command::OfFile(command) }) = &self.command {
+        if let Command::Config(config::Args { command: config::ConfigCommand::OfFile(command) }) =
+            &self.command
+        {
             match config::run(command) {
-                Ok(config::Verdict::Good) => {}
-                Ok(config::Verdict::Compare(config)) => candidate = Some(config),
-                Ok(config::Verdict::Unreadable) => return ExitCode::from(2),
-                Ok(config::Verdict::Bad) | Err(_) => return ExitCode::FAILURE,
+                Ok(config::CommandResult::Good) => {}
+                Ok(config::CommandResult::Compare(config)) => candidate = Some(config),
+                Ok(config::CommandResult::Unreadable) => return ExitCode::from(2),
+                Ok(config::CommandResult::Bad) | Err(_) => return ExitCode::FAILURE,
             }
         }
         match self.try_run(candidate) {

@@ -52,12 +52,12 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let monitored = MonitoredBridges::new(&metrics, ensembles.instruments());
     let _http = HttpServer::start(config.http.address, monitored).await.context("http.address")?;
     let stop = CancellationToken::new();
-    let asked = {
+    let stop_request = {
         let stop = stop.clone();
         tokio::spawn(async move {
-            let asked = super::asked_to_stop().await;
+            let stop_request = super::asked_to_stop().await;
             stop.cancel();
-            asked
+            stop_request
         })
     };
     let (elector, leadership) = elector(&config, &connection, &namespace);
@@ -70,7 +70,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     if !stop.is_cancelled() {
         bail!("the bridge stopped unexpectedly");
     }
-    asked.await??;
+    stop_request.await??;
     Ok(())
 }
 

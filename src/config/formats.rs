@@ -203,7 +203,7 @@ mod tests {
         std::fs::write(&path, text(PLAIN, "rules: []")).unwrap();
         let (_, mut reload) = Reload::start(&path, ReloadMetrics::default()).unwrap();
         std::fs::write(&path, text(&PLAIN.replace("/plain", "/new"), "rules: [{formats: [plain]}]")).unwrap();
-        reload.look();
+        reload.apply_changes();
         let rules = reload.rules().borrow().clone();
         assert_eq!((rules.list.len(), rules.custom_formats()[0].default_root()), (1, "/plain"));
     }

@@ -32,13 +32,13 @@ pub struct Reload {
 /// Metrics of configuration reloads.
 #[derive(Debug, Clone)]
 pub struct ReloadMetrics {
-    reloads: CounterBy<Outcome>,
+    reloads: CounterBy<ReloadOutcome>,
     refused: IntGauge,
     restart_needed: IntGauge,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Outcome {
+enum ReloadOutcome {
     Applied,
     Refused,
 }
@@ -72,12 +72,12 @@ impl Reload {
     pub async fn run(mut self) {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            self.look();
+            self.apply_changes();
         }
     }
 
     /// Reads the file, and applies its changes since the last call.
-    pub fn look(&mut self) {
+    pub fn apply_changes(&mut self) {
         let text = match read_file(&self.path) {
             Ok(text) if text == self.text => return,
             Ok(text) => text,
@@ -110,7 +110,7 @@ impl Reload {
         }
         self.metrics.restart_needed.set(i64::from(!waiting.is_empty()));
         self.metrics.refused.set(0);
-        self.metrics.reloads.inc(Outcome::Applied);
+        self.metrics.reloads.inc(ReloadOutcome::Applied);
         let file = self.path.display();
         if waiting.is_empty() {
             tracing::info!(%file, "configuration reloaded");
@@ -128,9 +128,14 @@ impl Reload {
         });
     }
 
+    /// The former name of [`Self::apply_changes`].
+    pub fn look(&mut self) {
+        self.apply_changes();
+    }
+
     fn refused(&self, reason: &str) {
         self.metrics.refused.set(1);
-        self.metrics.reloads.inc(Outcome::Refused);
+        self.metrics.reloads.inc(ReloadOutcome::Refused);
         tracing::error!("configuration reload failed; keeping the previous configuration:\n{reason}");
     }
 }
@@ -143,14 +148,14 @@ fn log_warnings(path: &Path, warnings: Vec<ValidationError>) {
     }
 }
 
-impl Label for Outcome {
+impl Label for ReloadOutcome {
     const NAME: &'static str = "result";
-    const ALL: &'static [Self] = &[Outcome::Applied, Outcome::Refused];
+    const ALL: &'static [Self] = &[ReloadOutcome::Applied, ReloadOutcome::Refused];
 
     fn value(self) -> &'static str {
         match self {
-            Outcome::Applied => "applied",
-            Outcome::Refused => "refused",
+            ReloadOutcome::Applied => "applied",
+            ReloadOutcome::Refused => "refused",
         }
     }
 }
@@ -191,32 +196,32 @@ mod tests {
         write("", "[]");
         let (config, mut reload) = Reload::start(&path, metrics.clone()).unwrap();
         let mut rules = reload.rules();
-        reload.look();
+        reload.apply_changes();
         assert!(config.rules.list.is_empty() && !rules.has_changed().unwrap());
 
         write("", "[{formats: [curator]}]");
-        reload.look();
+        reload.apply_changes();
         assert!(rules.has_changed().unwrap());
         assert_eq!((rules.borrow_and_update().list.len(), gauges()), (1, (0, 0)));
 
         for bad in ["[{formats: [curato]}]", "[", "[{formats: [curator], annotations: {nosuch: x}}]"] {
             write("", bad);
-            reload.look();
+            reload.apply_changes();
             assert_eq!((rules.has_changed().unwrap(), gauges()), (false, (1, 0)), "{bad}");
         }
         std::fs::remove_file(&path).unwrap();
-        reload.look();
+        reload.apply_changes();
         assert!(!rules.has_changed().unwrap());
 
         write(", sessionTimeout: 40s", "[{formats: [dubbo]}]");
-        reload.look();
+        reload.apply_changes();
         assert!(rules.has_changed().unwrap());
         assert_eq!((rules.borrow_and_update().list[0].formats[0].name(), gauges()), ("dubbo", (0, 1)));
         write("", "[{formats: [dubbo]}]");
-        reload.look();
+        reload.apply_changes();
         assert_eq!((rules.has_changed().unwrap(), gauges()), (false, (0, 0)));
         write("", "[{formats: [dubbo], addresses: [node]}]");
-        reload.look();
+        reload.apply_changes();
         assert_eq!((rules.has_changed().unwrap(), gauges()), (true, (0, 1)));
     }
 
@@ -239,7 +244,7 @@ mod tests {
             [("", "second", ("second", 0)), (", tls: {caFile: /ca}", "third", ("second", 1))]
         {
             write(more, name);
-            reload.look();
+            reload.apply_changes();
             let bindings = reload.rules().borrow().bindings(&config.ensemble, &config.bindings);
             assert_eq!((&*bindings[0].binding.name, metrics.restart_needed.get()), expected);
         }

@@ -169,15 +169,15 @@ fn two_entries_for_one_ensemble_must_not_overlap() {
 }
 
 /// A configuration with one import, in which the given key replaces the default one.
-fn import(given: &str) -> String {
+fn import(settings: &str) -> String {
     let mut import = String::new();
     for line in
         ["name: a", "format: curator", "root: /services", "namespace: legacy", "addresses: [10.0.0.0/8]"]
     {
-        let is_given = given.split(':').next() == line.split(':').next();
+        let is_given = settings.split(':').next() == line.split(':').next();
         import += &if is_given { String::new() } else { format!("{line}, ") };
     }
-    format!("{{zookeeper: {{connect: zk}}, rules: [], imports: [{{{import}{given}}}]}}")
+    format!("{{zookeeper: {{connect: zk}}, rules: [], imports: [{{{import}{settings}}}]}}")
         .replace(", }, {", "}, {")
 }
 

@@ -130,12 +130,12 @@ impl ZooKeeper {
         };
         let mut errors = Vec::new();
         if !(Duration::from_secs(2)..=Duration::from_secs(3600)).contains(&self.session_timeout) {
-            let given = format!("{:?}", self.session_timeout);
-            errors.push(value("sessionTimeout", given, "is not between 2s and 1h"));
+            let configured = format!("{:?}", self.session_timeout);
+            errors.push(value("sessionTimeout", configured, "is not between 2s and 1h"));
         }
         if !(Duration::from_secs(10)..=Duration::from_secs(24 * 3600)).contains(&self.audit_interval) {
-            let given = format!("{:?}", self.audit_interval);
-            errors.push(value("auditInterval", given, "is not between 10s and 24h"));
+            let configured = format!("{:?}", self.audit_interval);
+            errors.push(value("auditInterval", configured, "is not between 10s and 24h"));
         }
         let tls = self.tls.as_ref();
         let files = [

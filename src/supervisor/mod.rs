@@ -178,7 +178,7 @@ impl Ensembles {
     pub async fn run(self, leadership: Leadership, stop: CancellationToken) -> anyhow::Result<()> {
         let ending = stop.child_token();
         let keeping = self.0.iter().map(|ensemble| async {
-            let kept = self.keep(ensemble, &leadership, &ending).await;
+            let kept = self.supervise_ensemble(ensemble, &leadership, &ending).await;
             ending.cancel();
             kept
         });
@@ -186,7 +186,7 @@ impl Ensembles {
         Ok(kept.into_iter().collect::<Result<(), Ended>>()?)
     }
 
-    async fn keep(
+    async fn supervise_ensemble(
         &self,
         ensemble: &Arc<Ensemble>,
         leadership: &Leadership,

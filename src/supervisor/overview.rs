@@ -35,7 +35,7 @@ pub(super) struct Bridged {
 /// The state of an ensemble. A standby's response omits the fields that only the leader knows.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Ensemble<'a> {
+struct EnsembleOverview<'a> {
     name: &'a EnsembleName,
     zookeeper: &'a str,
     /// Why this replica is not ready.
@@ -64,7 +64,7 @@ struct Ensemble<'a> {
 }
 
 impl Bridged {
-    async fn state(&self, replica: &str, sought: &str) -> Ensemble<'_> {
+    async fn state(&self, replica: &str, sought: &str) -> EnsembleOverview<'_> {
         let Bridged { zookeeper, instruments, imports } = self;
         let (overview, holds, kept) =
             tokio::join!(instruments.overview_and_empty(sought), instruments.holds(), instruments.kept());
@@ -76,7 +76,7 @@ impl Bridged {
         } else {
             Some("the bridge's main loop is stuck".into())
         };
-        Ensemble {
+        EnsembleOverview {
             name: &instruments.ensemble,
             zookeeper,
             trouble,

@@ -14,7 +14,7 @@ use super::server_metrics::{family, readiness};
 
 /// The gauges `zoobridge_server_*`; `None` if the server does not respond. A standalone server is its only voter.
 pub(super) async fn families(reporter: &Reporter) -> Option<Vec<MetricFamily>> {
-    let (view, membership) = reporter.ask(|core| (core.view(), core.membership())).await?;
+    let (view, membership) = reporter.query_core(|core| (core.view(), core.membership())).await?;
     let member = membership.as_ref();
     let gauge = |name, help, number: usize| Metric::gauge(name, help, number.into());
     let mut metrics = vec![
@@ -86,7 +86,7 @@ pub(crate) async fn warn_about_voters(reporter: Reporter) -> Infallible {
     let mut reported = Default::default();
     loop {
         tokio::time::sleep(period).await;
-        let Some(Some(member)) = reporter.ask(|core| core.membership()).await else { continue };
+        let Some(Some(member)) = reporter.query_core(|core| core.membership()).await else { continue };
         let now = (member.missing_voters(), member.awaits_vote());
         if now == before && now != reported {
             reported = now.clone();

@@ -113,8 +113,8 @@ async fn unreported_changes_are_found_and_counted() {
     world.imported(2).await;
     assert_eq!(world.found().await, BTreeMap::from([(FORWARD, 2.0), (REVERSE, 1.0)]));
     // The audit also finds instances that others have registered in our directories.
-    let stranger = format!("{DIRECTORY}/10.0.0.3:8080");
-    world.eye.create(&stranger, "a real provider", Acl::open(), CreateMode::Ephemeral).await.unwrap();
+    let foreign_path = format!("{DIRECTORY}/10.0.0.3:8080");
+    world.eye.create(&foreign_path, "a real provider", Acl::open(), CreateMode::Ephemeral).await.unwrap();
     let looks = "zoobridge_looks_total{result=\"theirs\"}";
     eventually(async || world.scraper.scrape().await.value(looks) != 0.0).await;
     world.stop().await;

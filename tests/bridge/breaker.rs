@@ -58,10 +58,12 @@ async fn a_wrong_list_deletes_nothing() {
                 }
                 let lie = Arc::clone(&lie);
                 let no_slices = [Event::Init, Event::InitDone].map(Observation::Slice);
-                let told = real.take_until(async move { lie.notified().await });
-                let told: Pin<Box<dyn Stream<Item = Observation> + Send>> =
-                    told.chain(futures::stream::iter(no_slices)).chain(futures::stream::pending()).boxed();
-                told
+                let truthful = real.take_until(async move { lie.notified().await });
+                let truthful: Pin<Box<dyn Stream<Item = Observation> + Send>> = truthful
+                    .chain(futures::stream::iter(no_slices))
+                    .chain(futures::stream::pending())
+                    .boxed();
+                truthful
             };
             leading.run(observe, stop).await
         }

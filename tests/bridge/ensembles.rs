@@ -81,11 +81,11 @@ impl Two {
     async fn published() -> (Two, Server, Session, Leader) {
         let two = Two::new().await;
         let legacy = two.legacy().await;
-        let there = session(two.legacy).await;
+        let on_legacy = session(two.legacy).await;
         let leader = two.bridge(true).await;
         until(&two.eye, DIRECTORY, &["10.0.0.1:8080"]).await;
-        until(&there, HOSTS, &["10.0.0.1:8080"]).await;
-        (two, legacy, there, leader)
+        until(&on_legacy, HOSTS, &["10.0.0.1:8080"]).await;
+        (two, legacy, on_legacy, leader)
     }
 
     async fn legacy(&self) -> Server {
@@ -186,21 +186,21 @@ fn as_fast_as(before: (Duration, Duration), now: (Duration, Duration)) {
 async fn a_service_is_published_only_in_the_ensembles_of_its_rules() {
     let two = Two::new().await;
     let legacy = two.legacy().await;
-    let there = session(two.legacy).await;
+    let on_legacy = session(two.legacy).await;
     service(&two.sides.client, "stranger", &[("curator", "")]).await;
     // This validation error does not belong to any single ensemble.
     crate::world::annotate(&two.sides.client, "orders", "nosuch", Some("")).await;
     let leader = two.bridge(true).await;
     until(&two.eye, DIRECTORY, &["10.0.0.1:8080"]).await;
     until(&two.eye, "/services/first", &["10.0.0.1:8080"]).await;
-    until(&there, HOSTS, &["10.0.0.1:8080"]).await;
-    until(&there, "/services/carts", &["10.0.0.1:8080"]).await;
+    until(&on_legacy, HOSTS, &["10.0.0.1:8080"]).await;
+    until(&on_legacy, "/services/carts", &["10.0.0.1:8080"]).await;
     for ensemble in [0, 1] {
         leader.until(ensemble, |status| status.settled && status.pending == 0).await;
     }
     assert_eq!(leaves(&two.eye, "/services").await, ["first", "orders"]);
-    assert_eq!(leaves(&there, "/services").await, ["carts"]);
-    assert_eq!(leaves(&there, "/hosts").await, ["orders"]);
+    assert_eq!(leaves(&on_legacy, "/services").await, ["carts"]);
+    assert_eq!(leaves(&on_legacy, "/hosts").await, ["orders"]);
     assert_eq!(stat(&two.eye, "/hosts").await, None);
     // A Service that is granted in one ensemble is refused in none. A Service that is granted nowhere is
     // refused once.
@@ -216,10 +216,10 @@ async fn a_service_is_published_only_in_the_ensembles_of_its_rules() {
         }
     })
     .await;
-    let mut told: Vec<_> =
+    let mut reported: Vec<_> =
         events.iter().map(|event| event.involved_object.name.as_deref().unwrap()).collect();
-    told.sort_unstable();
-    assert_eq!(told, ["orders", "stranger"]);
+    reported.sort_unstable();
+    assert_eq!(reported, ["orders", "stranger"]);
     let secrets: Api<Secret> = Api::default_namespaced(two.sides.client.clone());
     let secrets = secrets.list(&ListParams::default()).await.unwrap();
     let names: Vec<_> = secrets.iter().map(|secret| secret.metadata.name.as_deref().unwrap()).collect();
@@ -242,10 +242,10 @@ async fn a_service_is_published_only_in_the_ensembles_of_its_rules() {
         rule
     });
     leader.bridge.rule(moved.collect::<Vec<_>>().into());
-    until(&there, DIRECTORY, &["10.0.0.1:8080"]).await;
+    until(&on_legacy, DIRECTORY, &["10.0.0.1:8080"]).await;
     until(&two.eye, DIRECTORY, &[]).await;
     until(&two.eye, "/services/carts", &["10.0.0.1:8080"]).await;
-    until(&there, "/services/carts", &[]).await;
+    until(&on_legacy, "/services/carts", &[]).await;
     crate::world::annotate(&two.sides.client, "first", "port", Some("nosuch")).await;
     let events: Api<Event> = Api::default_namespaced(two.sides.client.clone());
     let note = within(async {
@@ -280,8 +280,8 @@ async fn a_missing_ensemble_does_not_delay_the_other() {
     leader.first_was_left_alone().await;
 
     let legacy = two.legacy().await;
-    let there = session(two.legacy).await;
-    until(&there, HOSTS, &["10.0.0.1:8080"]).await;
+    let on_legacy = session(two.legacy).await;
+    until(&on_legacy, HOSTS, &["10.0.0.1:8080"]).await;
     eventually(async || leader.scraper.get("/ready").await.0 == 200).await;
     as_fast_as(two.latencies().await, alone);
     assert_eq!(stat(&two.eye, &format!("{DIRECTORY}/10.0.0.1:8080")).await, before);
@@ -292,13 +292,13 @@ async fn a_missing_ensemble_does_not_delay_the_other() {
 
 #[tokio::test]
 async fn a_restarted_ensemble_still_has_its_znodes() {
-    let (two, legacy, there, leader) = Two::published().await;
+    let (two, legacy, on_legacy, leader) = Two::published().await;
     until(&two.eye, "/services/first", &["10.0.0.1:8080"]).await;
-    let here = format!("{DIRECTORY}/10.0.0.1:8080");
+    let on_default = format!("{DIRECTORY}/10.0.0.1:8080");
     let hosts = format!("{HOSTS}/10.0.0.1:8080");
-    let before = (stat(&two.eye, &here).await, stat(&there, &hosts).await);
+    let before = (stat(&two.eye, &on_default).await, stat(&on_legacy, &hosts).await);
     let both = two.latencies().await;
-    drop(there);
+    drop(on_legacy);
     legacy.stop().await.unwrap();
     leader.until(1, |status| status.attached == 0).await;
     assert!(leader.value("zoobridge_session_losses_total", "legacy").await >= 1.0);
@@ -309,9 +309,9 @@ async fn a_restarted_ensemble_still_has_its_znodes() {
     leader.first_was_left_alone().await;
 
     let legacy = two.legacy().await;
-    let there = session(two.legacy).await;
-    until(&there, HOSTS, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
-    assert_eq!((stat(&two.eye, &here).await, stat(&there, &hosts).await), before);
+    let on_legacy = session(two.legacy).await;
+    until(&on_legacy, HOSTS, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
+    assert_eq!((stat(&two.eye, &on_default).await, stat(&on_legacy, &hosts).await), before);
     eventually(async || leader.scraper.get("/ready").await.0 == 200).await;
     leader.first_was_left_alone().await;
     leader.bridge.stop().await.unwrap();
@@ -321,11 +321,11 @@ async fn a_restarted_ensemble_still_has_its_znodes() {
 
 #[tokio::test]
 async fn a_leader_continues_after_losing_all_ensembles() {
-    let (two, legacy, there, leader) = Two::published().await;
-    let here = format!("{DIRECTORY}/10.0.0.1:8080");
+    let (two, legacy, on_legacy, leader) = Two::published().await;
+    let on_default = format!("{DIRECTORY}/10.0.0.1:8080");
     let hosts = format!("{HOSTS}/10.0.0.1:8080");
-    let before = (stat(&two.eye, &here).await, stat(&there, &hosts).await);
-    drop(there);
+    let before = (stat(&two.eye, &on_default).await, stat(&on_legacy, &hosts).await);
+    drop(on_legacy);
     legacy.stop().await.unwrap();
     let Two { sides: Sides { server, kube, client, dir }, eye, legacy, legacy_dir, .. } = two;
     let address = server.client_address();
@@ -338,10 +338,10 @@ async fn a_leader_continues_after_losing_all_ensembles() {
     let legacy = server_at(legacy, &legacy_dir).await;
     slice(&client, "orders", &[1, 2]).await;
     let eye = session(address).await;
-    let there = session(legacy.client_address()).await;
+    let on_legacy = session(legacy.client_address()).await;
     until(&eye, DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
-    until(&there, HOSTS, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
-    assert_eq!((stat(&eye, &here).await, stat(&there, &hosts).await), before);
+    until(&on_legacy, HOSTS, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
+    assert_eq!((stat(&eye, &on_default).await, stat(&on_legacy, &hosts).await), before);
     leader.bridge.stop().await.unwrap();
     for server in [server, legacy] {
         server.stop().await.unwrap();
@@ -382,8 +382,8 @@ async fn a_refused_identity_or_failed_start_does_not_affect_the_other_ensemble()
     let failing = two.latencies().await;
     assert!(!leader.bridge.status_of(1).leading);
     secrets.delete("zoobridge-sessions-legacy", &DeleteParams::default()).await.unwrap();
-    let there = session(two.legacy).await;
-    until(&there, HOSTS, &["10.0.0.1:8080"]).await;
+    let on_legacy = session(two.legacy).await;
+    until(&on_legacy, HOSTS, &["10.0.0.1:8080"]).await;
     let well = two.latencies().await;
     as_fast_as(well, failing);
     as_fast_as(well, unbelieved);
@@ -396,7 +396,7 @@ async fn a_refused_identity_or_failed_start_does_not_affect_the_other_ensemble()
 /// Another bridge with the same cluster name runs at only one of our ensembles.
 #[tokio::test]
 async fn a_take_over_of_one_ensemble_does_not_affect_the_other() {
-    let (two, legacy, there, leader) = Two::published().await;
+    let (two, legacy, on_legacy, leader) = Two::published().await;
     let before = stat(&two.eye, &format!("{DIRECTORY}/10.0.0.1:8080")).await;
     // It publishes a Service that our bridge does not publish there.
     let alone = format!(
@@ -407,10 +407,10 @@ async fn a_take_over_of_one_ensemble_does_not_affect_the_other() {
     let alone = Config::parse(&alone).unwrap();
     let client = two.sides.client.clone();
     let other = RunningBridge::start(&alone, client, CredentialStore::memory()).await.unwrap();
-    until(&there, "/services/first", &["10.0.0.1:8080"]).await;
+    until(&on_legacy, "/services/first", &["10.0.0.1:8080"]).await;
     // Our bridge notices the take-over at its next write.
     two.slice("orders", &[1, 2]).await;
-    until(&there, HOSTS, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
+    until(&on_legacy, HOSTS, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
     assert!(leader.value("zoobridge_restarts_total", "legacy").await >= 1.0);
     two.slice("first", &[1, 2]).await;
     let ended = within(other.ended()).await.unwrap_err();
@@ -425,10 +425,10 @@ async fn a_take_over_of_one_ensemble_does_not_affect_the_other() {
 
 #[tokio::test]
 async fn the_next_leader_resumes_both_ensembles() {
-    let (two, legacy, there, first) = Two::published().await;
-    let here = format!("{DIRECTORY}/10.0.0.1:8080");
+    let (two, legacy, on_legacy, first) = Two::published().await;
+    let on_default = format!("{DIRECTORY}/10.0.0.1:8080");
     let hosts = format!("{HOSTS}/10.0.0.1:8080");
-    let before = (stat(&two.eye, &here).await, stat(&there, &hosts).await);
+    let before = (stat(&two.eye, &on_default).await, stat(&on_legacy, &hosts).await);
     let second = two.bridge(false).await;
     for ensemble in [0, 1] {
         second.until(ensemble, |status| status.synced && status.standing_by).await;
@@ -438,8 +438,8 @@ async fn the_next_leader_resumes_both_ensembles() {
     two.slice("orders", &[1, 2]).await;
     second.claim.send_replace(claim(true));
     until(&two.eye, DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
-    until(&there, HOSTS, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
-    assert_eq!((stat(&two.eye, &here).await, stat(&there, &hosts).await), before);
+    until(&on_legacy, HOSTS, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
+    assert_eq!((stat(&two.eye, &on_default).await, stat(&on_legacy, &hosts).await), before);
     second.bridge.stop().await.unwrap();
     legacy.stop().await.unwrap();
     two.stop().await;
@@ -460,9 +460,9 @@ async fn register(by: &Session, name: &str, address: &str) {
 async fn imports_from_two_ensembles_do_not_interfere() {
     let two = Two::new().await;
     let legacy = two.legacy().await;
-    let there = session(two.legacy).await;
+    let on_legacy = session(two.legacy).await;
     register(&two.eye, "prices", "10.1.0.1").await;
-    register(&there, "stocks", "10.1.0.2").await;
+    register(&on_legacy, "stocks", "10.1.0.2").await;
     // Both imports want this name; the later one is refused.
     register(&two.eye, "shared", "10.1.0.3").await;
     let leader = two.bridge(true).await;
@@ -471,22 +471,22 @@ async fn imports_from_two_ensembles_do_not_interfere() {
     for name in ["prices", "stocks", "shared"] {
         eventually(async || uid(name).await.is_some()).await;
     }
-    register(&there, "shared", "10.1.0.4").await;
+    register(&on_legacy, "shared", "10.1.0.4").await;
     eventually(async || leader.bridge.imports_of(1).refused == 1).await;
     for ensemble in [0, 1] {
         eventually(async || leader.bridge.imports_of(ensemble).pending == 0).await;
     }
     let before = (uid("prices").await, uid("stocks").await, uid("shared").await);
 
-    drop(there);
+    drop(on_legacy);
     legacy.stop().await.unwrap();
     eventually(async || leader.bridge.imports_of(1).stale).await;
     register(&two.eye, "more", "10.1.0.5").await;
     eventually(async || uid("more").await.is_some()).await;
     assert_eq!((uid("prices").await, uid("stocks").await, uid("shared").await), before);
     let legacy = two.legacy().await;
-    let there = session(two.legacy).await;
-    register(&there, "new", "10.1.0.6").await;
+    let on_legacy = session(two.legacy).await;
+    register(&on_legacy, "new", "10.1.0.6").await;
     eventually(async || uid("new").await.is_some()).await;
     assert_eq!(uid("stocks").await, before.1);
     leader.bridge.stop().await.unwrap();
@@ -494,17 +494,17 @@ async fn imports_from_two_ensembles_do_not_interfere() {
     two.stop().await;
 }
 
-fn keys(told: &Value) -> Vec<&str> {
-    told.as_object().unwrap().keys().map(String::as_str).collect()
+fn keys(reported: &Value) -> Vec<&str> {
+    reported.as_object().unwrap().keys().map(String::as_str).collect()
 }
 
 #[tokio::test]
 async fn the_tools_show_all_ensembles_or_one() {
     let two = Two::new().await;
     let legacy = two.legacy().await;
-    let there = session(two.legacy).await;
+    let on_legacy = session(two.legacy).await;
     let files = Files::with(&two.sides.kube, two.sides.zookeeper(), &two.yaml());
-    register(&there, "stocks", "10.1.0.2").await;
+    register(&on_legacy, "stocks", "10.1.0.2").await;
     let (code, plan) = files.json(&["plan", "default/orders"]).await;
     assert_eq!((code, keys(&plan)), (0, vec!["default", "legacy"]));
     let path = |plan: &Value| plan["services"][0]["znodes"][0]["path"].as_str().map(str::to_owned);
@@ -518,8 +518,8 @@ async fn the_tools_show_all_ensembles_or_one() {
     let leader = two.bridge(true).await;
     until(&two.eye, "/services/first", &["10.0.0.1:8080"]).await;
     until(&two.eye, DIRECTORY, &["10.0.0.1:8080"]).await;
-    until(&there, HOSTS, &["10.0.0.1:8080"]).await;
-    until(&there, "/services/carts", &["10.0.0.1:8080"]).await;
+    until(&on_legacy, HOSTS, &["10.0.0.1:8080"]).await;
+    until(&on_legacy, "/services/carts", &["10.0.0.1:8080"]).await;
     let services: Api<Service> = Api::default_namespaced(two.sides.client.clone());
     eventually(async || services.get_opt("stocks").await.unwrap().is_some()).await;
     for tool in [
@@ -529,8 +529,8 @@ async fn the_tools_show_all_ensembles_or_one() {
         &["history", "default/orders"],
         &["explain", "default/orders"],
     ] {
-        let (code, told) = files.json(tool).await;
-        assert_eq!((code, keys(&told)), (0, vec!["default", "legacy"]), "{tool:?}: {told}");
+        let (code, reported) = files.json(tool).await;
+        assert_eq!((code, keys(&reported)), (0, vec!["default", "legacy"]), "{tool:?}: {reported}");
         let (code, text) = files.run(tool).await;
         assert!(
             code == 0 && text.contains("ensemble default\n") && text.contains("ensemble legacy\n"),
@@ -551,11 +551,11 @@ async fn the_tools_show_all_ensembles_or_one() {
     let (code, text) = files.run(&["uninstall"]).await;
     assert!(code == 1 && text.contains("Secret default/zoobridge-sessions\n"), "{text}");
     let legacy = two.legacy().await;
-    let there = session(two.legacy).await;
-    until(&there, "/zoobridge/test/sessions", &[]).await;
+    let on_legacy = session(two.legacy).await;
+    until(&on_legacy, "/zoobridge/test/sessions", &[]).await;
     let (code, gone) = files.json(&["gc", "--ensemble", "legacy", "--yes"]).await;
     assert_eq!((code, &gone["done"]), (0, &true.into()));
-    assert_eq!(leaves(&there, "/").await, ["registry", "zookeeper"]);
+    assert_eq!(leaves(&on_legacy, "/").await, ["registry", "zookeeper"]);
     assert!(stat(&two.eye, DIRECTORY).await.is_some());
     let (code, gone) = files.json(&["uninstall", "--yes"]).await;
     assert_eq!((code, keys(&gone)), (0, vec!["default", "legacy"]), "{gone}");

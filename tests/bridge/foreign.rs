@@ -48,7 +48,7 @@ async fn refused(local: &Local) -> f64 {
     refusals.get_metric().iter().find(is_it).unwrap().get_counter().get_value()
 }
 
-async fn rests(local: &Local) {
+async fn wait_until_idle(local: &Local) {
     eventually(async || local.bridge.status().pending == 0 && local.bridge.status().settled).await;
 }
 
@@ -69,14 +69,14 @@ impl World {
 async fn a_directory_with_foreign_instances_needs_a_shared_grant() {
     let world = World::new().await;
     let files = Files::new(&world.local.kube, world.local.zookeeper());
-    let stranger = register(&world.eye, 77).await;
+    let foreign_client = register(&world.eye, 77).await;
     world.service("orders", &[("curator", ""), ("dubbo", "com.acme.A")]).await;
     world.slice("orders", &[1, 2]).await;
-    let told = world.event_about("orders", "NameTaken", DIRECTORY).await;
-    assert!(told.contains("shared: true"), "{told}");
+    let event = world.event_about("orders", "NameTaken", DIRECTORY).await;
+    assert!(event.contains("shared: true"), "{event}");
     within(async { while leaves(&world.eye, PROVIDERS).await.len() < 2 {} }).await;
-    rests(&world.local).await;
-    assert_eq!(world.leaves(DIRECTORY).await, [&*stranger], "and the other directory is free");
+    wait_until_idle(&world.local).await;
+    assert_eq!(world.leaves(DIRECTORY).await, [&*foreign_client], "and the other directory is free");
     assert_eq!((world.local.bridge.status().refused, refused(&world.local).await), (1, 1.0));
     let (code, text) = files.run(&["explain", "default/orders"]).await;
     assert!(code == 0 && text.contains("NameTaken") && text.contains("has foreign instances"), "{text}");
@@ -85,7 +85,7 @@ async fn a_directory_with_foreign_instances_needs_a_shared_grant() {
 
     // With the grant, the Service is published, and an Event reports that. When the grant is revoked, its leaves stay.
     world.local.bridge.rule(rules(true));
-    world.until(DIRECTORY, &[&stranger, "10.0.0.1:8080", "10.0.0.2:8080"]).await;
+    world.until(DIRECTORY, &[&foreign_client, "10.0.0.1:8080", "10.0.0.2:8080"]).await;
     world.event("orders", "Published").await;
     world.local.bridge.rule(rules(false));
     world.event_about("orders", "NameShared", "of default/orders stay").await;
@@ -106,14 +106,14 @@ async fn unreadable_znodes_count_as_foreign_instances() {
     world.slice("carts", &[7]).await;
     world.event_about("orders", "NameTaken", DIRECTORY).await;
     world.until("/services/carts", &["10.0.0.7:8080"]).await;
-    rests(&world.local).await;
+    wait_until_idle(&world.local).await;
     assert_eq!(world.leaves(DIRECTORY).await, ["private"]);
 
     // With the grant, both are in the directory. The next leader replaces endpoints as usual.
     world.local.bridge.rule(rules(true));
     world.until(DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080", "private"]).await;
     let world = world.restart(true).await;
-    rests(&world.local).await;
+    wait_until_idle(&world.local).await;
     world.slice("orders", &[3, 4]).await;
     world.until(DIRECTORY, &["10.0.0.3:8080", "10.0.0.4:8080", "private"]).await;
     world.local.stop().await.unwrap();
@@ -145,7 +145,7 @@ async fn later_foreign_instances_do_not_displace_published_endpoints() {
     world.service("orders", &[("curator", "")]).await;
     world.slice("orders", &[1, 2]).await;
     world.until(DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
-    let stranger = register(&world.eye, 77).await;
+    let foreign_client = register(&world.eye, 77).await;
     world.event_about("orders", "NameShared", "of default/orders stay").await;
     // Without the grant, foreign instances do not replace ours, even with the same address.
     let liar = register(&world.eye, 2).await;
@@ -153,11 +153,11 @@ async fn later_foreign_instances_do_not_displace_published_endpoints() {
     for ready in [&[2, 3][..], &[3], &[3, 4]] {
         world.slice("orders", ready).await;
     }
-    world.until(DIRECTORY, &[&liar, &stranger, "10.0.0.3:8080", "10.0.0.4:8080"]).await;
-    rests(&world.local).await;
+    world.until(DIRECTORY, &[&liar, &foreign_client, "10.0.0.3:8080", "10.0.0.4:8080"]).await;
+    wait_until_idle(&world.local).await;
     let before = world.stats(DIRECTORY).await;
     let world = world.restart(false).await;
-    rests(&world.local).await;
+    wait_until_idle(&world.local).await;
     assert_eq!(world.stats(DIRECTORY).await, before, "what is there says who was first");
     // ZooKeeper removes all our leaves with the session, and they are published again.
     end_session(&world.config(), world.credentials().load().await.unwrap().remove(0)).await;
@@ -165,7 +165,7 @@ async fn later_foreign_instances_do_not_displace_published_endpoints() {
         world.stats(DIRECTORY).await.get("10.0.0.4:8080").is_some_and(|stat| *stat != before["10.0.0.4:8080"])
     })
     .await;
-    world.until(DIRECTORY, &[&liar, &stranger, "10.0.0.3:8080", "10.0.0.4:8080"]).await;
+    world.until(DIRECTORY, &[&liar, &foreign_client, "10.0.0.3:8080", "10.0.0.4:8080"]).await;
     world.local.stop().await.unwrap();
 }
 
@@ -195,7 +195,7 @@ async fn an_endpoint_is_published_only_while_it_does_not_register_itself() {
     world.service("orders", &[("curator", ""), ("dubbo", "com.acme.A")]).await;
     world.slice("orders", &[1, 2]).await;
     world.until(DIRECTORY, &[&itself, "10.0.0.2:8080"]).await;
-    rests(&world.local).await;
+    wait_until_idle(&world.local).await;
     assert_eq!(leaves(&world.eye, PROVIDERS).await.len(), 2);
     let (_, explained) = files.json(&["explain", "default/orders"]).await;
     let first = &explained["publications"][0]["endpoints"][0];
@@ -211,7 +211,7 @@ async fn an_endpoint_is_published_only_while_it_does_not_register_itself() {
     // The next leader does not publish this endpoint either.
     let before = leaves(&pod, PROVIDERS).await;
     let world = world.restart(true).await;
-    rests(&world.local).await;
+    wait_until_idle(&world.local).await;
     assert_eq!((world.leaves(DIRECTORY).await.len(), leaves(&pod, PROVIDERS).await), (2, before));
 
     // The pod is replaced by one that does not register itself. Then the bridge publishes it, although the
@@ -229,8 +229,8 @@ async fn an_endpoint_is_published_only_while_it_does_not_register_itself() {
         async move {
             loop {
                 let seen = leaves(&reader, DIRECTORY).await;
-                let is_there = seen.iter().any(|child| *child == name || child == "10.0.0.1:8080");
-                missed.fetch_add(usize::from(!is_there), Ordering::Relaxed);
+                let is_listed = seen.iter().any(|child| *child == name || child == "10.0.0.1:8080");
+                missed.fetch_add(usize::from(!is_listed), Ordering::Relaxed);
             }
         }
     });
@@ -276,8 +276,8 @@ async fn an_unreadable_directory_does_not_delay_other_services() {
     world.slice("orders", &[1]).await;
     world.slice("carts", &[1]).await;
     world.until("/services/carts", &["10.0.0.1:8080"]).await;
-    let told = world.event("orders", "Rejected").await;
-    assert!(told.contains(DIRECTORY), "{told}");
+    let event = world.event("orders", "Rejected").await;
+    assert!(event.contains(DIRECTORY), "{event}");
     assert!(world.eye.exists(&format!("{DIRECTORY}/10.0.0.1:8080")).await.unwrap().is_none());
     world.local.stop().await.unwrap();
 }
@@ -292,7 +292,7 @@ async fn a_refused_service_gets_no_shared_znodes() {
     world.service("orders", &[("dubbo3", "com.acme.A")]).await;
     world.slice("orders", &[1]).await;
     world.event_about("orders", "NameTaken", "dubbo3").await;
-    rests(&world.local).await;
+    wait_until_idle(&world.local).await;
     assert_eq!(world.eye.exists("/dubbo/mapping/com.acme.A").await.unwrap(), None);
     world.local.bridge.rule(rules(true));
     eventually(async || {
@@ -317,8 +317,8 @@ async fn a_list_that_is_too_long_does_not_delay_other_services() {
     }
     world.service("orders-long", &[("curator", "long")]).await;
     world.slice("orders-long", &[1]).await;
-    let told = world.event("orders-long", "Rejected").await;
-    assert!(told.contains("/services/long"), "{told}");
+    let event = world.event("orders-long", "Rejected").await;
+    assert!(event.contains("/services/long"), "{event}");
     // Other directories are listed meanwhile, and no session has lost its connection.
     world.slice("orders", &[1]).await;
     world.until(DIRECTORY, &["10.0.0.1:8080"]).await;

@@ -13,8 +13,8 @@ use crate::sides::Sides;
 async fn proxy() -> (String, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let asked = Arc::new(AtomicUsize::new(0));
-    let count = Arc::clone(&asked);
+    let proxied = Arc::new(AtomicUsize::new(0));
+    let count = Arc::clone(&proxied);
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
             count.fetch_add(1, Ordering::Relaxed);
@@ -33,7 +33,7 @@ async fn proxy() -> (String, Arc<AtomicUsize>) {
             });
         }
     });
-    (address, asked)
+    (address, proxied)
 }
 
 #[tokio::test]
@@ -42,7 +42,7 @@ async fn kubeconfigs_that_kubectl_accepts_are_accepted() {
     let files = Files::new(&kube, server.client_address());
     let kubeconfig = kube.kubeconfig();
     std::fs::write(dir.path().join("token"), "secret\n").unwrap();
-    let (proxy, asked) = proxy().await;
+    let (proxy, proxied) = proxy().await;
     let with_token = kubeconfig.replace("user: {}", "user: {tokenFile: token}");
     let by_proxy = kubeconfig.replace("server:", &format!("proxy-url: 'http://{proxy}', server:"));
     for (what, yaml) in [("token", with_token), ("proxy", by_proxy)] {
@@ -56,7 +56,7 @@ async fn kubeconfigs_that_kubectl_accepts_are_accepted() {
         let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
         assert!(output.status.success(), "{what}: {}", String::from_utf8_lossy(&output.stderr));
     }
-    assert!(asked.load(Ordering::Relaxed) > 0, "the proxy of the kubeconfig was asked");
+    assert!(proxied.load(Ordering::Relaxed) > 0, "the proxy of the kubeconfig was asked");
     kube.stop().await;
     server.stop().await.unwrap();
 }
@@ -68,7 +68,7 @@ async fn a_pod_works_with_injected_proxy_variables_and_with_a_proxy_that_it_need
     // This is the loopback too, in a form that is not exempt from proxies.
     let kubeconfig = dir.path().join("kubeconfig");
     std::fs::write(&kubeconfig, kube.kubeconfig().replace("127.0.0.1", "127.1")).unwrap();
-    let (working, asked) = proxy().await;
+    let (working, proxied) = proxy().await;
     let broken = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let refusing = broken.local_addr().unwrap().to_string();
     tokio::spawn(async move {
@@ -98,7 +98,7 @@ async fn a_pod_works_with_injected_proxy_variables_and_with_a_proxy_that_it_need
         let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
         assert_eq!(output.status.success(), works, "{proxy}: {}", String::from_utf8_lossy(&output.stderr));
     }
-    assert!(asked.load(Ordering::Relaxed) > 0, "a proxy that works is used");
+    assert!(proxied.load(Ordering::Relaxed) > 0, "a proxy that works is used");
     kube.stop().await;
     server.stop().await.unwrap();
 }

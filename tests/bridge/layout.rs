@@ -120,14 +120,14 @@ async fn every_znode_is_of_the_kind_and_has_the_data_that_consumers_need() {
     slice(&sides.client, "orders", &[1, 2]).await;
     at_rest(&bridge, 14).await;
 
-    let there = tree(&eye).await;
-    let (persistent, ephemeral) = split(&there);
+    let existing = tree(&eye).await;
+    let (persistent, ephemeral) = split(&existing);
     // A directory of leaves has only leaves in it. In some consumers, one unreadable child hides all others.
     let parents: BTreeSet<_> = ephemeral.keys().map(|path| path.rsplit_once('/').unwrap().0).collect();
     assert_eq!((ephemeral.len(), parents.len()), (14, 7));
     assert!(persistent.keys().all(|path| !parents.contains(path.rsplit_once('/').unwrap().0)));
     // Each znode was created with its data and has not changed since.
-    for (path, (_, stat)) in &there {
+    for (path, (_, stat)) in &existing {
         assert_eq!((stat.czxid, stat.version), (stat.mzxid, 0), "{path}");
     }
     // Data that is null, instead of empty, crashes some consumers.
@@ -168,17 +168,21 @@ async fn every_znode_is_of_the_kind_and_has_the_data_that_consumers_need() {
 }
 
 /// Joins the mapping as Dubbo's providers do (`MetadataServiceNameMapping.map`).
-async fn join(stranger: &Session, application: &str) {
+async fn join(foreign_client: &Session, application: &str) {
     loop {
-        let joined = match stranger.get(MAPPING).await.unwrap() {
+        let joined = match foreign_client.get(MAPPING).await.unwrap() {
             None => {
-                let created =
-                    stranger.create(MAPPING, application.to_owned(), Acl::open(), CreateMode::Persistent);
+                let created = foreign_client.create(
+                    MAPPING,
+                    application.to_owned(),
+                    Acl::open(),
+                    CreateMode::Persistent,
+                );
                 created.await.map(|_| ())
             }
             Some((list, stat)) => {
                 let list = String::from_utf8(list.to_vec()).unwrap();
-                stranger.set(MAPPING, format!("{list},{application}"), stat.version).await.map(|_| ())
+                foreign_client.set(MAPPING, format!("{list},{application}"), stat.version).await.map(|_| ())
             }
         };
         match joined {
@@ -203,20 +207,20 @@ async fn concurrent_writers_of_a_mapping_lose_no_entry() {
     const EACH: usize = 20;
     let sides = Sides::new().await;
     let bridge = bridge(&sides, "dubbo3").await;
-    let stranger = session(sides.zookeeper()).await;
+    let foreign_client = session(sides.zookeeper()).await;
     for directory in ["/dubbo", "/dubbo/mapping"] {
-        stranger.create(directory, "", Acl::open(), CreateMode::Persistent).await.unwrap();
+        foreign_client.create(directory, "", Acl::open(), CreateMode::Persistent).await.unwrap();
     }
     let theirs = async {
         for number in 0..EACH {
-            join(&stranger, &format!("legacy-{number}")).await;
+            join(&foreign_client, &format!("legacy-{number}")).await;
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
     let ours = futures::future::join_all((0..EACH).map(|number| publish(&sides.client, number)));
     tokio::join!(theirs, ours);
     at_rest(&bridge, EACH).await;
-    let list = stranger.get(MAPPING).await.unwrap().unwrap().0;
+    let list = foreign_client.get(MAPPING).await.unwrap().unwrap().0;
     let list = String::from_utf8(list.to_vec()).unwrap();
     let items: BTreeSet<_> = list.split(',').map(str::to_owned).collect();
     let names = |prefix: &str| (0..EACH).map(|number| format!("{prefix}-{number}")).collect::<Vec<_>>();

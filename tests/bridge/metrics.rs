@@ -385,7 +385,7 @@ async fn a_server_has_apaches_names_and_reads_its_sizes_when_asked() {
     assert_eq!(scraper.get("/ready").await, (200, "ok\n".to_owned()));
     assert_eq!(scraper.get("/live").await.0, 200);
     let before = scraper.scrape().await;
-    let there = families(&before);
+    let exposed = families(&before);
     for family in [
         "gauge approximate_data_size",
         "gauge auth_failed_count",
@@ -404,7 +404,7 @@ async fn a_server_has_apaches_names_and_reads_its_sizes_when_asked() {
         "gauge watch_count",
         "gauge znode_count",
     ] {
-        assert!(there.iter().any(|found| found == family), "{family}");
+        assert!(exposed.iter().any(|found| found == family), "{family}");
     }
     let eye = session(server.client_address()).await;
     let acl = zk_wire::acl::Acl::open();

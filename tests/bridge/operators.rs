@@ -212,9 +212,9 @@ async fn verify_reports_missing_and_stale_endpoints() {
     world.service("orders", &[("curator", ""), ("dubbo", "com.acme.A")]).await;
     world.slice("orders", &[1, 2]).await;
     world.until(DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
-    let stranger = format!("{DIRECTORY}/by-itself");
+    let foreign_path = format!("{DIRECTORY}/by-itself");
     let data = r#"{"name":"orders","address":"10.9.9.9","port":1}"#;
-    world.eye.create(&stranger, data, Acl::open(), CreateMode::Ephemeral).await.unwrap();
+    world.eye.create(&foreign_path, data, Acl::open(), CreateMode::Ephemeral).await.unwrap();
     let (code, verified) = files.json(&["verify"]).await;
     assert_eq!((code, verified.as_array().unwrap().len()), (0, 2), "{verified}");
     let curator = verified.as_array().unwrap().iter().find(|item| item["directory"] == DIRECTORY).unwrap();
@@ -571,8 +571,8 @@ async fn the_history_is_bounded_and_a_change_does_not_depend_on_it() {
     }
     // Each round creates one record and deletes one. Up to 64 surplus records are deleted together.
     eventually(async || world.leaves(records).await.len() <= 3 + 64).await;
-    let there = world.leaves(records).await.len();
-    assert!((3..80).contains(&there), "{there}");
+    let record_count = world.leaves(records).await.len();
+    assert!((3..80).contains(&record_count), "{record_count}");
     // The limit used to be higher, so there are more surplus records than one request can delete.
     let old = |number: u32| {
         let path = format!("{records}/{number:010}-0a0b0c0d");

@@ -10,7 +10,7 @@ const RULES: &str =
     "rules: [{services: ['orders*'], formats: [curator], names: ['*'], addresses: [pod, custom]}]";
 
 /// Kills the bridge and starts one with another policy.
-async fn succeeded_under(world: World, policy: Policy) -> World {
+async fn restarted_with(world: World, policy: Policy) -> World {
     let mut config = world.config();
     let credentials = world.credentials();
     let World { local, eye, dir } = world;
@@ -34,7 +34,7 @@ async fn each_policy_limits_what_is_written() {
     let world = World::new().await;
     let files =
         Files::with(&world.local.kube, world.local.zookeeper(), &format!("policy: upsert-only\n{RULES}"));
-    let world = succeeded_under(world, Policy::UpsertOnly).await;
+    let world = restarted_with(world, Policy::UpsertOnly).await;
     world.service("orders", &[("curator", "")]).await;
     world.slice("orders", &[1, 2]).await;
     world.until(DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
@@ -52,7 +52,7 @@ async fn each_policy_limits_what_is_written() {
     until_version(&world, two, 2).await;
     assert_eq!(world.stats(DIRECTORY).await[one].version, 1);
 
-    let world = succeeded_under(world, Policy::CreateOnly).await;
+    let world = restarted_with(world, Policy::CreateOnly).await;
     spoil(&world, two).await;
     world.slice("orders", &[2, 3, 4]).await;
     let all = [&all[..], &["10.0.0.4:8080"]].concat();
@@ -63,7 +63,7 @@ async fn each_policy_limits_what_is_written() {
     let (code, text) = files.run(&["diff"]).await;
     assert!(code == 0 && text.starts_with("nothing to write\n1 znode is kept (Policy)"), "{code} {text}");
 
-    let world = succeeded_under(world, Policy::Sync).await;
+    let world = restarted_with(world, Policy::Sync).await;
     world.until(DIRECTORY, &all[1..]).await;
     until_version(&world, two, 4).await;
     world.local.stop().await.unwrap();

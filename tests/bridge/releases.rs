@@ -225,12 +225,12 @@ async fn publications_and_names_stay(release: Release) {
     let mut missing = Vec::new();
     let files = Files::whole(&kube, &yaml);
     let tools: BTreeMap<String, Value> = release.json("tools.json");
-    for (tool, told) in tools {
+    for (tool, recorded_keys) in tools {
         let (code, tells) = files.json(&tool.split(' ').collect::<Vec<_>>()).await;
         assert_eq!(code, 0, "{tool}: {tells}");
         let mut had = BTreeSet::new();
         let mut has = BTreeSet::new();
-        keys(&told, &tool, &mut had);
+        keys(&recorded_keys, &tool, &mut had);
         keys(&tells, &tool, &mut has);
         missing.extend(had.difference(&has).cloned());
     }

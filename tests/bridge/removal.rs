@@ -110,9 +110,9 @@ async fn uninstall_leaves_nothing_behind() {
     world.stop().await;
 
     let before = world.eye.create("/before", "", Acl::open(), CreateMode::Persistent).await.unwrap().1.czxid;
-    let (code, told) = world.files.json(&["uninstall"]).await;
-    assert_eq!((code, &told["done"]), (0, &false.into()));
-    assert_eq!((told["sessions"].as_array().unwrap().len(), kept(&told)), (1, vec![]));
+    let (code, output) = world.files.json(&["uninstall"]).await;
+    assert_eq!((code, &output["done"]), (0, &false.into()));
+    assert_eq!((output["sessions"].as_array().unwrap().len(), kept(&output)), (1, vec![]));
     let after = world.eye.create("/after", "", Acl::open(), CreateMode::Persistent).await.unwrap().1.czxid;
     // The tool itself only opened and closed one session. The bridge's session may have expired meanwhile.
     assert!((3..=4).contains(&(after.counter() - before.counter())));
@@ -121,7 +121,7 @@ async fn uninstall_leaves_nothing_behind() {
     let (code, done) = world.files.json(&["uninstall", "--yes"]).await;
     assert_eq!((code, &done["done"], kept(&done)), (0, &true.into(), vec![]));
     for key in ["sessions", "znodes", "items", "objects"] {
-        assert_eq!(done[key], told[key], "what was told is what was done");
+        assert_eq!(done[key], output[key], "what was told is what was done");
     }
     assert_eq!(
         texts(&done["objects"]),
@@ -202,14 +202,14 @@ async fn gc_removes_leftovers_of_a_lost_cluster() {
     assert!(code == 1 && text.contains(&owner.to_string()), "its session lives on: {text}");
     until(&world.eye, "/zoobridge/test/sessions", &[]).await;
 
-    let (code, told) = world.files.json(&["gc", "--owner", "test"]).await;
-    assert_eq!((code, &told["done"], kept(&told)), (0, &false.into(), vec![]));
-    assert!(texts(&told["znodes"]).contains(&DIRECTORY), "{told}");
+    let (code, output) = world.files.json(&["gc", "--owner", "test"]).await;
+    assert_eq!((code, &output["done"], kept(&output)), (0, &false.into(), vec![]));
+    assert!(texts(&output["znodes"]).contains(&DIRECTORY), "{output}");
     assert!(world.exists(DIRECTORY).await);
     let (code, nothing) = world.files.run(&["gc", "--owner", "nobody", "--yes"]).await;
     assert_eq!((code, nothing.as_str()), (0, "there is nothing to remove\n"));
     let (code, done) = world.files.json(&["gc", "--owner", "test", "--yes"]).await;
-    assert_eq!((code, &done["znodes"], kept(&done)), (0, &told["znodes"], vec![]));
+    assert_eq!((code, &done["znodes"], kept(&done)), (0, &output["znodes"], vec![]));
     assert_eq!(leaves(&world.eye, "/").await, ["legacy", "zookeeper"]);
     // `gc` does not touch Kubernetes.
     assert_eq!(world.objects().await, (1, 1));

@@ -191,12 +191,12 @@ async fn tenants_cannot_publish_without_a_grant() {
     }
     assert_eq!(leaves(&eye, "/dubbo/default.Victim/providers").await, before);
     // A granted view is published even if another view of the same Service is refused.
-    for (name, there) in [
+    for (name, expected) in [
         ("view-address", &["10.0.0.66:8080"][..]),
         ("view-address-ext", &[]),
         ("view-twice", &["10.0.0.66:8080"]),
     ] {
-        until(&eye, &format!("/services/default.{name}"), there).await;
+        until(&eye, &format!("/services/default.{name}"), expected).await;
     }
     let instance = eye.get("/services/default.view-twice/10.0.0.66:8080").await.unwrap().unwrap().0;
     assert!(String::from_utf8_lossy(&instance).contains("\"payload\":null"), "the first of the two");
@@ -318,11 +318,12 @@ async fn ten_thousand_services_of_which_none_disturbs_another() {
     let events: Api<Event> = Api::all(local.client.clone());
     let deadline = tokio::time::Instant::now() + Duration::from_secs(120);
     loop {
-        let mut told = BTreeMap::<_, Vec<_>>::new();
+        let mut reported = BTreeMap::<_, Vec<_>>::new();
         for event in events.list(&ListParams::default()).await.unwrap() {
             let about = event.involved_object;
             let key = (about.namespace.unwrap_or_default(), about.name.unwrap_or_default());
-            told.entry(key)
+            reported
+                .entry(key)
                 .or_default()
                 .push((event.reason.unwrap_or_default(), event.message.unwrap_or_default()));
         }
@@ -330,7 +331,7 @@ async fn ten_thousand_services_of_which_none_disturbs_another() {
             .iter()
             .filter_map(|tenant| Some((tenant, tenant.refusal.as_ref()?)))
             .filter(|(tenant, (reason, part))| {
-                let of = told.get(&(tenant.namespace.clone(), tenant.name.clone()));
+                let of = reported.get(&(tenant.namespace.clone(), tenant.name.clone()));
                 !of.is_some_and(|of| of.iter().any(|(one, note)| one == reason && note.contains(part)))
             })
             .map(|(tenant, refusal)| format!("{}/{}: {refusal:?}", tenant.namespace, tenant.name))
@@ -338,7 +339,7 @@ async fn ten_thousand_services_of_which_none_disturbs_another() {
         if lacks.is_empty() {
             let unasked = tenants.iter().filter(|tenant| tenant.refusal.is_none());
             for tenant in unasked {
-                let of = told.get(&(tenant.namespace.clone(), tenant.name.clone()));
+                let of = reported.get(&(tenant.namespace.clone(), tenant.name.clone()));
                 assert!(of.is_none(), "{}/{} has {of:?}", tenant.namespace, tenant.name);
             }
             break;

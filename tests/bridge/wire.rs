@@ -141,14 +141,15 @@ impl Watches {
             let length = from.read_u32().await?;
             let mut frame = vec![0; usize::try_from(length).unwrap()];
             from.read_exact(&mut frame).await?;
-            let told = frame.first_chunk().map(|xid| i32::from_be_bytes(*xid)) == Some(NOTIFICATION);
-            if told && self.are_lost.load(Ordering::Relaxed) {
+            let is_notification =
+                frame.first_chunk().map(|xid| i32::from_be_bytes(*xid)) == Some(NOTIFICATION);
+            if is_notification && self.are_lost.load(Ordering::Relaxed) {
                 self.lost.fetch_add(1, Ordering::Relaxed);
                 continue;
             }
             if let Some(refusal) = self.refusal.lock().unwrap().as_mut()
                 && refusal.count > 0
-                && !told
+                && !is_notification
                 && String::from_utf8_lossy(&frame).contains(refusal.text)
             {
                 refusal.count -= 1;

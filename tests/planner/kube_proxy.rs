@@ -189,7 +189,7 @@ fn change() -> impl Strategy<Value = Change> {
 #[derive(Default)]
 struct Observed {
     store: Store,
-    there: BTreeMap<String, Value>,
+    existing: BTreeMap<String, Value>,
     proxy: Proxy,
 }
 
@@ -220,7 +220,7 @@ impl Observed {
 
     fn list(&mut self) {
         self.observe(Event::Init);
-        for slice in self.there.values().cloned().collect::<Vec<_>>() {
+        for slice in self.existing.values().cloned().collect::<Vec<_>>() {
             self.observe(Event::InitApply(slice));
         }
         self.observe(Event::InitDone);
@@ -241,12 +241,12 @@ impl Observed {
     fn apply(&mut self, change: &Change) {
         match change {
             Change::Apply(slice) => {
-                self.there.insert(slice["metadata"]["name"].as_str().unwrap().to_owned(), slice.clone());
+                self.existing.insert(slice["metadata"]["name"].as_str().unwrap().to_owned(), slice.clone());
                 self.proxy.apply(serde_json::from_value(slice.clone()).unwrap());
                 self.observe(Event::Apply(slice.clone()));
             }
             Change::Delete(name) => {
-                if let Some(slice) = self.there.remove(*name) {
+                if let Some(slice) = self.existing.remove(*name) {
                     self.proxy.delete(name);
                     self.observe(Event::Delete(slice));
                 }

@@ -38,7 +38,7 @@ pub(crate) fn plan(store: &Store, tenant: &Tenant, rules: &Rules, roots: &Roots)
 
 /// The znodes that a Service should have if no endpoint drains and its directories are empty.
 pub(crate) fn desire(service: Option<&Service>, slices: &[&Slice], rules: &Rules, roots: &Roots) -> Desired {
-    let given = PlanContext {
+    let context = PlanContext {
         rules,
         roots,
         nodes: None,
@@ -48,7 +48,7 @@ pub(crate) fn desire(service: Option<&Service>, slices: &[&Slice], rules: &Rules
         is_there: &|_| false,
         beside: &|_| Beside::nobody(),
     };
-    desired(service, slices.iter().copied(), &given)
+    desired(service, slices.iter().copied(), &context)
 }
 
 pub(crate) fn roots() -> Roots {
@@ -67,13 +67,17 @@ fn of_ten_thousand_services_valid_ones_are_planned_and_invalid_ones_refused() {
     let mut valid = 0;
     for tenant in &tenants {
         let desired = plan(&store, tenant, &rules, &roots);
-        let told: Vec<_> = desired.refusals.iter().map(|one| (one.event_reason(), one.to_string())).collect();
-        let who = format!("{}/{} {:?}: {told:?}", tenant.namespace, tenant.name, tenant.annotations);
+        let reported: Vec<_> =
+            desired.refusals.iter().map(|one| (one.event_reason(), one.to_string())).collect();
+        let who = format!("{}/{} {:?}: {reported:?}", tenant.namespace, tenant.name, tenant.annotations);
         match &tenant.refusal {
-            None => assert!(told.is_empty(), "{who}"),
+            None => assert!(reported.is_empty(), "{who}"),
             Some((reason, part)) => {
-                assert!(!told.is_empty(), "{who} lacks {reason}");
-                assert!(told.iter().all(|(one, note)| one == reason && note.contains(part)), "{who}: {part}");
+                assert!(!reported.is_empty(), "{who} lacks {reason}");
+                assert!(
+                    reported.iter().all(|(one, note)| one == reason && note.contains(part)),
+                    "{who}: {part}"
+                );
                 *reasons.entry(*reason).or_default() += 1;
             }
         }

@@ -96,16 +96,16 @@ fn a_variant_of_the_configuration_is_understood_or_refused_with_its_line() {
             Ok(found) if found == sample || found == read(clean.as_bytes()).unwrap() => same += 1,
             Ok(_) => wrong.push(format!("{what} in line {line:?} is read as something else")),
             Err(error) => {
-                let told = error.to_string();
+                let reported = error.to_string();
                 let (line, key) = line.unwrap_or_default();
                 // If the variant repeats a key, the second one is one line further down.
-                let is_there =
-                    |told: &str| (line..line + 2).any(|line| told.contains(&format!("yaml:{line}:")));
-                let is_named = |told: &str| is_there(told) || line > 0 && told.contains(&key);
-                if told.lines().all(is_named) {
+                let has_position =
+                    |reported: &str| (line..line + 2).any(|line| reported.contains(&format!("yaml:{line}:")));
+                let is_named = |reported: &str| has_position(reported) || line > 0 && reported.contains(&key);
+                if reported.lines().all(is_named) {
                     refused += 1
                 } else {
-                    wrong.push(format!("{what} in line {line} is told so: {told}"))
+                    wrong.push(format!("{what} in line {line} is told so: {reported}"))
                 }
             }
         }
@@ -198,16 +198,16 @@ fn a_variant_of_an_annotation_is_understood_or_refused_with_its_name() {
         let written = written(&mut random, annotation, value);
         variant.iter_mut().find(|(name, _)| *name == annotation).unwrap().1 = &written;
         let read = published(&variant);
-        let told: Vec<_> = read.refusals.iter().map(ToString::to_string).collect();
+        let reported: Vec<_> = read.refusals.iter().map(ToString::to_string).collect();
         let part = annotation.rsplit(['-', '.']).next().unwrap();
-        if told.is_empty() && read == clean {
+        if reported.is_empty() && read == clean {
             same += 1;
-        } else if told.is_empty() {
+        } else if reported.is_empty() {
             wrong.push(format!("{annotation}: {written:?} is read as something else: {:?}", read.leaves));
-        } else if told.iter().all(|told| told.contains(part)) {
+        } else if reported.iter().all(|reported| reported.contains(part)) {
             refused += 1;
         } else {
-            wrong.push(format!("{annotation}: {written:?} is reported as {told:?}"));
+            wrong.push(format!("{annotation}: {written:?} is reported as {reported:?}"));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

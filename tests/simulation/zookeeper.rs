@@ -9,7 +9,7 @@ use futures::FutureExt;
 use serde::Deserialize;
 use zab::ServerConfig;
 use zab::quorum::entry::Entry;
-use zab::server::connection::Peer;
+use zab::server::connection::ClientEnd;
 use zab::server::core::{Core, Input, Output};
 use zab::server::now::Now;
 use zab::tree::Tree;
@@ -286,7 +286,7 @@ impl ZooKeeper {
         Request::Multi(ops).encode(1, &mut frame);
         self.opened += 1;
         let id = ConnectionId(self.opened);
-        let peer = Peer { address: ([127, 0, 0, 1], 1).into(), is_secure: false };
+        let peer = ClientEnd { address: ([127, 0, 0, 1], 1).into(), is_secure: false };
         for input in
             [Input::Opened(id, peer), Input::Frame(id, connect.into()), Input::Frame(id, frame.into())]
         {
@@ -317,7 +317,7 @@ impl ZooKeeper {
                 is_dead: false,
             };
             self.connections.insert(self.opened, connection);
-            let peer = Peer { address: ([10, 9, 0, replica as u8 + 1], 1).into(), is_secure: false };
+            let peer = ClientEnd { address: ([10, 9, 0, replica as u8 + 1], 1).into(), is_secure: false };
             self.handle(Input::Opened(ConnectionId(self.opened), peer), None, false);
         }
         let ids: Vec<_> = self.connections.keys().copied().collect();

@@ -103,18 +103,18 @@ impl Command {
     ) -> Option<Object> {
         let object = Object::default();
         let facts = &reporter.facts;
-        let membership = || reporter.ask(|core| core.membership());
+        let membership = || reporter.query_core(|core| core.membership());
         Some(match self {
             Command::ConnectionStatReset => {
-                reporter.ask(|core| core.reset_connection_stats()).await?;
+                reporter.query_core(|core| core.reset_connection_stats()).await?;
                 object
             }
             Command::StatReset => {
-                reporter.ask(|core| core.reset_stats()).await?;
+                reporter.query_core(|core| core.reset_stats()).await?;
                 object
             }
             Command::Ruok => {
-                reporter.ask(|_| ()).await?;
+                reporter.query_core(|_| ()).await?;
                 object
             }
             // Observer connections have no counters here.
@@ -124,7 +124,7 @@ impl Command {
             Command::VotingView => ensemble::voting_view(membership().await?),
             Command::Zabstate => ensemble::zabstate(membership().await?),
             Command::IsReadOnly => {
-                object.with("read_only", reporter.ask(|core| core.view().is_read_only()).await?)
+                object.with("read_only", reporter.query_core(|core| core.view().is_read_only()).await?)
             }
             Command::Configuration => {
                 let of_disk = reporter.clone();
@@ -136,7 +136,9 @@ impl Command {
                 let lines = facts.config.initial.iter().map(|(key, value)| format!("{key}={value}\n"));
                 object.with("initial_configuration", lines.collect::<String>())
             }
-            Command::Connections => connections(&reporter.ask(|core| core.connection_views()).await?, false),
+            Command::Connections => {
+                connections(&reporter.query_core(|core| core.connection_views()).await?, false)
+            }
             Command::Dirs => {
                 let data = facts.data_dir();
                 let log = facts.log_dir();
@@ -159,7 +161,7 @@ impl Command {
                 Err(error) => object.with("error", error),
             },
             Command::Hash => {
-                let digests = reporter.ask(|core| core.digests()).await?;
+                let digests = reporter.query_core(|core| core.digests()).await?;
                 let one = |(zxid, digest): &(zk_wire::ids::Zxid, zk_wire::digest::Digest)| {
                     Object::default().with("zxid", zxid.0).with("digest_version", 2).with("digest", digest.0)
                 };
@@ -175,19 +177,19 @@ impl Command {
             Command::ServerStats => server_stats(reporter).await?,
             Command::Stats => {
                 let mut stats = server_stats(reporter).await?;
-                let views = reporter.ask(|core| core.connection_views()).await?;
+                let views = reporter.query_core(|core| core.connection_views()).await?;
                 stats.append(connections(&views, true));
                 stats
             }
             Command::WatchSummary => {
-                let watches = reporter.ask(|core| core.watches_view()).await?;
+                let watches = reporter.query_core(|core| core.watches_view()).await?;
                 object
                     .with("num_connections", watches.by_session.len())
                     .with("num_paths", watches.by_path.len())
                     .with("num_total_watches", watches.total())
             }
             Command::Watches => {
-                let watches = reporter.ask(|core| core.watches_view()).await?;
+                let watches = reporter.query_core(|core| core.watches_view()).await?;
                 let mut sessions = Object::default();
                 for (id, paths) in watches.by_session {
                     sessions.put(id.0.to_string(), texts(paths.iter().map(AsRef::as_ref)));
@@ -195,7 +197,7 @@ impl Command {
                 object.with("session_id_to_watched_paths", sessions)
             }
             Command::WatchesByPath => {
-                let watches = reporter.ask(|core| core.watches_view()).await?;
+                let watches = reporter.query_core(|core| core.watches_view()).await?;
                 let mut paths = Object::default();
                 for (path, sessions) in watches.by_path {
                     paths.put(path.as_ref(), ids(&sessions));
@@ -264,7 +266,7 @@ fn listed(views: &[ConnectionView], brief: bool) -> Member {
 }
 
 async fn dump(reporter: &Reporter) -> Option<Object> {
-    let sessions = reporter.ask(|core| core.sessions_view()).await?;
+    let sessions = reporter.query_core(|core| core.sessions_view()).await?;
     let mut expiry = Object::default();
     let mut ephemerals = Object::default();
     for (at, of_bucket) in sessions.expiry {

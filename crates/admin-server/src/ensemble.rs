@@ -2,7 +2,7 @@
 //! server.
 
 use serde_json::json;
-use zab::quorum::members::Place;
+use zab::quorum::members::HostPort;
 use zab::server::membership::Membership;
 
 use super::json::{Member, Object};
@@ -30,7 +30,7 @@ pub(super) fn voting_view(membership: Option<Membership>) -> Object {
             let voter = Object::default()
                 .with("server_addresses", json!([member.quorum().to_string()]))
                 .with("election_addresses", json!([member.election().to_string()]))
-                .with("client_address", member.client.as_ref().map(Place::to_string).unwrap_or_default())
+                .with("client_address", member.client.as_ref().map(HostPort::to_string).unwrap_or_default())
                 .with("learner_type", "participant");
             voters.put(sid.to_string(), voter);
         }

@@ -180,7 +180,7 @@ mod tests {
 
     impl Place {
         /// The headers and the body of a response.
-        async fn ask(&self, method: &str, path: &str, headers: &str) -> (String, Vec<u8>) {
+        async fn send_request(&self, method: &str, path: &str, headers: &str) -> (String, Vec<u8>) {
             let mut socket = TcpStream::connect(self.admin.address()).await.unwrap();
             let request =
                 format!("{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{headers}\r\n");
@@ -193,7 +193,7 @@ mod tests {
         }
 
         async fn get(&self, path: &str) -> (u16, String) {
-            let (head, body) = self.ask("GET", path, "").await;
+            let (head, body) = self.send_request("GET", path, "").await;
             (status(&head), String::from_utf8(body).unwrap())
         }
     }
@@ -233,7 +233,7 @@ mod tests {
             assert_eq!(place.get(path).await.0, 404, "{path}");
         }
         for method in ["POST", "PUT", "TRACE"] {
-            assert_eq!(status(&place.ask(method, "/zk/stat_reset", "").await.0), 405, "{method}");
+            assert_eq!(status(&place.send_request(method, "/zk/stat_reset", "").await.0), 405, "{method}");
         }
     }
 
@@ -241,18 +241,22 @@ mod tests {
     async fn a_snapshot_needs_all_permissions_and_is_rate_limited() {
         let place = place(|_| {}).await;
         assert_eq!(place.get("/commands/snapshot").await.0, 401);
-        for (given, code) in [("digest", 401), ("nosuch x", 401), ("digest a b c", 401)] {
-            let headers = format!("Authorization: {given}\r\n");
-            assert_eq!(status(&place.ask("GET", "/commands/snapshot", &headers).await.0), code, "{given}");
+        for (credentials, code) in [("digest", 401), ("nosuch x", 401), ("digest a b c", 401)] {
+            let headers = format!("Authorization: {credentials}\r\n");
+            assert_eq!(
+                status(&place.send_request("GET", "/commands/snapshot", &headers).await.0),
+                code,
+                "{credentials}"
+            );
         }
-        let (head, body) = place.ask("GET", "/commands/snapshot", "Authorization: ip\r\n").await;
+        let (head, body) = place.send_request("GET", "/commands/snapshot", "Authorization: ip\r\n").await;
         assert_eq!(status(&head), 200, "{head}");
         assert!(head.contains("last_zxid: 0x0\r\n"), "{head}");
         assert!(head.contains(&format!("snapshot_size: {}\r\n", body.len())), "{head}");
         assert_eq!(&body[..4], b"ZKSN");
-        let (head, _) = place.ask("GET", "/commands/snapshot", "Authorization: ip\r\n").await;
+        let (head, _) = place.send_request("GET", "/commands/snapshot", "Authorization: ip\r\n").await;
         assert_eq!(status(&head), 429);
-        let (head, _) = place.ask("POST", "/commands/restore", "Authorization: ip\r\n").await;
+        let (head, _) = place.send_request("POST", "/commands/restore", "Authorization: ip\r\n").await;
         assert_eq!(status(&head), 503);
     }
 

@@ -54,7 +54,7 @@ impl Snapshots {
             tally.snapshots_limited.fetch_add(1, Ordering::Relaxed);
             return none(StatusCode::TOO_MANY_REQUESTS);
         }
-        let is_streaming = arguments.get("streaming").is_none_or(|asked| asked.eq_ignore_ascii_case("true"));
+        let is_streaming = arguments.get("streaming").is_none_or(|value| value.eq_ignore_ascii_case("true"));
         match tokio::time::timeout(SNAPSHOT_TIMEOUT, taken(reporter)).await.ok().flatten() {
             Some((zxid, path)) => match sent(zxid, path, is_streaming).await {
                 Ok(response) => response,
@@ -83,7 +83,7 @@ async fn taken(reporter: &Reporter) -> Option<(i64, PathBuf)> {
     let dir = reporter.facts.data_dir();
     let tally = &reporter.facts.tally;
     let errors = tally.snapshot_errors.load(Ordering::Relaxed);
-    let wanted = reporter.ask(|core| core.view().zxid.0).await?;
+    let wanted = reporter.query_core(|core| core.view().zxid.0).await?;
     loop {
         let snapshot_dir = dir.clone();
         let found = tokio::task::spawn_blocking(move || snapshot_file(&snapshot_dir)).await.ok()?;
@@ -94,7 +94,7 @@ async fn taken(reporter: &Reporter) -> Option<(i64, PathBuf)> {
             return None;
         }
         // This does nothing while another snapshot is being written.
-        reporter.ask(|core| core.begin_snapshot()).await?;
+        reporter.query_core(|core| core.begin_snapshot()).await?;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -128,10 +128,10 @@ pub(super) async fn authorize(
     headers: &HeaderMap,
 ) -> Result<(), (StatusCode, &'static str)> {
     let refused = |why| Err((StatusCode::UNAUTHORIZED, why));
-    let Some(given) = headers.get(AUTHORIZATION) else {
+    let Some(authorization) = headers.get(AUTHORIZATION) else {
         return refused("Auth info is missing for the command");
     };
-    let mut words = given.to_str().unwrap_or_default().split(' ');
+    let mut words = authorization.to_str().unwrap_or_default().split(' ');
     let mut who = Identities::of_address(address, Arc::clone(&reporter.facts.config.security.rules));
     let is_proven = match (words.next(), words.next(), words.next()) {
         (Some("ip"), None, None) => true,
@@ -141,7 +141,7 @@ pub(super) async fn authorize(
     if !is_proven {
         return refused("Not authenticated");
     }
-    let Some(acl) = reporter.ask(|core| core.root_acl()).await else {
+    let Some(acl) = reporter.query_core(|core| core.root_acl()).await else {
         return Err((StatusCode::INTERNAL_SERVER_ERROR, "Error occurred during auth"));
     };
     let all = [perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN];

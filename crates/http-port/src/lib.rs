@@ -177,7 +177,7 @@ mod tests {
         address
     }
 
-    async fn ask(client: &mut TcpStream) -> String {
+    async fn get_live(client: &mut TcpStream) -> String {
         client.write_all(b"GET /live HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
         let mut answer = vec![0; 1024];
         let read = client.read(&mut answer).await.unwrap();
@@ -194,9 +194,9 @@ mod tests {
             for _ in 0..MAX_CONNECTIONS / 2 {
                 silent.push(TcpStream::connect(address).await.unwrap());
             }
-            assert!(ask(&mut busy).await.ends_with("ok\n"), "an active connection keeps its slot");
+            assert!(get_live(&mut busy).await.ends_with("ok\n"), "an active connection keeps its slot");
             let mut probe = TcpStream::connect(address).await.unwrap();
-            assert!(ask(&mut probe).await.ends_with("ok\n"));
+            assert!(get_live(&mut probe).await.ends_with("ok\n"));
         }
         assert_eq!(silent[0].read(&mut [0]).await.unwrap_or(0), 0, "the first was evicted");
     }

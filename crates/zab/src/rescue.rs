@@ -12,7 +12,7 @@ use zk_wire::ids::Zxid;
 use crate::config::{EnsembleConfig, ServerConfig};
 use crate::quorum::Epochs;
 use crate::quorum::identity::{Identity, Replaces};
-use crate::quorum::members::{Kind, Member, Members, Sid};
+use crate::quorum::members::{Member, MemberKind, Members, Sid};
 use crate::quorum::record::Record;
 use crate::quorum::voters::Voters;
 use crate::start::{Recovered, admit, directories, open, unused_id};
@@ -80,7 +80,7 @@ impl Survivor {
         Ok(Survivor {
             me: ensemble.me,
             // An observer has all data, too.
-            own: Member { kind: Kind::Participant, ..own },
+            own: Member { kind: MemberKind::Participant, ..own },
             others,
             configured: config.reconfig_enabled.then(|| ensemble.members.clone()),
             epochs: quorum.epochs(),
@@ -119,7 +119,7 @@ impl Survivor {
     ///
     /// # Errors
     /// This member's last zxid differs, or the disk fails.
-    pub fn go_on_alone(mut self, last: Zxid) -> Result<Members, RescueError> {
+    pub fn continue_alone(mut self, last: Zxid) -> Result<Members, RescueError> {
         if last != self.last {
             return Err(RescueError::Differs { here: self.last, named: last });
         }
@@ -127,7 +127,7 @@ impl Survivor {
         let version = Zxid::new(self.epochs.accepted + 1, 0).0;
         let alone = Members::default().with(self.me, self.own).with_version(version);
         if self.configured.is_some() || self.storage.members()?.is_some() {
-            self.storage.keep(&alone)?;
+            self.storage.save_members(&alone)?;
         }
         let before = self.storage.stored()?.record;
         let mut replaces = before.as_ref().map(|record| record.replaces.clone()).unwrap_or_default();
@@ -140,6 +140,14 @@ impl Survivor {
             ..Record::new(self.me, is_static, self.configured.unwrap_or_else(|| alone.clone()))
         })?;
         Ok(alone)
+    }
+
+    /// The former name of [`Self::continue_alone`].
+    ///
+    /// # Errors
+    /// Those of that method.
+    pub fn go_on_alone(self, last: Zxid) -> Result<Members, RescueError> {
+        self.continue_alone(last)
     }
 }
 

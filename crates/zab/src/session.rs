@@ -30,7 +30,7 @@ struct Session {
     timeout: Duration,
     bucket: Duration,
     connection: Option<ConnectionId>,
-    owner: Owner,
+    owner: SessionOwner,
     closing: bool,
     /// Whether the session is local to this server. It then has no transactions.
     is_local: bool,
@@ -42,7 +42,7 @@ struct Session {
 
 /// The server whose client used the session last, as far as the leader knows. Writes from other servers are stale.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Owner {
+enum SessionOwner {
     /// Unused since the term began.
     Nobody,
     /// This server, even after the client has disconnected.
@@ -91,7 +91,7 @@ impl Sessions {
             let closing = false;
             let is_local = false;
             let required = Vec::new();
-            let owner = if connection.is_some() { Owner::Here } else { Owner::Nobody };
+            let owner = if connection.is_some() { SessionOwner::Here } else { SessionOwner::Nobody };
             place.insert(Session {
                 timeout,
                 bucket,
@@ -118,10 +118,10 @@ impl Sessions {
     /// unused since the term began goes to the first learner that uses it.
     pub fn belongs_to(&mut self, id: SessionId, learner: LinkId) -> Option<bool> {
         let session = self.live.get_mut(&id).filter(|session| !session.closing)?;
-        if session.owner == Owner::Nobody {
-            session.owner = Owner::Learner(learner);
+        if session.owner == SessionOwner::Nobody {
+            session.owner = SessionOwner::Learner(learner);
         }
-        Some(session.owner == Owner::Learner(learner))
+        Some(session.owner == SessionOwner::Learner(learner))
     }
 
     /// On the leader: a client resumes the session at a learner. Returns the connection that had it here, if any;
@@ -135,7 +135,7 @@ impl Sessions {
     ) -> Option<Option<ConnectionId>> {
         let session = self.live.get_mut(&id).filter(|session| !session.closing)?;
         session.timeout = timeout;
-        session.owner = Owner::Learner(learner);
+        session.owner = SessionOwner::Learner(learner);
         let previous = session.connection.take();
         self.touch(now, id);
         Some(previous)
@@ -219,7 +219,7 @@ impl Sessions {
     ) -> Option<Option<ConnectionId>> {
         let session = self.live.get_mut(&id).filter(|s| !s.closing)?;
         session.timeout = timeout;
-        session.owner = Owner::Here;
+        session.owner = SessionOwner::Here;
         let previous = session.connection.replace(connection);
         self.touch(now, id);
         Some(previous)

@@ -376,7 +376,7 @@ pub(crate) fn open(config: &ServerConfig, tally: &Tally) -> Result<(DiskStorage,
             let logged = tree.members().and_then(|text| text.parse().ok()).filter(is_ours);
             let resumed = stored.resumed(logged.as_ref()).filter(|_| config.reconfig_enabled);
             if let Some(resumed) = &resumed {
-                storage.keep(resumed).map_err(failed)?;
+                storage.save_members(resumed).map_err(failed)?;
             }
             let record = if config.reconfig_enabled { stored.record } else { stored.static_record() };
             let tally = members(config, ensemble, resumed.or(kept), logged);

@@ -152,6 +152,6 @@ impl TestServer {
     ) -> io::Result<T> {
         let stopped =
             || io::Error::new(io::ErrorKind::NotConnected, "the server is stopped: restart it first");
-        self.server.as_ref().ok_or_else(stopped)?.reporter().ask(query).await.ok_or_else(stopped)
+        self.server.as_ref().ok_or_else(stopped)?.reporter().query_core(query).await.ok_or_else(stopped)
     }
 }

@@ -338,9 +338,10 @@ async fn a_restarted_follower_syncs_from_the_log_or_a_snapshot() {
     for n in 0..1500 {
         session.create(&format!("/{n}"), vec![0; 2000], Acl::open(), CreateMode::Persistent).await.unwrap();
     }
-    for (round, told) in ["the log on disk", "sending a learner a snapshot", "the digest of the tree differs"]
-        .into_iter()
-        .enumerate()
+    for (round, message) in
+        ["the log on disk", "sending a learner a snapshot", "the digest of the tree differs"]
+            .into_iter()
+            .enumerate()
     {
         ensemble.members[away].kill();
         for n in 0..[550, 20, 20][round] {
@@ -358,18 +359,18 @@ async fn a_restarted_follower_syncs_from_the_log_or_a_snapshot() {
         while ensemble.members[away].mode().is_none() || written % 100 != 0 {
             session.set("/0", written.to_string(), -1).await.unwrap();
             written += 1;
-            assert!(began.elapsed() < TIMEOUT, "{told}");
+            assert!(began.elapsed() < TIMEOUT, "{message}");
         }
         let member = if round == 2 { &ensemble.members[away] } else { &ensemble.members[leader] };
-        while !member.log().contains(told) {
+        while !member.log().contains(message) {
             session.set("/0", "", -1).await.unwrap();
-            assert!(began.elapsed() < TIMEOUT, "nothing in the log of {away} about {told}");
+            assert!(began.elapsed() < TIMEOUT, "nothing in the log of {away} about {message}");
         }
         ensemble.leader();
         let reader = begin(&ensemble.members[away].clients.to_string()).await;
         reader.sync("/").await.unwrap();
         for (path, expected) in [("/data", "right"), ("/19", &*round.to_string())] {
-            assert_eq!(&reader.get(path).await.unwrap().unwrap().0[..], expected.as_bytes(), "{told}");
+            assert_eq!(&reader.get(path).await.unwrap().unwrap().0[..], expected.as_bytes(), "{message}");
         }
     }
     let log = ensemble.members[away].log();
@@ -505,9 +506,9 @@ async fn a_survivor_continues_alone_when_the_other_members_are_lost() {
     let has = |config| Survivor::open(config).map(|survivor| (survivor.epoch(), survivor.last())).unwrap();
     let ((_, last), chosen) = configs.iter().map(has).zip(0..).max().unwrap();
     let survivor = || Survivor::open(&configs[chosen]).unwrap();
-    let error = survivor().go_on_alone(Zxid(last.0 + 1)).unwrap_err().to_string();
+    let error = survivor().continue_alone(Zxid(last.0 + 1)).unwrap_err().to_string();
     assert!(error.contains("specify the last zxid of the most up-to-date survivor"), "{error}");
-    survivor().go_on_alone(last).unwrap();
+    survivor().continue_alone(last).unwrap();
     ensemble.members[chosen].start();
     assert_eq!(ensemble.leader(), chosen);
     let session = begin(&ensemble.members[chosen].clients.to_string()).await;

@@ -112,8 +112,8 @@ async fn neither_data_nor_credentials_are_in_the_log() {
         send(&mut client, Request::Sasl(SaslToken { token: Some(Bytes::new()) })).await;
         send(&mut client, Request::Sasl(SaslToken { token: Some(token.into()) })).await;
     }
-    let mut stranger = Client::with_session(address, 10_000).await;
-    assert_eq!(stranger.call(get("/a", false)).await, Err(ErrorCode::NoAuth));
+    let mut foreign_client = Client::with_session(address, 10_000).await;
+    assert_eq!(foreign_client.call(get("/a", false)).await, Err(ErrorCode::NoAuth));
     for frame in
         [&b"hush"[..], b"\0\0\0\x01\0\0\0\x01hush-frame", b"\0\0\0\x01\0\0\0\x64\0\0\0\0\0\0\0\x04hush"]
     {

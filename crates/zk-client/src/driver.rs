@@ -29,7 +29,7 @@ type Answer = oneshot::Sender<Result<Response, RequestError>>;
 
 /// A request for the driver. It is encoded, except for its xid.
 #[derive(Debug)]
-pub(crate) struct Ask {
+pub(crate) struct Submission {
     op: OpCode,
     /// The ops of a multi or multiRead.
     elements: Vec<OpCode>,
@@ -53,7 +53,7 @@ const LAST_READ_TIMEOUT: Duration = Duration::from_millis(100);
 /// The position of the xid in a frame.
 const XID: std::ops::Range<usize> = 4..8;
 
-impl Ask {
+impl Submission {
     /// Encodes a request.
     ///
     /// # Errors
@@ -62,7 +62,7 @@ impl Ask {
         let frame = framed(|out| request.encode(0, out));
         match frame.len() - 4 {
             length if length > limit => Err(RequestError::TooLong { length, limit }),
-            _ => Ok(Ask { op: request.op(), elements: elements(request), frame, answer }),
+            _ => Ok(Submission { op: request.op(), elements: elements(request), frame, answer }),
         }
     }
 }
@@ -112,7 +112,7 @@ pub(crate) struct Driver<S> {
     ping_after: Duration,
     silent_after: Duration,
     last_zxid: Arc<AtomicI64>,
-    asks: mpsc::Receiver<Ask>,
+    submissions: mpsc::Receiver<Submission>,
     detached: CancellationToken,
     events: mpsc::Sender<Event>,
     overflowed: bool,
@@ -135,7 +135,7 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
         options: &Options,
         chroot: Chroot,
         last_zxid: Arc<AtomicI64>,
-        asks: mpsc::Receiver<Ask>,
+        submissions: mpsc::Receiver<Submission>,
         detached: CancellationToken,
         events: mpsc::Sender<Event>,
     ) -> Self {
@@ -152,7 +152,7 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
             ping_after: credentials.timeout / 3,
             silent_after: credentials.timeout * 2 / 3,
             last_zxid,
-            asks,
+            submissions,
             detached,
             events,
             overflowed: false,
@@ -188,11 +188,11 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
             Ok(never) => match never {},
             Err(lost) => lost,
         };
-        for asked in self.in_flight.drain(..) {
-            asked.complete(Err(RequestError::Unknown(lost.clone())));
+        for pending in self.in_flight.drain(..) {
+            pending.complete(Err(RequestError::Unknown(lost.clone())));
         }
-        self.asks.close();
-        while let Ok(Ask { answer, .. }) = self.asks.try_recv() {
+        self.submissions.close();
+        while let Ok(Submission { answer, .. }) = self.submissions.try_recv() {
             let _ = answer.send(Err(RequestError::NotSent(lost.clone())));
         }
         lost
@@ -229,8 +229,8 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
                         Err(error) => return Err(io_lost(&error)),
                     }
                 }
-                ask = self.asks.recv(), if accepts && !self.closing => match ask {
-                    Some(ask) => self.take(ask, accepts),
+                submission = self.submissions.recv(), if accepts && !self.closing => match submission {
+                    Some(submission) => self.take(submission, accepts),
                     None => return Err(Lost::Detached),
                 },
                 () = overflow(&self.events), if self.overflowed => self.overflowed = false,
@@ -269,10 +269,10 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
     }
 
     /// Takes one request and all other queued ones, so that they share a write.
-    fn take(&mut self, ask: Ask, mut accepts: bool) {
+    fn take(&mut self, submission: Submission, mut accepts: bool) {
         self.asked_at.get_or_insert_with(Instant::now);
-        let mut next = Some(ask);
-        while let Some(Ask { op, elements, mut frame, answer }) = next.take() {
+        let mut next = Some(submission);
+        while let Some(Submission { op, elements, mut frame, answer }) = next.take() {
             let xid = match op {
                 OpCode::SetWatches | OpCode::SetWatches2 => SET_WATCHES_XID,
                 _ => self.next_xid,
@@ -284,7 +284,7 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
             self.closing |= op == OpCode::CloseSession;
             accepts &= self.output.len() < OUTPUT_HIGH_WATER && self.in_flight.len() < self.max_in_flight;
             if accepts && !self.closing {
-                next = self.asks.try_recv().ok();
+                next = self.submissions.try_recv().ok();
             }
         }
     }
@@ -319,11 +319,11 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
 
     /// Authentication failed. The server closes the connection, and every later request fails.
     fn refuse_all(&mut self, code: ErrorCode) -> Result<(), Lost> {
-        for asked in self.in_flight.drain(..) {
-            asked.complete(Err(RequestError::Refused(code)));
+        for pending in self.in_flight.drain(..) {
+            pending.complete(Err(RequestError::Refused(code)));
         }
-        self.asks.close();
-        while let Ok(Ask { answer, .. }) = self.asks.try_recv() {
+        self.submissions.close();
+        while let Ok(Submission { answer, .. }) = self.submissions.try_recv() {
             let _ = answer.send(Err(RequestError::Refused(code)));
         }
         Err(Lost::Closed)
@@ -349,25 +349,25 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
     /// The outcome of a request. `NotSent` and `Unknown` end the connection.
     fn outcome(
         &self,
-        asked: &InFlight,
+        pending: &InFlight,
         err: ErrorCode,
         reader: &mut Reader<'_>,
     ) -> Result<Response, RequestError> {
         if let Some((outcome, _)) = ending(err) {
             return Err(outcome);
         }
-        if err != ErrorCode::Ok && (asked.op != OpCode::Multi || reader.remaining() == 0) {
+        if err != ErrorCode::Ok && (pending.op != OpCode::Multi || reader.remaining() == 0) {
             return Err(RequestError::Refused(err));
         }
         let mut response =
-            Response::read(asked.op, reader).map_err(|error| RequestError::Unknown(broken(&error)))?;
+            Response::read(pending.op, reader).map_err(|error| RequestError::Unknown(broken(&error)))?;
         if let Response::Multi(results) = &response {
-            check_results(&asked.elements, &results.0)?;
+            check_results(&pending.elements, &results.0)?;
             if err != ErrorCode::Ok && results.0.iter().all(|result| error_in(result).is_none()) {
                 return Err(RequestError::Refused(err));
             }
         }
-        self.chroot.response(&mut response, asked.op == OpCode::GetEphemerals);
+        self.chroot.response(&mut response, pending.op == OpCode::GetEphemerals);
         Ok(response)
     }
 

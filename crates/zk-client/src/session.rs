@@ -22,7 +22,7 @@ use zk_wire::stat::Stat;
 
 use crate::chroot::{Chroot, is_below, paths_mut};
 use crate::credentials::{Credentials, Permit};
-use crate::driver::{Ask, Driver};
+use crate::driver::{Driver, Submission};
 use crate::error::{AttachError, Lost, MultiFailure, RequestError};
 use crate::event::Events;
 use crate::handshake::handshake;
@@ -41,7 +41,7 @@ pub struct Session {
     resumed: bool,
     chroot: Chroot,
     last_zxid: Arc<AtomicI64>,
-    asks: mpsc::Sender<Ask>,
+    submissions: mpsc::Sender<Submission>,
     lost: watch::Receiver<Option<Lost>>,
     max_frame: usize,
     retries_throttled: bool,
@@ -81,7 +81,7 @@ where
 
     let chroot = Chroot::new(&options.chroot);
     let last_zxid = Arc::new(AtomicI64::new(seen.0));
-    let (asks, asks_rx) = mpsc::channel(options.queue.max(1));
+    let (submissions, asks_rx) = mpsc::channel(options.queue.max(1));
     let (events_tx, events) = mpsc::channel(options.events.max(1));
     let (lost_tx, lost) = watch::channel(None);
     let detached = CancellationToken::new();
@@ -108,7 +108,7 @@ where
         resumed,
         chroot,
         last_zxid,
-        asks,
+        submissions,
         lost,
         max_frame: options.max_frame,
         retries_throttled: false,
@@ -154,7 +154,7 @@ impl Session {
     /// # Errors
     /// The connection was lost. It is then unknown whether the session has ended; if not, it expires.
     pub async fn close(self) -> Result<(), RequestError> {
-        self.ask(&Request::CloseSession).await.map(|_| ())
+        self.send_request(&Request::CloseSession).await.map(|_| ())
     }
 
     /// Sends one request and waits for its response. Several requests may be in flight; they are sent and answered in
@@ -172,14 +172,14 @@ impl Session {
             check_path(path)?;
         }
         self.chroot.request(&mut request);
-        self.ask(&request).await
+        self.send_request(&request).await
     }
 
     /// Sends a request whose paths already include the chroot, and waits for its response.
-    async fn ask(&self, request: &Request) -> Result<Response, RequestError> {
+    async fn send_request(&self, request: &Request) -> Result<Response, RequestError> {
         let mut delay = MIN_THROTTLE_DELAY;
         loop {
-            match self.ask_once(request).await {
+            match self.send_request_once(request).await {
                 Err(RequestError::Refused(ErrorCode::Throttled)) if self.retries_throttled => {}
                 answer => return answer,
             }
@@ -188,10 +188,10 @@ impl Session {
         }
     }
 
-    async fn ask_once(&self, request: &Request) -> Result<Response, RequestError> {
+    async fn send_request_once(&self, request: &Request) -> Result<Response, RequestError> {
         let (reply, answer) = oneshot::channel();
-        let ask = Ask::encode(request, self.max_frame, reply)?;
-        if self.asks.send(ask).await.is_err() {
+        let submission = Submission::encode(request, self.max_frame, reply)?;
+        if self.submissions.send(submission).await.is_err() {
             return Err(RequestError::NotSent(self.lost().await));
         }
         match answer.await {
@@ -360,7 +360,7 @@ impl Session {
         }
         let seen = self.credentials().last_zxid;
         for request in watches.requests(seen, &self.chroot, self.max_frame) {
-            self.ask(&request).await?;
+            self.send_request(&request).await?;
         }
         Ok(())
     }

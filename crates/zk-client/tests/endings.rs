@@ -70,8 +70,8 @@ async fn codes_about_the_session_end_the_connection_and_not_only_the_request() {
     for (code, outcome, lost) in endings() {
         let (mut server, session, _events) = Fake::attached(NEW, Options::default()).await;
         let asking = session.create("/a", "", Acl::open(), CreateMode::Ephemeral);
-        let (asked, _) = tokio::join!(asking, server.answer(OpCode::Create2, code, &Response::Empty));
-        assert_eq!(asked.unwrap_err(), outcome);
+        let (result, _) = tokio::join!(asking, server.answer(OpCode::Create2, code, &Response::Empty));
+        assert_eq!(result.unwrap_err(), outcome);
         assert_eq!(session.lost().await, lost);
         assert_eq!(session.exists("/a").await, Err(RequestError::NotSent(lost)));
     }
@@ -85,8 +85,8 @@ async fn codes_about_the_session_end_the_connection_inside_a_multi_too() {
         let results = [code, ErrorCode::RuntimeInconsistency].map(MultiResult::Error).to_vec();
         let answer = Response::Multi(MultiResults(results));
         let asking = session.multi(vec![op.clone(), op]);
-        let (asked, _) = tokio::join!(asking, server.answer(OpCode::Multi, ErrorCode::Ok, &answer));
-        assert_eq!(asked.unwrap_err(), outcome);
+        let (result, _) = tokio::join!(asking, server.answer(OpCode::Multi, ErrorCode::Ok, &answer));
+        assert_eq!(result.unwrap_err(), outcome);
         assert_eq!(session.lost().await, lost);
     }
 }
@@ -160,8 +160,8 @@ async fn a_session_dropped_at_the_in_flight_limit_is_detached_and_not_closed() {
     let options = Options { in_flight: 1, ..Options::default() };
     let (mut server, session, mut events) = Fake::attached(NEW, options).await;
     tokio::select! {
-        asked = session.exists("/a") => panic!("{asked:?}"),
-        (_, request) = server.asked() => assert_eq!(request.op(), OpCode::Exists),
+        result = session.exists("/a") => panic!("{result:?}"),
+        (_, request) = server.next_request() => assert_eq!(request.op(), OpCode::Exists),
     }
     drop(session);
     assert_eq!(events.recv().await, None);
@@ -204,7 +204,7 @@ async fn a_server_that_requires_sasl_returns_auth_failed() {
     let options = Options { auth, ..Options::default() };
     let answering = async {
         read_frame(&mut server.0).await;
-        let (xid, auth) = server.asked().await;
+        let (xid, auth) = server.next_request().await;
         assert_eq!(auth.op(), OpCode::Auth);
         server.reply(xid, 0, ErrorCode::Ok, &[]).await;
         server.answer(OpCode::Exists, ErrorCode::SessionClosedRequireSaslAuth, &Response::Empty).await

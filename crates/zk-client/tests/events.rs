@@ -55,11 +55,11 @@ async fn ephemerals_are_filtered_by_path_components() {
     let paths = ["/a/b", "/ab/c", "/a/b/c", "/a/bc", "/a"].map(str::to_owned).to_vec();
     for (prefix, expected) in [("/", &["/b", "/b/c", "/bc", "/"][..]), ("/b", &["/b", "/b/c"])] {
         let answer = Response::Strings(StringsResponse { strings: paths.clone() });
-        let (asked, _) = tokio::join!(
+        let (result, _) = tokio::join!(
             session.ephemerals(prefix),
             server.answer(OpCode::GetEphemerals, ErrorCode::Ok, &answer)
         );
-        assert_eq!(asked.unwrap(), expected);
+        assert_eq!(result.unwrap(), expected);
     }
 }
 
@@ -71,12 +71,12 @@ async fn watches_are_restored_in_chunks_with_the_servers_paths_and_from_now_on()
     let watches = WatchSet { persistent_recursive: paths(""), ..WatchSet::default() };
     let answering = async {
         // A new session knows no zxid, and asks for it.
-        let (xid, asked) = server.asked().await;
-        assert_eq!(asked.op(), OpCode::Exists);
+        let (xid, received) = server.next_request().await;
+        assert_eq!(received.op(), OpCode::Exists);
         server.reply(xid, 0x2a, ErrorCode::NoNode, &[]).await;
         let mut restored = Vec::new();
         while restored.len() < 20 {
-            let (xid, request) = server.asked().await;
+            let (xid, request) = server.next_request().await;
             let Request::SetWatches2(SetWatches2 { relative_zxid, persistent_recursive, .. }) = request
             else {
                 panic!("{request:?}")

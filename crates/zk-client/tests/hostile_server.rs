@@ -74,13 +74,13 @@ async fn an_unresponsive_server_times_out_before_the_session_could_expire() {
 async fn out_of_order_responses_are_protocol_errors() {
     let (mut server, session, _events) = Fake::attached(NEW, Options::default()).await;
     let answering = async {
-        server.asked().await;
-        let (second, _) = server.asked().await;
+        server.next_request().await;
+        let (second, _) = server.next_request().await;
         server.reply(second, 1, ErrorCode::NoNode, &[]).await;
     };
     let (first, second, ()) = tokio::join!(session.exists("/a"), session.exists("/b"), answering);
-    for asked in [first, second] {
-        assert!(matches!(asked, Err(RequestError::Unknown(Lost::Protocol(_)))), "{asked:?}");
+    for result in [first, second] {
+        assert!(matches!(result, Err(RequestError::Unknown(Lost::Protocol(_)))), "{result:?}");
     }
 }
 
@@ -101,15 +101,15 @@ async fn a_ping_waits_until_a_long_request_is_sent() {
         assert_eq!(server.receive().await, (PING_XID, Request::Ping));
         server.reply(xid, 1, ErrorCode::NoNode, &[]).await;
     };
-    let (asked, ()) = tokio::join!(session.set("/a", data.clone(), -1), answering);
-    assert_eq!(asked, Err(RequestError::Refused(ErrorCode::NoNode)));
+    let (result, ()) = tokio::join!(session.set("/a", data.clone(), -1), answering);
+    assert_eq!(result, Err(RequestError::Refused(ErrorCode::NoNode)));
 }
 
 #[tokio::test]
 async fn frames_may_come_byte_by_byte() {
     let (mut server, session, mut events) = Fake::attached(NEW, Options::default()).await;
     let answering = async {
-        let (xid, _) = server.asked().await;
+        let (xid, _) = server.next_request().await;
         let mut body = Vec::new();
         fake::event("/a").encode(zk_wire::ids::Zxid(1), &mut body);
         let mut bytes = framed(&body);
@@ -122,8 +122,8 @@ async fn frames_may_come_byte_by_byte() {
             tokio::task::yield_now().await;
         }
     };
-    let (asked, ()) = tokio::join!(session.exists("/a"), answering);
-    assert_eq!(asked, Ok(None));
+    let (result, ()) = tokio::join!(session.exists("/a"), answering);
+    assert_eq!(result, Ok(None));
     assert_eq!(events.recv().await, Some(zk_client::Event::Watch(fake::event("/a"))));
 }
 
@@ -154,10 +154,10 @@ fn every_kind_of_result() -> Vec<MultiResult> {
 async fn multi(err: ErrorCode, results: Vec<MultiResult>) -> (Result<Vec<MultiResult>, RequestError>, bool) {
     let (mut server, session, _events) = Fake::attached(NEW, Options::default()).await;
     let answer = Response::Multi(MultiResults(results));
-    let (asked, _) =
+    let (result, _) =
         tokio::join!(session.multi(every_kind_of_op()), server.answer(OpCode::Multi, err, &answer));
     let is_over = matches!(tokio::time::timeout(Duration::ZERO, session.lost()).await, Ok(Lost::Protocol(_)));
-    (asked, is_over)
+    (result, is_over)
 }
 
 #[tokio::test(start_paused = true)]
@@ -170,8 +170,8 @@ async fn a_multi_is_answered_op_by_op_or_not_at_all() {
         results[0] = failed(ErrorCode::NodeExists);
         results
     };
-    let (asked, is_over) = multi(ErrorCode::Ok, refused(5)).await;
-    assert!(matches!(&asked, Err(RequestError::Multi(failure)) if failure.index == 0), "{asked:?}");
+    let (result, is_over) = multi(ErrorCode::Ok, refused(5)).await;
+    assert!(matches!(&result, Err(RequestError::Multi(failure)) if failure.index == 0), "{result:?}");
     assert!(!is_over);
 
     let kinds = every_kind_of_result();
@@ -185,8 +185,8 @@ async fn a_multi_is_answered_op_by_op_or_not_at_all() {
         refused(6),
         swapped,
     ] {
-        let (asked, is_over) = multi(ErrorCode::Ok, results.clone()).await;
-        assert!(matches!(asked, Err(RequestError::Unknown(Lost::Protocol(_)))), "{results:?}: {asked:?}");
+        let (result, is_over) = multi(ErrorCode::Ok, results.clone()).await;
+        assert!(matches!(result, Err(RequestError::Unknown(Lost::Protocol(_)))), "{results:?}: {result:?}");
         assert!(is_over, "{results:?}");
     }
 }
@@ -200,8 +200,8 @@ async fn create2_in_a_multi_may_be_answered_without_a_stat() {
 
 #[tokio::test(start_paused = true)]
 async fn a_multi_that_the_header_refuses_has_not_succeeded() {
-    let (asked, is_over) = multi(ErrorCode::NoAuth, every_kind_of_result()).await;
-    assert_eq!((asked, is_over), (Err(RequestError::Refused(ErrorCode::NoAuth)), false));
+    let (result, is_over) = multi(ErrorCode::NoAuth, every_kind_of_result()).await;
+    assert_eq!((result, is_over), (Err(RequestError::Refused(ErrorCode::NoAuth)), false));
 }
 
 #[tokio::test]
@@ -214,8 +214,8 @@ async fn a_response_of_the_wrong_type_is_a_protocol_error() {
     ] {
         let (mut server, session, _events) = Fake::attached(NEW, Options::default()).await;
         let asking = session.create("/a", "", Vec::new(), CreateMode::Persistent);
-        let (asked, _) = tokio::join!(asking, server.answer(op, ErrorCode::Ok, &response));
-        assert!(matches!(asked, Err(RequestError::Unknown(Lost::Protocol(_)))), "{response:?}: {asked:?}");
+        let (result, _) = tokio::join!(asking, server.answer(op, ErrorCode::Ok, &response));
+        assert!(matches!(result, Err(RequestError::Unknown(Lost::Protocol(_)))), "{response:?}: {result:?}");
     }
 }
 
@@ -229,7 +229,7 @@ async fn a_failure_to_register_watches_on_resume_ends_the_connection() {
         (ErrorCode::SessionMoved, Lost::Moved),
     ] {
         let (mut server, session, _events) = Fake::attached(resume.clone(), Options::default()).await;
-        let (xid, request) = server.asked().await;
+        let (xid, request) = server.next_request().await;
         assert_eq!((xid, request.op()), (SET_WATCHES_XID, OpCode::SetWatches2));
         server.reply(xid, 1, code, &[]).await;
         assert_eq!(session.lost().await, lost);
@@ -244,7 +244,7 @@ async fn a_kind_of_watch_that_the_server_does_not_know_is_removed_with_all_other
         let first = server.answer(OpCode::RemoveWatches, ErrorCode::MarshallingError, &none).await;
         (first, server.answer(OpCode::RemoveWatches, ErrorCode::Ok, &none).await)
     };
-    let (removed, asked) =
+    let (removed, received) =
         tokio::join!(session.remove_watch("/a", AddWatchMode::PersistentRecursive), answering);
     assert_eq!(removed, Ok(()));
     let remove = |kind| {
@@ -252,7 +252,7 @@ async fn a_kind_of_watch_that_the_server_does_not_know_is_removed_with_all_other
         Request::RemoveWatches(request)
     };
     use zk_wire::codes::WatcherType;
-    assert_eq!(asked, (remove(WatcherType::PersistentRecursive), remove(WatcherType::Any)));
+    assert_eq!(received, (remove(WatcherType::PersistentRecursive), remove(WatcherType::Any)));
 }
 
 #[tokio::test]

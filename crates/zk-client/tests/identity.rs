@@ -178,9 +178,9 @@ async fn a_server_that_does_not_know_the_password_gets_no_session() {
         let rspauth = format!("rspauth={}", "0".repeat(32));
         server.answer(OpCode::Sasl, ErrorCode::Ok, &token(&rspauth)).await
     };
-    let (attached, asked) = tokio::join!(attach(client, Permit::grant(), NEW, sasl("pw")), answering);
+    let (attached, request) = tokio::join!(attach(client, Permit::grant(), NEW, sasl("pw")), answering);
     assert!(matches!(attached, Err(AttachError::Sasl(_))), "{attached:?}");
-    let Request::Sasl(SaslToken { token: Some(response) }) = asked else { panic!("{asked:?}") };
+    let Request::Sasl(SaslToken { token: Some(response) }) = request else { panic!("{request:?}") };
     let sent_directives = directives(std::str::from_utf8(&response).unwrap()).unwrap();
     assert_eq!((sent_directives["username"].as_str(), sent_directives["nonce"].as_str()), ("bob", "N"));
 }
@@ -311,7 +311,7 @@ async fn the_relay_admits_the_expected_client_with_our_identities() {
         let server = place.connector(tls()).connect().await.unwrap();
         let (client, other) = tokio::io::duplex(1 << 16);
         let relayed = zk_client::relay(other, server, number, Duration::from_secs(8), proofs);
-        let asked = async {
+        let requesting = async {
             let attached = attach(client, Permit::grant(), asking(number), Options::default()).await;
             let (session, _events) = attached.unwrap();
             let credentials = session.credentials();
@@ -327,7 +327,7 @@ async fn the_relay_admits_the_expected_client_with_our_identities() {
             session.delete("/a", -1).await.unwrap();
             session.close().await.unwrap();
         };
-        let (relayed, ()) = tokio::join!(relayed, asked);
+        let (relayed, ()) = tokio::join!(relayed, requesting);
         relayed.unwrap();
     }
     let (session, _events) = place.attach(None, begin(), all.clone()).await.unwrap();
@@ -336,17 +336,17 @@ async fn the_relay_admits_the_expected_client_with_our_identities() {
         let server = place.connector(tls()).connect().await.unwrap();
         let (client, other) = tokio::io::duplex(1 << 16);
         let relayed = zk_client::relay(other, server, number, Duration::from_secs(8), &all);
-        let asked = attach(client, Permit::grant(), opening, Options::default());
-        let (relayed, asked) = tokio::join!(relayed, asked);
+        let requesting = attach(client, Permit::grant(), opening, Options::default());
+        let (relayed, requesting) = tokio::join!(relayed, requesting);
         assert!(matches!(relayed, Err(AttachError::Lost(Lost::Protocol(_)))), "{relayed:?}");
-        assert!(asked.is_err());
+        assert!(requesting.is_err());
     }
     let server = place.connector(tls()).connect().await.unwrap();
     let (client, other) = tokio::io::duplex(1 << 16);
     let wrong = sasl("wrong");
     let relayed = zk_client::relay(other, server, number, Duration::from_secs(8), &wrong);
-    let asked = attach(client, Permit::grant(), asking(number), Options::default());
-    let (relayed, asked) = tokio::join!(relayed, asked);
+    let requesting = attach(client, Permit::grant(), asking(number), Options::default());
+    let (relayed, requesting) = tokio::join!(relayed, requesting);
     assert!(matches!(relayed, Err(AttachError::AuthFailed { .. })), "{relayed:?}");
-    assert!(asked.is_err());
+    assert!(requesting.is_err());
 }

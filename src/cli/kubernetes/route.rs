@@ -98,7 +98,7 @@ mod tests {
         (Client::new(tower::service_fn(answer), "default"), state)
     }
 
-    async fn ask(client: &Client) -> String {
+    async fn get_api(client: &Client) -> String {
         let answer = client.request_text(Request::get("/api").body(Vec::new()).unwrap()).await;
         answer.unwrap_or_else(|error| zoobridge_io::kubernetes::api_error::said(&error))
     }
@@ -116,7 +116,7 @@ mod tests {
             let (unproxied, direct) = route("direct");
             proxy.store(of_proxy, Ordering::Relaxed);
             direct.store(of_direct, Ordering::Relaxed);
-            assert_eq!(ask(&either(proxied, unproxied)).await, expected);
+            assert_eq!(get_api(&either(proxied, unproxied)).await, expected);
         }
     }
 
@@ -127,13 +127,13 @@ mod tests {
         let client = either(proxied, unproxied);
         proxy.store(REFUSES, Ordering::Relaxed);
         direct.store(REFUSES, Ordering::Relaxed);
-        let error = ask(&client).await;
+        let error = get_api(&client).await;
         assert!(error.contains("proxy refuses") && error.contains("direct refuses"), "{error}");
         direct.store(WORKS, Ordering::Relaxed);
-        assert_eq!(ask(&client).await, "direct");
+        assert_eq!(get_api(&client).await, "direct");
         direct.store(REFUSES, Ordering::Relaxed);
         proxy.store(WORKS, Ordering::Relaxed);
-        assert!(ask(&client).await.contains("direct refuses"));
-        assert_eq!(ask(&client).await, "proxy");
+        assert!(get_api(&client).await.contains("direct refuses"));
+        assert_eq!(get_api(&client).await, "proxy");
     }
 }

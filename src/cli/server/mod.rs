@@ -18,7 +18,7 @@ use crate::telemetry::{MonitoredServer, warn_about_voters};
 #[command(args_conflicts_with_subcommands = true)]
 pub(super) struct Args {
     #[command(subcommand)]
-    command: Option<Command>,
+    command: Option<ServerCommand>,
     /// The configuration file, in the format of Apache ZooKeeper's zoo.cfg.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -28,7 +28,7 @@ pub(super) struct Args {
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+enum ServerCommand {
     /// Shows or changes the members of an ensemble.
     #[command(after_help = examples(&[
         "server members --server zk1.example:2181",
@@ -54,8 +54,10 @@ impl Args {
 /// Serves until asked to stop, or until the log cannot be written.
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     match args.command {
-        Some(Command::Members(args)) => return members::run(args).await,
-        Some(Command::Tool(args)) => return tokio::task::spawn_blocking(move || tool::run(args)).await?,
+        Some(ServerCommand::Members(args)) => return members::run(args).await,
+        Some(ServerCommand::Tool(args)) => {
+            return tokio::task::spawn_blocking(move || tool::run(args)).await?;
+        }
         None => {}
     }
     let config = ServerConfig::load(args.config.as_deref(), &args.overrides)?;
@@ -73,13 +75,13 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         Some(admin) => start_admin(admin, &server).await?,
         None => None,
     };
-    let asked = tokio::select! {
-        asked = super::asked_to_stop() => { asked?; true }
+    let requested = tokio::select! {
+        requested = super::asked_to_stop() => { requested?; true }
         () = server.ended() => false,
         never = warn_about_voters(server.reporter()) => match never {},
     };
     server.stop().await?;
-    if !asked {
+    if !requested {
         bail!("the server stopped unexpectedly");
     }
     Ok(())

@@ -51,7 +51,7 @@ struct Opened {
 /// A revision as `log` prints it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Line {
+struct RevisionLine {
     revision: u64,
     time: String,
     by: String,
@@ -167,7 +167,7 @@ pub(in crate::cli) async fn log(args: BindingArgs) -> anyhow::Result<ExitCode> {
         let time = Timestamp::from_millisecond(time_ms).unwrap_or_default().to_string();
         let changed = keys(revision.changes.iter());
         let replaced = keys(revision.losses());
-        lines.push(Line { revision: number, time, by: revision.by, changed, replaced });
+        lines.push(RevisionLine { revision: number, time, by: revision.by, changed, replaced });
     }
     if args.output == Output::Json {
         print_json(&lines)?;
@@ -176,7 +176,7 @@ pub(in crate::cli) async fn log(args: BindingArgs) -> anyhow::Result<ExitCode> {
     if lines.is_empty() {
         writeln!(std::io::stdout(), "no revisions yet")?;
     }
-    let rows = lines.into_iter().map(|Line { revision, time, by, changed, replaced }| {
+    let rows = lines.into_iter().map(|RevisionLine { revision, time, by, changed, replaced }| {
         [revision.to_string(), time, short(&changed), short(&replaced), by]
     });
     table(["REVISION", "TIME", "CHANGED", "REPLACED A CHANGE OF", "BY"], &rows.collect::<Vec<_>>())?;

@@ -12,20 +12,20 @@ use zoobridge_io::zookeeper::{confirm, read_holds};
 
 use super::observed::session;
 use super::table::table;
-use super::{Common, ToolResult};
+use super::{ToolOptions, ToolResult};
 use crate::config::Config;
 
 // The command line of `confirm`.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(flatten)]
-    common: Common,
+    common: ToolOptions,
     /// The hold to confirm, such as `rules` or `binding/orders`. Without it, the holds are only listed.
     hold: Option<String>,
 }
 
 #[derive(Serialize)]
-struct Outcome {
+struct ConfirmOutcome {
     /// The id of the hold that was released.
     confirmed: Option<String>,
     /// The holds that remain.
@@ -52,7 +52,7 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     }
 }
 
-async fn at_ensemble(config: &Config, id: Option<&str>) -> anyhow::Result<Outcome> {
+async fn at_ensemble(config: &Config, id: Option<&str>) -> anyhow::Result<ConfirmOutcome> {
     let session = session(config).await?;
     let own = config.own()?;
     let read = async || read_holds(&session, &own).await.context("cannot read the holds");
@@ -73,13 +73,13 @@ async fn at_ensemble(config: &Config, id: Option<&str>) -> anyhow::Result<Outcom
         )??;
     }
     let _ = session.close().await;
-    Ok(Outcome {
+    Ok(ConfirmOutcome {
         confirmed: chosen.map(|pending| pending.hold.id()),
         holds: holds.iter().map(ActiveHold::status).collect(),
     })
 }
 
-fn human(Outcome { confirmed, holds }: &Outcome) -> std::io::Result<()> {
+fn human(ConfirmOutcome { confirmed, holds }: &ConfirmOutcome) -> std::io::Result<()> {
     let mut out = std::io::stdout();
     match confirmed {
         Some(id) => writeln!(out, "confirmed {}", printable(id))?,

@@ -21,7 +21,7 @@ use crate::config::Config;
 
 #[derive(Serialize)]
 struct Diff {
-    writes: Vec<Line>,
+    writes: Vec<DiffLine>,
     /// Writes of imports, in Kubernetes.
     imports: Vec<ImportLine>,
     /// Writes of bindings, on either side.
@@ -39,7 +39,7 @@ struct BindingLine {
 }
 
 #[derive(Serialize)]
-struct Line {
+struct DiffLine {
     /// `null` for a znode that no Service wants any more.
     service: Option<String>,
     op: &'static str,
@@ -82,7 +82,7 @@ fn diff(args: &SomeArgs, observed: &ObservedState, bound: Vec<Bound>) -> ToolRes
     let writes: Vec<_> = writes
         .map(|(key, write)| {
             let (op, path) = op_and_path(write);
-            Line { service: key.as_ref().map(ToString::to_string), op, path }
+            DiffLine { service: key.as_ref().map(ToString::to_string), op, path }
         })
         .collect();
     let refusals = dry_run_result.refusals.iter().filter(|(key, _)| args.is_about(key));
@@ -134,7 +134,7 @@ fn human(Diff { writes, imports, bindings, refusals, kept }: &Diff) -> std::io::
     let orphaned = || "(orphaned)".to_owned();
     let mut rows: Vec<_> = writes
         .iter()
-        .map(|Line { service, op, path }| {
+        .map(|DiffLine { service, op, path }| {
             [service.clone().unwrap_or_else(orphaned), (*op).to_owned(), path.clone()]
         })
         .collect();

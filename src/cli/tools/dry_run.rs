@@ -19,7 +19,7 @@ use zoobridge_io::kubernetes::{Store, WatchMetrics};
 
 use super::bindings::{self, Bound};
 use super::diff::op_and_path;
-use super::observed::{now_ms, session, there};
+use super::observed::{now_ms, read_ensemble, session};
 use crate::cli::asked_to_stop;
 use crate::config::Config;
 
@@ -55,7 +55,7 @@ async fn run_ensemble(
     client: &Client,
     namespace: &str,
 ) -> anyhow::Result<()> {
-    let (tree, ours, records) = there(config, client, namespace).await?;
+    let (tree, ours, records) = read_ensemble(config, client, namespace).await?;
     let now = rules.borrow_and_update().of(&config.ensemble);
     let extra = config.extra();
     let sources = config.export_sources();
@@ -66,12 +66,12 @@ async fn run_ensemble(
     let mut store = Store::with(&extra).with_exports(&sources);
     let metrics = WatchMetrics::default();
     let mut observations = std::pin::pin!(observations_with(client, &metrics, &extra, &sources));
-    let mut asked = std::pin::pin!(asked_to_stop());
+    let mut stop_request = std::pin::pin!(asked_to_stop());
     let mut bindings = std::pin::pin!(dry_run_bindings(config, rules.clone(), client));
     let mut was_synced = false;
     loop {
         tokio::select! {
-            stopped = &mut asked => return stopped,
+            stopped = &mut stop_request => return stopped,
             never = &mut bindings => match never {},
             observation = observations.next() => {
                 let Some(observation) = observation else { bail!("the watches of the API server ended") };

@@ -11,7 +11,7 @@ use zoobridge_io::kubernetes::api_error::with_causes;
 
 use super::output::{Output, json};
 use super::terminal::with_progress;
-use super::{Common, exit};
+use super::{ToolOptions, exit};
 use crate::config::Config;
 
 /// The result for one ensemble.
@@ -44,7 +44,7 @@ pub(in crate::cli) fn meant(config: &Config, name: Option<&EnsembleName>) -> any
     Ok(each)
 }
 
-impl Common {
+impl ToolOptions {
     /// The configuration of each selected ensemble.
     pub(super) fn load(&self) -> anyhow::Result<Vec<Config>> {
         meant(&Config::load(&self.file.config)?, self.ensemble.as_ref())

@@ -22,7 +22,7 @@ use super::members::explain_members;
 use super::observed::ObservedState;
 use super::selection::{BoundObject, Selected};
 use super::table::table;
-use super::{Common, OneArgs, ToolResult, terminal};
+use super::{OneArgs, ToolOptions, ToolResult, terminal};
 use crate::cli::kubernetes;
 use crate::config::Config;
 
@@ -62,11 +62,11 @@ pub(super) struct Publication {
     pub(super) directory: Option<String>,
     /// The position of the rule or group in the configuration.
     pub(super) rule: Option<String>,
-    pub(super) endpoints: Vec<Endpoint>,
+    pub(super) endpoints: Vec<ExplainedEndpoint>,
 }
 
 #[derive(Serialize)]
-pub(super) struct Endpoint {
+pub(super) struct ExplainedEndpoint {
     /// For a member of a group, this is its id.
     pub(super) address: String,
     /// `null` if ZooKeeper is unavailable.
@@ -95,7 +95,7 @@ pub(in crate::cli) async fn run(Args { of: args, full }: Args) -> anyhow::Result
 
 async fn explain_bindings(
     object: &BoundObject,
-    common: &Common,
+    common: &ToolOptions,
     meant: &[Config],
     client: &Client,
 ) -> anyhow::Result<ExitCode> {
@@ -168,19 +168,19 @@ fn explain(
                 let status = match fate {
                     Fate::Not(_) if !kept.is_empty() => kept
                         .iter()
-                        .map(|kept| there(observed, kept.znode.clone(), &kept.describe()))
+                        .map(|kept| published_state(observed, kept.znode.clone(), &kept.describe()))
                         .collect(),
                     Fate::Not(reason) => vec![(Some(false), reason.to_string(), None)],
-                    Fate::Theirs(paths) => paths.into_iter().map(itself).collect(),
+                    Fate::Theirs(paths) => paths.into_iter().map(self_registered_state).collect(),
                     Fate::Published(paths) => {
                         let of = |path: ZnodePath| match kept.iter().find(|kept| kept.znode == path) {
-                            Some(kept) => there(observed, path, &kept.describe()),
-                            None => there(observed, path, state),
+                            Some(kept) => published_state(observed, path, &kept.describe()),
+                            None => published_state(observed, path, state),
                         };
                         paths.into_iter().map(of).collect()
                     }
                 };
-                status.into_iter().map(move |(published, because, znode)| Endpoint {
+                status.into_iter().map(move |(published, because, znode)| ExplainedEndpoint {
                     address: ip.clone(),
                     published,
                     because,
@@ -235,7 +235,7 @@ fn waiting(key: &ServiceKey, observed: &ObservedState) -> BTreeSet<String> {
 }
 
 /// The status of an endpoint that should be published: `state`, and the state of the znode at its path.
-pub(super) fn there(
+pub(super) fn published_state(
     observed: &ObservedState,
     path: ZnodePath,
     state: &str,
@@ -255,7 +255,7 @@ pub(super) fn there(
 }
 
 /// The state of an endpoint that has registered itself at this path.
-fn itself(path: ZnodePath) -> (Option<bool>, String, Option<String>) {
+fn self_registered_state(path: ZnodePath) -> (Option<bool>, String, Option<String>) {
     (
         Some(false),
         format!("it registers itself, as {}", zoobridge_core::format::shortened(path.name())),

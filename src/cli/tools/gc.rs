@@ -10,14 +10,14 @@ use zoobridge_io::zookeeper::Own;
 
 use super::observed::session;
 use super::removed::Removed;
-use super::{Common, ToolResult};
+use super::{ToolOptions, ToolResult};
 use crate::config::Config;
 
 // The command line of `gc`.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(flatten)]
-    common: Common,
+    common: ToolOptions,
     /// The `cluster` name of the bridge whose znodes to remove. By default, the one in the configuration file.
     #[arg(long, value_name = "CLUSTER")]
     owner: Option<String>,

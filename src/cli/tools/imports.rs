@@ -42,7 +42,7 @@ pub(super) struct Imported {
     pub(super) registered: Option<String>,
     /// The ports of the Service; empty if the Service does not exist.
     pub(super) ports: Vec<Port>,
-    pub(super) endpoints: Vec<Endpoint>,
+    pub(super) endpoints: Vec<ImportedEndpoint>,
     /// Endpoints in its EndpointSlices that the import would remove.
     pub(super) stale_endpoints: Vec<String>,
     /// Instances that are not imported.
@@ -58,7 +58,7 @@ pub(super) struct Port {
 }
 
 #[derive(Serialize)]
-pub(super) struct Endpoint {
+pub(super) struct ImportedEndpoint {
     pub(super) address: String,
     pub(super) ready: bool,
     /// Whether it is in an EndpointSlice already.
@@ -163,7 +163,7 @@ impl Imported {
     /// The Service of this name, if an import concerns it.
     pub(super) fn of(key: &ServiceKey, imports: &Imports) -> Option<Self> {
         let import = imports.get(key)?;
-        let endpoints = import.wanted.iter().map(|(address, ready)| Endpoint {
+        let endpoints = import.wanted.iter().map(|(address, ready)| ImportedEndpoint {
             address: address.to_string(),
             ready: *ready,
             written: import.there.get(address) == Some(ready),

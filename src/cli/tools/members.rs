@@ -10,21 +10,21 @@ use zoobridge_core::publish::{Desired, Refused};
 use zoobridge_io::kubernetes::Store;
 
 use super::ToolResult;
-use super::explain::{Endpoint, Explanation, Publication, there};
+use super::explain::{ExplainedEndpoint, Explanation, Publication, published_state};
 use super::observed::{ObservedState, now_ms};
 use crate::config::Config;
 
 /// The desired znodes for the members from this source, regardless of the state of ZooKeeper.
 pub(super) fn wanted(config: &Config, store: &Store, source: &MemberSource) -> Desired {
     let Known::Known(members) = store.members(source) else { return Desired::default() };
-    let given = GroupsContext {
+    let context = GroupsContext {
         signs: &Signs::new(),
         now: Duration::ZERO,
         answers_since: Duration::ZERO,
         now_ms: now_ms(),
         is_there: &|_| false,
     };
-    config.groups_here().desired(source, members, &given).0
+    config.groups_here().desired(source, members, &context).0
 }
 
 /// Why each node, or the holder of a Lease, is a member or not.
@@ -60,11 +60,11 @@ pub(super) fn explain_members(
             .filter_map(|(id, is, is_not)| {
                 let (path, _) = group.leaf(id, Bytes::new())?;
                 let (published, because, znode) = if desired.leaves.contains_key(&path) {
-                    there(observed, path, is)
+                    published_state(observed, path, is)
                 } else {
                     (Some(false), (*is_not).to_owned(), None)
                 };
-                Some(Endpoint { address: id.to_string(), published, because, znode })
+                Some(ExplainedEndpoint { address: id.to_string(), published, because, znode })
             })
             .collect(),
     });

@@ -66,7 +66,7 @@ use zoobridge_core::model::EnsembleName;
 
 // The options of every tool.
 #[derive(Debug, clap::Args)]
-pub(super) struct Common {
+pub(super) struct ToolOptions {
     #[command(flatten)]
     file: ConfigFile,
     /// The output format.

@@ -106,7 +106,7 @@ impl ObservedState {
     }
 
     /// A completed dry run of publishing under other rules, without holds.
-    pub(super) async fn under(&self, config: &Config, rules: Rules) -> anyhow::Result<DryRun> {
+    pub(super) async fn dry_run_with(&self, config: &Config, rules: Rules) -> anyhow::Result<DryRun> {
         let mut dry_run =
             dry_run(config, rules, &self.tree, &self.ours, &self.records)?.with_records(&self.records);
         dry_run.settle(&self.store).await;
@@ -234,7 +234,7 @@ pub(super) fn refused(error: &kube::Error) -> anyhow::Error {
 }
 
 /// Reads the znodes below the roots, which sessions belong to the bridge, and its state.
-pub(super) async fn there(
+pub(super) async fn read_ensemble(
     config: &Config,
     client: &Client,
     namespace: &str,
@@ -243,7 +243,7 @@ pub(super) async fn there(
     Ok((tree, ours, records))
 }
 
-/// Like [`there`], and also returns the namespace in which the bridge was found.
+/// Like [`read_ensemble`], and also returns the namespace in which the bridge was found.
 pub(super) async fn registry(
     config: &Config,
     client: &Client,

@@ -33,15 +33,15 @@ struct Service {
     service: String,
     directories: Vec<String>,
     /// Other persistent znodes, with the content that they must have.
-    companions: Vec<Znode>,
-    znodes: Vec<Znode>,
+    companions: Vec<PlannedZnode>,
+    znodes: Vec<PlannedZnode>,
     /// Formats with an invalid annotation or missing input. Their znodes remain while the addresses are ready.
     undetermined: Vec<String>,
     refusals: Vec<Refused>,
 }
 
 #[derive(Serialize)]
-struct Znode {
+struct PlannedZnode {
     path: String,
     data: String,
 }
@@ -70,7 +70,7 @@ async fn plan(
         let Known::Known((service, slices)) = store.get(&key) else { continue };
         let source = MemberSource::of(&key);
         let none = Drains::new();
-        let given = PlanContext {
+        let context = PlanContext {
             rules: &config.rules,
             roots: &roots,
             nodes: store.nodes(),
@@ -84,12 +84,12 @@ async fn plan(
         };
         let desired = match source {
             Some(source) => wanted(config, &store, &source),
-            None => desired(service, slices.into_iter(), &given),
+            None => desired(service, slices.into_iter(), &context),
         };
         if desired.companions.is_empty() && desired.leaves.is_empty() && desired.refusals.is_empty() {
             continue;
         }
-        let znode = |path: &ZnodePath, data: &[u8]| Znode {
+        let znode = |path: &ZnodePath, data: &[u8]| PlannedZnode {
             path: path.to_string(),
             data: String::from_utf8_lossy(data).into_owned(),
         };

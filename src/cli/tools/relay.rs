@@ -58,7 +58,7 @@ impl Relay {
     }
 
     /// The session timeout that a client must ask for. It gets the bridge's.
-    pub(super) fn asked_for(&self) -> Duration {
+    pub(super) fn timeout_to_request(&self) -> Duration {
         self.asked_for
     }
 }

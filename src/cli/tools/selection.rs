@@ -8,14 +8,14 @@ use kube::api::ListParams;
 use zoobridge_core::bindings::Binding;
 use zoobridge_core::model::{MemberSource, ServiceKey};
 
-use super::Common;
+use super::ToolOptions;
 use crate::cli::kubernetes::{current_namespace, kubernetes};
 
 // The command line of tools for some Services, or for all.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SomeArgs {
     #[command(flatten)]
-    pub(super) common: Common,
+    pub(super) common: ToolOptions,
     /// Only these Services. `nodes` and `lease/NAMESPACE/NAME` stand for the members of groups,
     /// `configmap/NAMESPACE/NAME` and `secret/NAMESPACE/NAME` for bindings. With -n, leave out the namespace.
     #[arg(value_name = "[NAMESPACE/]SERVICE", value_parser = service)]
@@ -29,7 +29,7 @@ pub(in crate::cli) struct SomeArgs {
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct OneArgs {
     #[command(flatten)]
-    pub(super) common: Common,
+    pub(super) common: ToolOptions,
     /// The Service. `nodes` and `lease/NAMESPACE/NAME` stand for the members of groups,
     /// `configmap/NAMESPACE/NAME` and `secret/NAMESPACE/NAME` for bindings. With -n, leave out the namespace.
     #[arg(value_name = "[NAMESPACE/]SERVICE", value_parser = service)]

@@ -9,7 +9,7 @@ use zk_client::Session;
 use zoobridge_controllers::publish::Summary;
 use zoobridge_io::zookeeper::read_state;
 
-use super::Common;
+use super::ToolOptions;
 use super::observed::{leader_name, refused};
 use crate::config::Config;
 
@@ -17,7 +17,7 @@ use crate::config::Config;
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(flatten)]
-    pub(super) common: Common,
+    pub(super) common: ToolOptions,
     /// Read all Services and znodes of a large installation, instead of using the leader's summary. This needs
     /// twice the bridge's memory, so run it outside the bridge's pod.
     #[arg(long)]

@@ -91,7 +91,7 @@ struct Leads {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Counts {
-    sessions: Vec<Session>,
+    sessions: Vec<SessionStatus>,
     /// Services with at least one desired znode.
     services: usize,
     /// Desired members of groups.
@@ -142,7 +142,7 @@ struct SessionTimeout {
 }
 
 #[derive(Serialize)]
-struct Session {
+struct SessionStatus {
     id: String,
     znodes: usize,
 }
@@ -186,9 +186,9 @@ async fn status(config: &Config, client: &Client, namespace: &str, is_full: bool
     ToolResult { problems, ..status.into() }
 }
 
-fn known<T>(asked: anyhow::Result<T>, problems: &mut Vec<String>) -> Option<T> {
-    let problem = with_causes(match &asked {
-        Ok(_) => return asked.ok(),
+fn known<T>(result: anyhow::Result<T>, problems: &mut Vec<String>) -> Option<T> {
+    let problem = with_causes(match &result {
+        Ok(_) => return result.ok(),
         Err(error) => error.as_ref(),
     });
     if !problems.contains(&problem) {
@@ -257,7 +257,8 @@ async fn counts(config: &Config, client: &Client, namespace: &str) -> anyhow::Re
     let refused = |is: &dyn Fn(&Refusal) -> bool| {
         observed.dry_run_result.refusals.values().filter(|refusals| refusals.iter().any(is)).count()
     };
-    let sessions = observed.ours.iter().map(|&id| Session { id: id.to_string(), znodes: of_session(id) });
+    let sessions =
+        observed.ours.iter().map(|&id| SessionStatus { id: id.to_string(), znodes: of_session(id) });
     Ok(Counts {
         sessions: sessions.collect(),
         services,
@@ -278,7 +279,11 @@ async fn counts(config: &Config, client: &Client, namespace: &str) -> anyhow::Re
 
 fn reported(summary: &Summary) -> Counts {
     Counts {
-        sessions: summary.sessions.iter().map(|(id, &znodes)| Session { id: id.clone(), znodes }).collect(),
+        sessions: summary
+            .sessions
+            .iter()
+            .map(|(id, &znodes)| SessionStatus { id: id.clone(), znodes })
+            .collect(),
         services: summary.services,
         members: summary.members,
         znodes: summary.znodes,

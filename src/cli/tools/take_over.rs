@@ -15,7 +15,7 @@ use zoobridge_core::format::printable;
 use zoobridge_io::kubernetes::api_error::said;
 use zoobridge_io::zookeeper::Ownership;
 
-use super::Common;
+use super::ToolOptions;
 use super::observed::session;
 use crate::config::Config;
 
@@ -23,14 +23,14 @@ use crate::config::Config;
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(flatten)]
-    common: Common,
+    common: ToolOptions,
     /// Take the registry over. Without this option, only print which cluster it belongs to.
     #[arg(long)]
     yes: bool,
 }
 
 #[derive(Serialize)]
-struct Outcome {
+struct TakeOverOutcome {
     /// The directory of the bridge's own znodes.
     path: String,
     /// The id of the other cluster that it belonged to, if any.
@@ -60,7 +60,7 @@ async fn take_over(
     config: &Config,
     session: &Session,
     cluster: &str,
-) -> anyhow::Result<Outcome> {
+) -> anyhow::Result<TakeOverOutcome> {
     let own = config.own()?;
     let path = own.root.to_string();
     let read = async || Ownership::read(session, &own).await.with_context(|| format!("cannot read {path}"));
@@ -102,7 +102,7 @@ async fn take_over(
         };
         bail!("cannot take over {path}: {error}; {remedy}");
     }
-    Ok(Outcome { path, from, to: cluster.to_owned(), done })
+    Ok(TakeOverOutcome { path, from, to: cluster.to_owned(), done })
 }
 
 /// Uses `list`, because the bridge's account may not `get` Services.
@@ -115,7 +115,7 @@ async fn cluster_id() -> anyhow::Result<String> {
     found.into_iter().find_map(|service| service.metadata.uid).with_context(|| format!("cannot find {what}"))
 }
 
-fn human(Outcome { path, from, to, done }: &Outcome) -> std::io::Result<()> {
+fn human(TakeOverOutcome { path, from, to, done }: &TakeOverOutcome) -> std::io::Result<()> {
     let mut out = std::io::stdout();
     let Some(from) = from else { return writeln!(out, "{path} belongs to no other cluster; nothing to do") };
     writeln!(out, "old cluster   {} (not connected)\nthis cluster  {to}", printable(from))?;

@@ -17,7 +17,7 @@ use zoobridge_io::kubernetes::api_object::{delete_as_read, is_bare};
 use super::installation::Installation;
 use super::observed::{attached, leader_name, refused, session};
 use super::removed::Removed;
-use super::{Common, ToolResult};
+use super::{ToolOptions, ToolResult};
 use crate::cli::kubernetes;
 use crate::config::Config;
 
@@ -25,7 +25,7 @@ use crate::config::Config;
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(flatten)]
-    common: Common,
+    common: ToolOptions,
     /// Perform the removal. Without this option, only print what would be removed.
     #[arg(long)]
     yes: bool,
@@ -38,7 +38,7 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let namespace = bridge_namespace(&meant[0], &client, namespace).await?;
     let lease = LeaseThere::read(&meant[0], &client, &namespace).await?;
     if args.yes
-        && let Some(holder) = lease.as_ref().and_then(|there| holder(&there.lease))
+        && let Some(holder) = lease.as_ref().and_then(|existing| holder(&existing.lease))
     {
         bail!("{holder} is the leader: scale the bridge to 0, or wait until its Lease has expired");
     }

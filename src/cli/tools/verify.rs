@@ -73,7 +73,7 @@ struct Verified {
 /// All directories. JSON has only their list.
 #[derive(Serialize)]
 #[serde(transparent)]
-struct Report {
+struct VerifyReport {
     directories: Vec<Verified>,
     /// Whether the deletion guard keeps znodes that should not exist.
     #[serde(skip)]
@@ -121,9 +121,9 @@ async fn verify_within(
     config: &Config,
     client: &Client,
     namespace: &str,
-) -> anyhow::Result<ToolResult<Report>> {
+) -> anyhow::Result<ToolResult<VerifyReport>> {
     let relay = Relay::to(config.zookeeper.ensemble()?, !args.anonymous).await?;
-    let mut reader = Reader::new(relay.address()).asking_for(relay.asked_for());
+    let mut reader = Reader::new(relay.address()).asking_for(relay.timeout_to_request());
     let began = Instant::now();
     let (observed, verified, refused) = loop {
         let observed = ObservedState::read_without_holds(config, client, namespace).await?;
@@ -142,7 +142,7 @@ async fn verify_within(
     // A directory that exists only because of a hold is in no plan, so it was not read.
     let is_held = observed.warn_of_holds()? && args.some.is_about_all();
     let differs = is_held || verified.iter().any(Verified::differs);
-    Ok(ToolResult { differs, ..Report { directories: verified, is_held, refused }.into() })
+    Ok(ToolResult { differs, ..VerifyReport { directories: verified, is_held, refused }.into() })
 }
 
 async fn verify(
@@ -177,9 +177,9 @@ async fn verify(
             wanted.addresses.extend(offered(&roots, path, data));
         }
     }
-    let asked = all.into_iter().filter(|(_, wanted)| wanted.services.iter().any(|key| args.is_about(key)));
+    let selected = all.into_iter().filter(|(_, wanted)| wanted.services.iter().any(|key| args.is_about(key)));
     let mut verified = Vec::new();
-    for (path, Wanted { addresses, services, registration_differs }) in asked {
+    for (path, Wanted { addresses, services, registration_differs }) in selected {
         let mut of = Verified {
             directory: path.to_string(),
             services: services.iter().map(ToString::to_string).collect(),
@@ -284,12 +284,12 @@ async fn verify_imports(
                         None => !is_ours(instance.owner, &name),
                     }));
                 }
-                let there = services.iter().flat_map(|(_, import)| &import.there);
-                let there: BTreeSet<_> =
-                    there.filter(|(_, ready)| **ready).map(|(address, _)| address.to_string()).collect();
-                of.seen = offered.intersection(&there).count();
-                of.missing = offered.difference(&there).cloned().collect();
-                of.stale = there.difference(&offered).cloned().collect();
+                let existing = services.iter().flat_map(|(_, import)| &import.there);
+                let existing: BTreeSet<_> =
+                    existing.filter(|(_, ready)| **ready).map(|(address, _)| address.to_string()).collect();
+                of.seen = offered.intersection(&existing).count();
+                of.missing = offered.difference(&existing).cloned().collect();
+                of.stale = existing.difference(&offered).cloned().collect();
                 of.foreign = refused;
                 // Instances that the plan of a Service refuses are not a difference.
                 if services.iter().any(|(_, import)| !import.refused.is_empty()) {
@@ -360,7 +360,10 @@ async fn decoded(reader: &mut Reader, format: Format, path: &str) -> Instances {
 }
 
 /// Prints the differences first, and a summary last.
-fn human(Report { directories, is_held, refused }: &Report, args: &SomeArgs) -> std::io::Result<()> {
+fn human(
+    VerifyReport { directories, is_held, refused }: &VerifyReport,
+    args: &SomeArgs,
+) -> std::io::Result<()> {
     let (directories, failed): (Vec<_>, Vec<_>) =
         directories.iter().partition(|of| of.unpublished.is_empty());
     let (different, equal): (Vec<_>, Vec<_>) = directories.iter().copied().partition(|of| of.differs());

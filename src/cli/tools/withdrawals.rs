@@ -69,7 +69,7 @@ async fn of_names(
     applied: &Applied,
     listed: &[Row],
 ) -> anyhow::Result<Vec<Row>> {
-    let before = observed.under(config, applied.rules(&config.rules)).await?;
+    let before = observed.dry_run_with(config, applied.rules(&config.rules)).await?;
     let store = &observed.store;
     let listed: BTreeSet<_> =
         listed.iter().map(|[service, directory, _]| (service.as_str(), directory.as_str())).collect();

@@ -98,7 +98,7 @@ struct Startup {
 
 /// When each watcher first saw an address.
 #[derive(Debug, Default)]
-struct Observation {
+struct FirstSeen {
     slice: Option<Instant>,
     znode: Option<Instant>,
     consumer: Option<Instant>,
@@ -153,9 +153,9 @@ async fn measure(args: &Args, stage: &Stage) -> anyhow::Result<Figures> {
     let (first, registration) = start(stage).await?;
     let peak = first.peak_bytes()?;
     let (session, events) = stage.session().await?;
-    let there = descendants(&session, ROOT).await? + descendants(&session, DUBBO_ROOT).await?;
+    let znode_count = descendants(&session, ROOT).await? + descendants(&session, DUBBO_ROOT).await?;
     let expected = population.znodes();
-    ensure!(there == expected, "{there} znodes are published instead of {expected}");
+    ensure!(znode_count == expected, "{znode_count} znodes are published instead of {expected}");
     tokio::time::sleep(SETTLE).await;
     let first_peak = first.peak_bytes()?;
     first.stop().await?;
@@ -232,7 +232,7 @@ async fn delays(
     let mut pace = tokio::time::interval(Duration::from_secs(1) / args.rate);
     pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Burst);
     let total = u64::from(args.rate) * args.seconds;
-    let mut observations = HashMap::<Arc<str>, Observation>::new();
+    let mut observations = HashMap::<Arc<str>, FirstSeen>::new();
     let mut delays = Delays::default();
     let mut sent = 0;
     let mut done = 0;
@@ -272,11 +272,11 @@ async fn delays(
                 anyhow::bail!("{} changes are not visible after {VISIBLE:?}", total - done);
             }
         };
-        if let Some(Observation { slice: Some(slice_seen), znode: Some(there), consumer, is_consumed }) =
+        if let Some(FirstSeen { slice: Some(slice_seen), znode: Some(znode_seen), consumer, is_consumed }) =
             observations.get(&address)
             && consumer.is_some() == *is_consumed
         {
-            delays.commits.add(there.saturating_duration_since(*slice_seen));
+            delays.commits.add(znode_seen.saturating_duration_since(*slice_seen));
             consumer.iter().for_each(|at| delays.consumer.add(at.saturating_duration_since(*slice_seen)));
             done += 1;
         }

@@ -21,11 +21,11 @@ use crate::cli::help::examples;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(subcommand)]
-    what: What,
+    what: Benchmark,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum What {
+enum Benchmark {
     /// Measures how long a change of an EndpointSlice takes to reach a consumer that watches ZooKeeper.
     #[command(after_help = examples(&["bench visibility"]))]
     Visibility(visibility::Args),
@@ -55,13 +55,13 @@ enum What {
 /// Runs a benchmark and prints its results.
 pub(crate) async fn run(Args { what }: Args) -> anyhow::Result<()> {
     match what {
-        What::Visibility(args) => visibility::run(args).await,
-        What::Bridge(args) => bridge::run(args).await,
-        What::Churn(args) => churn::run(args).await,
-        What::Reverse(args) => reverse::run(args).await,
-        What::Exports(args) => exports::run(args).await,
-        What::Bindings(args) => bindings::run(args).await,
-        What::Api(args) => api::run(args).await,
-        What::Zk(args) => tokio::task::spawn_blocking(move || zk_load::run(args)).await?,
+        Benchmark::Visibility(args) => visibility::run(args).await,
+        Benchmark::Bridge(args) => bridge::run(args).await,
+        Benchmark::Churn(args) => churn::run(args).await,
+        Benchmark::Reverse(args) => reverse::run(args).await,
+        Benchmark::Exports(args) => exports::run(args).await,
+        Benchmark::Bindings(args) => bindings::run(args).await,
+        Benchmark::Api(args) => api::run(args).await,
+        Benchmark::Zk(args) => tokio::task::spawn_blocking(move || zk_load::run(args)).await?,
     }
 }

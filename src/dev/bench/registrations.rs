@@ -26,10 +26,10 @@ pub(super) struct Registrations {
 }
 
 /// A registration or deregistration.
-pub(super) struct Change {
+pub(super) struct RegistrationChange {
     pub(super) address: String,
     /// Whether it is registered now.
-    pub(super) is_there: bool,
+    pub(super) is_present: bool,
 }
 
 /// The root of Curator's services.
@@ -87,14 +87,14 @@ impl Registrations {
 
     /// Registers an instance of the next service, or deregisters its oldest one. Half of the services grow in one round
     /// and shrink in the next one. Works in the background.
-    pub(super) fn change_one(&mut self) -> Change {
+    pub(super) fn change_one(&mut self) -> RegistrationChange {
         let round = self.changes as usize / self.instances.len();
         let service = self.changes as usize % self.instances.len();
         let grows = (round + service).is_multiple_of(2);
         self.changes += 1;
         let instances = &mut self.instances[service];
         let gone = if grows { None } else { instances.pop_front() };
-        let is_there = gone.is_none();
+        let is_present = gone.is_none();
         let (address, session) = gone.unwrap_or_else(|| {
             let new = (address(100, self.changes), self.changes as usize % self.sessions.len());
             instances.push_back(new.clone());
@@ -104,13 +104,13 @@ impl Registrations {
         let path = path(service, &address);
         let data = data(service, &address);
         self.requests.spawn(async move {
-            if is_there {
+            if is_present {
                 session.create(&path, data, Acl::open(), CreateMode::Ephemeral).await.map(drop)
             } else {
                 session.delete(&path, -1).await
             }
         });
-        Change { address, is_there }
+        RegistrationChange { address, is_present }
     }
 
     /// Waits for the responses to all changes.

@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::latency::Latencies;
-use super::registrations::{Change, ROOT, Registrations};
+use super::registrations::{ROOT, RegistrationChange, Registrations};
 use super::stage::{READY, Setting, Stage};
 
 /// The command line of `bench reverse`.
@@ -61,11 +61,11 @@ struct Figures {
 }
 
 /// The changes to Services and EndpointSlices that two watches have reported.
-struct Cluster {
+struct ClusterChanges {
     /// Every object that was written or deleted.
     writes: Arc<AtomicU64>,
     /// Addresses that were added to or removed from an EndpointSlice.
-    changes: mpsc::UnboundedReceiver<(Change, Instant)>,
+    changes: mpsc::UnboundedReceiver<(RegistrationChange, Instant)>,
     _watching: [AbortOnDropHandle<()>; 2],
 }
 
@@ -86,16 +86,19 @@ async fn measure(args: &Args, stage: &Stage) -> anyhow::Result<Figures> {
         args.services
     );
     stage.configure(&format!("rules: []\nimports: [{import}]"))?;
-    let mut cluster = Cluster::watch(stage.client().await?);
+    let mut cluster = ClusterChanges::watch(stage.client().await?);
 
     let began = Instant::now();
     let first = stage.bridge()?;
     first.until_imported(stage.port, READY).await?;
     let first_import = began.elapsed();
-    let mut there = HashSet::new();
-    while there.len() < registrations.len() {
+    let mut imported = HashSet::new();
+    while imported.len() < registrations.len() {
         let (change, _) = cluster.next(VISIBLE).await?;
-        ensure!(change.is_there && there.insert(change.address), "an endpoint was removed or written twice");
+        ensure!(
+            change.is_present && imported.insert(change.address),
+            "an endpoint was removed or written twice"
+        );
     }
     let mut peak = first.peak_bytes()?;
     first.stop().await?;
@@ -126,8 +129,8 @@ async fn measure(args: &Args, stage: &Stage) -> anyhow::Result<Figures> {
     })
 }
 
-impl Cluster {
-    fn watch(client: Client) -> Cluster {
+impl ClusterChanges {
+    fn watch(client: Client) -> ClusterChanges {
         let writes = Arc::<AtomicU64>::default();
         let (changed, changes) = mpsc::unbounded_channel();
         let services = watcher(Api::<Service>::all(client.clone()), watcher::Config::default());
@@ -142,10 +145,10 @@ impl Cluster {
             }
         };
         let watching = [tokio::spawn(counting), tokio::spawn(follow(slices, Arc::clone(&writes), changed))];
-        Cluster { writes, changes, _watching: watching.map(AbortOnDropHandle::new) }
+        ClusterChanges { writes, changes, _watching: watching.map(AbortOnDropHandle::new) }
     }
 
-    async fn next(&mut self, limit: Duration) -> anyhow::Result<(Change, Instant)> {
+    async fn next(&mut self, limit: Duration) -> anyhow::Result<(RegistrationChange, Instant)> {
         match tokio::time::timeout(limit, self.changes.recv()).await {
             Ok(Some(change)) => Ok(change),
             Ok(None) => bail!("the benchmark's watch ended"),
@@ -169,13 +172,13 @@ impl Cluster {
             tokio::select! {
                 _ = pace.tick(), if sent < changes => {
                     let began = Instant::now();
-                    let Change { address, is_there } = registrations.change_one();
-                    due.insert((address, is_there), began);
+                    let RegistrationChange { address, is_present } = registrations.change_one();
+                    due.insert((address, is_present), began);
                     sent += 1;
                 }
                 seen = self.next(VISIBLE) => {
-                    let (Change { address, is_there }, at) = seen?;
-                    match due.remove(&(address, is_there)) {
+                    let (RegistrationChange { address, is_present }, at) = seen?;
+                    match due.remove(&(address, is_present)) {
                         Some(began) => delays.add(at - began),
                         None => bail!("an endpoint changed without a registration or deregistration"),
                     }
@@ -195,7 +198,7 @@ fn is_write<K>(event: &Event<K>) -> bool {
 async fn follow(
     events: impl Stream<Item = Event<EndpointSlice>>,
     writes: Arc<AtomicU64>,
-    changed: mpsc::UnboundedSender<(Change, Instant)>,
+    changed: mpsc::UnboundedSender<(RegistrationChange, Instant)>,
 ) {
     let mut events = std::pin::pin!(events);
     let mut slices = HashMap::<String, HashSet<String>>::new();
@@ -207,10 +210,12 @@ async fn follow(
         let now: HashSet<_> = slice.endpoints.into_iter().flat_map(|endpoint| endpoint.addresses).collect();
         let before = slices.insert(name.clone(), now).unwrap_or_default();
         let now = &slices[&name];
-        let added =
-            now.difference(&before).map(|address| Change { address: address.clone(), is_there: true });
-        let removed =
-            before.difference(now).map(|address| Change { address: address.clone(), is_there: false });
+        let added = now
+            .difference(&before)
+            .map(|address| RegistrationChange { address: address.clone(), is_present: true });
+        let removed = before
+            .difference(now)
+            .map(|address| RegistrationChange { address: address.clone(), is_present: false });
         for change in added.chain(removed) {
             if changed.send((change, at)).is_err() {
                 return;

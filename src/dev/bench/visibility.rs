@@ -97,18 +97,18 @@ struct Measured {
 
 /// The addresses that a watch reported, and when.
 #[derive(Debug)]
-struct Observation {
+struct ObservedAddresses {
     at: Instant,
     addresses: BTreeSet<String>,
 }
 
 /// One change: one address is added and another is removed.
-struct Change {
+struct AddressChange {
     added: String,
     removed: String,
 }
 
-impl Change {
+impl AddressChange {
     /// Whether the new address is visible. The old one may still be there.
     fn has_appeared(&self, addresses: &BTreeSet<String>) -> bool {
         addresses.contains(&self.added)
@@ -137,7 +137,7 @@ async fn measure(args: &Args, server: &Server, client: &Client, namespace: &str)
     let mut measured = Measured::default();
     let total = WARM_UP + args.changes;
     for number in 0..=total {
-        let change = Change { added: turning_address(number), removed: turning };
+        let change = AddressChange { added: turning_address(number), removed: turning };
         turning = change.added.clone();
         let sent = Instant::now();
         subject.publish(steady.iter().chain([&turning])).await?;
@@ -191,9 +191,9 @@ impl Measured {
 
 /// Waits for the next report with these addresses.
 async fn until(
-    observations: &mut mpsc::UnboundedReceiver<Observation>,
+    observations: &mut mpsc::UnboundedReceiver<ObservedAddresses>,
     is: impl Fn(&BTreeSet<String>) -> bool,
-) -> anyhow::Result<Observation> {
+) -> anyhow::Result<ObservedAddresses> {
     let found = tokio::time::timeout(LOST, async {
         while let Some(observed) = observations.recv().await {
             if is(&observed.addresses) {
@@ -254,7 +254,7 @@ impl Subject {
     }
 }
 
-type Observations = mpsc::UnboundedReceiver<Observation>;
+type Observations = mpsc::UnboundedReceiver<ObservedAddresses>;
 
 /// Starts a watch of the slice and a consumer's watch of the directory. Both end when the guard is dropped.
 fn watch(subject: &Subject, zookeeper: SocketAddr) -> (Observations, Observations, DropGuard) {
@@ -270,19 +270,19 @@ fn watch(subject: &Subject, zookeeper: SocketAddr) -> (Observations, Observation
     (slice_seen_rx, listed_rx, stop.drop_guard())
 }
 
-async fn watch_slices(api: Api<EndpointSlice>, slice_seen: mpsc::UnboundedSender<Observation>) {
+async fn watch_slices(api: Api<EndpointSlice>, slice_seen: mpsc::UnboundedSender<ObservedAddresses>) {
     let mut events = std::pin::pin!(watcher(api, watcher::Config::default()).default_backoff());
     while let Some(event) = events.next().await {
         let Ok(watcher::Event::Apply(slice) | watcher::Event::InitApply(slice)) = event else { continue };
         let addresses = slice.endpoints.into_iter().flat_map(|endpoint| endpoint.addresses).collect();
-        if slice_seen.send(Observation { at: Instant::now(), addresses }).is_err() {
+        if slice_seen.send(ObservedAddresses { at: Instant::now(), addresses }).is_err() {
             return;
         }
     }
 }
 
 /// Lists the directory and sets a one-time watch, as legacy consumers do.
-async fn list(zookeeper: SocketAddr, listed: mpsc::UnboundedSender<Observation>) -> anyhow::Result<()> {
+async fn list(zookeeper: SocketAddr, listed: mpsc::UnboundedSender<ObservedAddresses>) -> anyhow::Result<()> {
     let (client, _events) = ZooKeeper::connect(&zookeeper).await?;
     let directory = format!("/services/{SERVICE}");
     loop {
@@ -293,7 +293,7 @@ async fn list(zookeeper: SocketAddr, listed: mpsc::UnboundedSender<Observation>)
         let at = Instant::now();
         let address = |id: String| Some(id.rsplit_once(':')?.0.to_owned());
         let addresses = children.into_iter().filter_map(address).collect();
-        if listed.send(Observation { at, addresses }).is_err() {
+        if listed.send(ObservedAddresses { at, addresses }).is_err() {
             return Ok(());
         }
         changed.await?;

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use zoobridge_controllers::publish::Status;
 
 use super::screen::Screen;
-use super::workload::Workload;
+use super::workload::WorkloadChanger;
 use crate::dev::local::Local;
 
 /// How fast changes must be visible to the witnesses.
@@ -28,16 +28,17 @@ pub(super) async fn check(local: &Local, duration: Duration, self_test: bool) ->
         .map(|subject| Witness::start(subject, local.client.clone(), local.zookeeper(), BOUNDS, &eye))
         .collect();
     let workload = CancellationToken::new();
-    let working =
-        tokio::spawn(workload.clone().run_until_cancelled_owned(Workload::new(local.client.clone()).run()));
+    let working = tokio::spawn(
+        workload.clone().run_until_cancelled_owned(WorkloadChanger::new(local.client.clone()).run()),
+    );
     let started = Instant::now();
     let mut screen = Screen::new(std::io::stdout().is_terminal());
-    let mut asked = std::pin::pin!(crate::cli::asked_to_stop());
+    let mut stop_request = std::pin::pin!(crate::cli::asked_to_stop());
     let mut quiet_since = Instant::now();
     let mut before = ready_sets(&witnesses);
-    let asked = loop {
+    let stop_request = loop {
         tokio::select! {
-            stopped = &mut asked => { stopped?; break true }
+            stopped = &mut stop_request => { stopped?; break true }
             () = tokio::time::sleep(REFRESH) => {}
         }
         let elapsed = started.elapsed();
@@ -56,12 +57,12 @@ pub(super) async fn check(local: &Local, duration: Duration, self_test: bool) ->
     };
     workload.cancel();
     working.await?;
-    if self_test && !asked {
+    if self_test && !stop_request {
         delete_one(local, &witnesses).await?;
     }
     eye.cancel();
     match verdict(witnesses, started.elapsed()) {
-        Err(error) if asked => Ok(writeln!(std::io::stdout(), "{error:#}")?),
+        Err(error) if stop_request => Ok(writeln!(std::io::stdout(), "{error:#}")?),
         verdict => verdict,
     }
 }

@@ -94,10 +94,10 @@ async fn show(local: &Local) -> anyhow::Result<()> {
     let mut out = std::io::stdout();
     writeln!(out, "{TRY}")?;
     let mut screen = Screen::new(out.is_terminal());
-    let mut asked = std::pin::pin!(crate::cli::asked_to_stop());
+    let mut stop_request = std::pin::pin!(crate::cli::asked_to_stop());
     loop {
         tokio::select! {
-            stopped = &mut asked => return stopped,
+            stopped = &mut stop_request => return stopped,
             () = tokio::time::sleep(REFRESH) => {}
         }
         if let Some(published) = local.bridge.published().await {

@@ -9,7 +9,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 /// Changes the workloads repeatedly.
-pub(super) struct Workload {
+pub(super) struct WorkloadChanger {
     deployments: Api<Deployment>,
     pods: Api<Pod>,
 }
@@ -17,9 +17,9 @@ pub(super) struct Workload {
 /// The delay between two changes, so that each can be seen.
 const STEP: Duration = Duration::from_millis(1_500);
 
-impl Workload {
+impl WorkloadChanger {
     pub(super) fn new(client: Client) -> Self {
-        Workload {
+        WorkloadChanger {
             deployments: Api::default_namespaced(client.clone()),
             pods: Api::default_namespaced(client),
         }

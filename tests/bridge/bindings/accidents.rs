@@ -157,8 +157,8 @@ async fn two_clusters_on_one_path_stop_writing_and_an_event_names_the_other() {
             .unwrap();
     // The other bridge has replaced a value first, so it is the first to stop.
     eventually(async || !events(&client, "OtherWriter").await.is_empty()).await;
-    let told = events(&client, "OtherWriter").await;
-    assert!(matches!(&told[..], [one] if one.contains("binding orders of cluster test")), "{told:?}");
+    let reported = events(&client, "OtherWriter").await;
+    assert!(matches!(&reported[..], [one] if one.contains("binding orders of cluster test")), "{reported:?}");
     let (value, stat) = bound.eye.get(&format!("{ROOT}/a")).await.unwrap().unwrap();
     assert_eq!((&value[..], stat.version), (&b"20"[..], 6));
     bound.is_at_rest().await;

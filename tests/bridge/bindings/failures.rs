@@ -166,6 +166,6 @@ async fn many_replaced_changes_have_one_event() {
     bound.create(json!(numbered(30))).await;
     bound.start().await;
     bound.until_metric("zoobridge_binding_changes_replaced_total", 30.0).await;
-    let told = bound.events("ChangeReplaced").await;
-    assert!(matches!(&told[..], [one] if one.contains("29 more such keys")), "{told:?}");
+    let reported = bound.events("ChangeReplaced").await;
+    assert!(matches!(&reported[..], [one] if one.contains("29 more such keys")), "{reported:?}");
 }

@@ -24,7 +24,7 @@ impl Bound {
     }
 
     /// Creates a labelled ConfigMap. Annotations are given without their prefix.
-    pub(super) async fn ask(&self, name: &str, annotations: &[(&str, &str)], data: Value) {
+    pub(super) async fn create_labelled(&self, name: &str, annotations: &[(&str, &str)], data: Value) {
         let annotations: BTreeMap<_, _> =
             annotations.iter().map(|(key, value)| (format!("zoobridge.io/{key}"), value)).collect();
         let metadata =
@@ -47,7 +47,7 @@ impl Bound {
 
     /// Waits until the bridge has resolved all earlier changes of labels, and has synced a later ConfigMap.
     pub(super) async fn until_seen(&self, marker: &str) {
-        self.ask(marker, &[("path", &format!("/config/{marker}"))], json!({"a": "1"})).await;
+        self.create_labelled(marker, &[("path", &format!("/config/{marker}"))], json!({"a": "1"})).await;
         self.until_value(&format!("/config/{marker}/a"), "1").await;
     }
 }
@@ -56,7 +56,9 @@ impl Bound {
 #[tokio::test]
 async fn a_label_starts_moves_and_ends_a_binding() {
     let bound = Bound::by_label().await;
-    bound.ask("orders", &[("path", ROOT), ("direction", "both")], json!({"a": "1", "b": "2"})).await;
+    bound
+        .create_labelled("orders", &[("path", ROOT), ("direction", "both")], json!({"a": "1", "b": "2"}))
+        .await;
     bound.until(&[("a", "1"), ("b", "2")]).await;
     bound.set("a", "3").await;
     bound.until(&[("a", "3"), ("b", "2")]).await;
@@ -83,8 +85,10 @@ async fn a_label_starts_moves_and_ends_a_binding() {
 async fn teams_share_a_path_and_see_only_their_keys() {
     let bound = Bound::by_label().await;
     let asks = [("path", SHARED), ("direction", "both")];
-    bound.ask("orders", &asks, json!({"orders.tag-router": "ours"})).await;
-    bound.ask("pay", &asks, json!({"pay.tag-router": "theirs", "orders.tag-router": "stolen"})).await;
+    bound.create_labelled("orders", &asks, json!({"orders.tag-router": "ours"})).await;
+    bound
+        .create_labelled("pay", &asks, json!({"pay.tag-router": "theirs", "orders.tag-router": "stolen"}))
+        .await;
     bound.until_value(&format!("{SHARED}/pay.tag-router"), "theirs").await;
     let note = bound.event("KeyNotGranted").await;
     assert!(note.contains("key orders.tag-router: the rules grant only pay.*"), "{note}");
@@ -103,9 +107,9 @@ async fn teams_share_a_path_and_see_only_their_keys() {
     let diff = files.run(&["config", "diff", "default.orders"]).await.1;
     assert_eq!(diff, "both sides are equal\n");
 
-    bound.ask("orders.eu", &asks, json!({"orders.eu.x": "1"})).await;
+    bound.create_labelled("orders.eu", &asks, json!({"orders.eu.x": "1"})).await;
     assert!(bound.event("Overlap").await.contains("binding default.orders may write"));
-    bound.ask("own", &[("path", "/zoobridge/test")], json!({"fence": ""})).await;
+    bound.create_labelled("own", &[("path", "/zoobridge/test")], json!({"fence": ""})).await;
     assert!(bound.event("BadAnnotation").await.contains("overlaps paths.own"));
     bound.until_metric("zoobridge_bindings_unequal", 3.0).await;
     for name in ["pay", "orders.eu", "own"] {
@@ -118,10 +122,10 @@ async fn teams_share_a_path_and_see_only_their_keys() {
 async fn a_successor_takes_over_and_its_predecessor_does_not_return_at_once() {
     let mut bound = Bound::by_label().await;
     let asks = [("path", ROOT), ("binding-name", "orders")];
-    bound.ask("orders-h29d", &asks, json!({"a": "1", "b": "1", "old": "1"})).await;
+    bound.create_labelled("orders-h29d", &asks, json!({"a": "1", "b": "1", "old": "1"})).await;
     bound.until_value("/config/orders/old", "1").await;
     let before = bound.eye.exists("/config/orders/b").await.unwrap();
-    bound.ask("orders-7fk2", &asks, json!({"a": "2", "b": "1"})).await;
+    bound.create_labelled("orders-7fk2", &asks, json!({"a": "2", "b": "1"})).await;
     bound.until_value("/config/orders/a", "2").await;
     assert_eq!(
         (bound.value("/config/orders/old").await, bound.eye.exists("/config/orders/b").await.unwrap()),
@@ -141,8 +145,8 @@ async fn a_successor_takes_over_and_its_predecessor_does_not_return_at_once() {
 #[tokio::test]
 async fn an_older_config_map_does_not_evict_a_binding_after_a_restart() {
     let mut bound = Bound::by_label().await;
-    bound.ask("a-test", &[("path", "/config/test")], json!({"db": "test"})).await;
-    bound.ask("orders", &[("path", ROOT)], json!({"db": "live"})).await;
+    bound.create_labelled("a-test", &[("path", "/config/test")], json!({"db": "test"})).await;
+    bound.create_labelled("orders", &[("path", ROOT)], json!({"db": "live"})).await;
     bound.until_value("/config/orders/db", "live").await;
     let own = bound.config.own().unwrap().root.to_string();
     eventually(async || bound.value(&own).await.is_some_and(|claims| claims.contains(ROOT))).await;
@@ -165,9 +169,15 @@ async fn a_tree_of_44_files_goes_both_ways_and_documents_say_what_they_leave_out
     let names =
         (0..44).map(|n| if n < 5 { format!("f{n}.xml") } else { format!("lang_x2F_stopwords_{n}.txt") });
     let data: BTreeMap<_, _> = names.map(|name| (name.clone(), name)).collect();
-    bound.ask("source", &[("path", ROOT), ("form", "tree")], json!(data)).await;
+    bound.create_labelled("source", &[("path", ROOT), ("form", "tree")], json!(data)).await;
     bound.until_value("/config/orders/lang/stopwords_43.txt", "lang_x2F_stopwords_43.txt").await;
-    bound.ask("orders", &[("path", ROOT), ("form", "tree"), ("direction", "to-kubernetes")], json!({})).await;
+    bound
+        .create_labelled(
+            "orders",
+            &[("path", ROOT), ("form", "tree"), ("direction", "to-kubernetes")],
+            json!({}),
+        )
+        .await;
     eventually(async || bound.config_map().await == data).await;
 
     bound.merge("orders", json!({"metadata": {"annotations": {"zoobridge.io/form": "documents"}}})).await;
@@ -186,7 +196,9 @@ async fn a_tree_of_44_files_goes_both_ways_and_documents_say_what_they_leave_out
 async fn an_expanded_file_with_a_typo_changes_nothing() {
     let bound = Bound::by_label().await;
     let asks = [("path", ROOT), ("form", "properties"), ("expand", "true")];
-    bound.ask("orders", &asks, json!({"application.yml": "orders:\n  hosts: [a, b]\n  limit: 1"})).await;
+    bound
+        .create_labelled("orders", &asks, json!({"application.yml": "orders:\n  hosts: [a, b]\n  limit: 1"}))
+        .await;
     bound.until_value("/config/orders/orders.hosts[1]", "b").await;
     bound.patch(json!({"application.yml": "orders: {limit: 2"})).await;
     assert!(bound.event("KeyNotBound").await.contains("no znode is changed"));
@@ -204,7 +216,7 @@ async fn bindings_of_the_file_start_and_end_with_a_reload() {
     let (_, mut reload) = Reload::start(&file, ReloadMetrics::default()).unwrap();
     let mut configure = |bindings: &str| {
         std::fs::write(&file, by_label(&bound.sides, bindings)).unwrap();
-        reload.look();
+        reload.apply_changes();
         bound.bridge.as_ref().unwrap().rule(reload.rules().borrow().clone());
     };
     bound.create(json!({"a": "1"})).await;

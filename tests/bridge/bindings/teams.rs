@@ -27,7 +27,7 @@ impl Bound {
     }
 
     /// Waits for an Event about this ConfigMap that contains `part`, and returns its note.
-    async fn told(&self, name: &str, reason: &str, part: &str) -> String {
+    async fn event_note(&self, name: &str, reason: &str, part: &str) -> String {
         let api: Api<Event> = Api::default_namespaced(self.sides.client.clone());
         let is_it = |event: &Event| {
             event.involved_object.name.as_deref() == Some(name)
@@ -55,7 +55,9 @@ impl Bound {
 async fn a_shorter_list_arrives_whole_and_a_team_confirms_its_own_hold() {
     let bound = Bound::by_label().await;
     let asks = [("path", ROOT), ("form", "properties"), ("expand", "true")];
-    bound.ask("orders", &asks, json!({"application.yml": "routes: [admin, orders, old, older]"})).await;
+    bound
+        .create_labelled("orders", &asks, json!({"application.yml": "routes: [admin, orders, old, older]"}))
+        .await;
     bound.until_value("/config/orders/routes[3]", "older").await;
     bound.patch(json!({"application.yml": "routes: [orders]"})).await;
     bound.until_value("/config/orders/routes[0]", "orders").await;
@@ -64,8 +66,8 @@ async fn a_shorter_list_arrives_whole_and_a_team_confirms_its_own_hold() {
     bound.patch(json!({"application.yml": "routes: [a, b, c]"})).await;
     bound.until_value("/config/orders/routes[2]", "c").await;
     bound.delete("orders").await;
-    bound.ask("orders", &asks, json!({"application.yml": "routes: [new]"})).await;
-    let note = bound.told("orders", "DeletionsHeld", "2 of 3 keys").await;
+    bound.create_labelled("orders", &asks, json!({"application.yml": "routes: [new]"})).await;
+    let note = bound.event_note("orders", "DeletionsHeld", "2 of 3 keys").await;
     assert_eq!(json!(bound.znodes().await), json!({"routes[0]": "a", "routes[1]": "b", "routes[2]": "c"}));
     bound.annotate_as_told("orders", &note).await;
     bound.until_znodes(json!({"routes[0]": "new"})).await;
@@ -76,14 +78,16 @@ async fn a_shorter_list_arrives_whole_and_a_team_confirms_its_own_hold() {
 async fn a_removed_key_goes_after_a_rename_and_after_a_typo_in_the_path() {
     let bound = Bound::by_label().await;
     bound.set("by-hand", "1").await;
-    bound.ask("orders-h29d", &[("path", ROOT)], json!({"a": "1", "b": "1", "c": "1", "old": "1"})).await;
+    bound
+        .create_labelled("orders-h29d", &[("path", ROOT)], json!({"a": "1", "b": "1", "c": "1", "old": "1"}))
+        .await;
     bound.until_value("/config/orders/old", "1").await;
-    bound.ask("orders", &[("path", ROOT)], json!({"a": "2", "b": "1", "c": "1"})).await;
-    bound.told("orders", "Overlap", "delete the other one").await;
+    bound.create_labelled("orders", &[("path", ROOT)], json!({"a": "2", "b": "1", "c": "1"})).await;
+    bound.event_note("orders", "Overlap", "delete the other one").await;
     bound.delete("orders-h29d").await;
-    bound.told("orders-h29d", "Unbound", ROOT).await;
+    bound.event_note("orders-h29d", "Unbound", ROOT).await;
     bound.until_znodes(json!({"a": "2", "b": "1", "c": "1", "by-hand": "1"})).await;
-    bound.told("orders", "Synced", "foreign keys that remain in ZooKeeper: 1 (by-hand)").await;
+    bound.event_note("orders", "Synced", "foreign keys that remain in ZooKeeper: 1 (by-hand)").await;
     assert_eq!(bound.events("ChangeReplaced").await, [""; 0]);
 
     let at =
@@ -104,12 +108,14 @@ async fn a_rollback_to_an_earlier_name_removes_the_keys_of_the_release() {
     let bound = Bound::by_label().await;
     let asks = [("path", ROOT), ("form", "properties"), ("expand", "true")];
     let good = json!({"application.yml": "routes: [{id: orders}]"});
-    bound.ask("orders-1", &asks, good.clone()).await;
+    bound.create_labelled("orders-1", &asks, good.clone()).await;
     bound.until_value("/config/orders/routes[0].id", "orders").await;
-    bound.ask("orders-2", &asks, json!({"application.yml": "routes: [{id: admin, role: admin}]"})).await;
+    bound
+        .create_labelled("orders-2", &asks, json!({"application.yml": "routes: [{id: admin, role: admin}]"}))
+        .await;
     bound.delete("orders-1").await;
     bound.until_value("/config/orders/routes[0].id", "admin").await;
-    bound.ask("orders-1", &asks, good).await;
+    bound.create_labelled("orders-1", &asks, good).await;
     bound.delete("orders-2").await;
     bound.until_value("/config/orders/routes[0].id", "orders").await;
     assert_eq!(json!(bound.znodes().await), json!({"routes[0].id": "orders"}));
@@ -117,7 +123,9 @@ async fn a_rollback_to_an_earlier_name_removes_the_keys_of_the_release() {
     // What an ended binding wrote before the last revision is not inherited again.
     bound.set("routes[0].role", "admin").await;
     bound.merge("orders-1", json!({"metadata": {"annotations": {"zoobridge.io/wins": "kubernetes"}}})).await;
-    bound.told("orders-1", "Synced", "1 (routes[0].role); to delete one, add it to the expanded file").await;
+    bound
+        .event_note("orders-1", "Synced", "1 (routes[0].role); to delete one, add it to the expanded file")
+        .await;
     assert_eq!(bound.events("ChangeReplaced").await, [""; 0]);
     for routes in [json!([{"id": "orders", "role": "admin", "x": "1"}]), json!([{"id": "orders", "x": "2"}])]
     {
@@ -132,14 +140,14 @@ async fn a_rollback_to_an_earlier_name_removes_the_keys_of_the_release() {
 async fn a_former_config_map_that_is_created_again_is_told_why_it_is_not_bound() {
     let bound = Bound::by_label().await;
     let asks = [("path", ROOT), ("binding-name", "orders")];
-    bound.ask("orders-1", &asks, json!({"release": "1"})).await;
+    bound.create_labelled("orders-1", &asks, json!({"release": "1"})).await;
     bound.until_znodes(json!({"release": "1"})).await;
     bound.delete("orders-1").await;
-    bound.told("orders-1", "Unbound", ROOT).await;
-    bound.ask("orders-2", &asks, json!({"release": "2"})).await;
+    bound.event_note("orders-1", "Unbound", ROOT).await;
+    bound.create_labelled("orders-2", &asks, json!({"release": "2"})).await;
     bound.until_znodes(json!({"release": "2"})).await;
-    bound.ask("orders-1", &asks, json!({"release": "1"})).await;
-    bound.told("orders-1", "Superseded", "to return to this one, delete all others").await;
+    bound.create_labelled("orders-1", &asks, json!({"release": "1"})).await;
+    bound.event_note("orders-1", "Superseded", "to return to this one, delete all others").await;
     assert_eq!(json!(bound.znodes().await), json!({"release": "2"}));
 }
 
@@ -147,12 +155,12 @@ async fn a_former_config_map_that_is_created_again_is_told_why_it_is_not_bound()
 async fn the_keys_that_an_ended_binding_has_only_read_are_not_inherited() {
     let bound = Bound::by_label().await;
     bound.set("theirs", "1").await;
-    bound.ask("orders", &[("path", ROOT), ("direction", "to-kubernetes")], json!({})).await;
+    bound.create_labelled("orders", &[("path", ROOT), ("direction", "to-kubernetes")], json!({})).await;
     bound.until(&[("theirs", "1")]).await;
     bound.delete("orders").await;
-    bound.told("orders", "Unbound", ROOT).await;
-    bound.ask("writer", &[("path", ROOT)], json!({"ours": "1"})).await;
-    bound.told("writer", "Synced", "(theirs)").await;
+    bound.event_note("orders", "Unbound", ROOT).await;
+    bound.create_labelled("writer", &[("path", ROOT)], json!({"ours": "1"})).await;
+    bound.event_note("writer", "Synced", "(theirs)").await;
     assert_eq!(json!(bound.znodes().await), json!({"ours": "1", "theirs": "1"}));
 }
 
@@ -162,7 +170,7 @@ async fn a_restore_keeps_the_last_release_and_a_rollback_returns_to_an_earlier_o
     let mut bound = Bound::by_label().await;
     let asks = [("path", ROOT), ("binding-name", "orders")];
     for release in ["1", "2", "3"] {
-        bound.ask(&format!("orders-{release}"), &asks, json!({"release": release})).await;
+        bound.create_labelled(&format!("orders-{release}"), &asks, json!({"release": release})).await;
         bound.until_znodes(json!({"release": release})).await;
     }
     bound.kill().await;
@@ -171,13 +179,13 @@ async fn a_restore_keeps_the_last_release_and_a_rollback_returns_to_an_earlier_o
     }
     bound.start().await;
     for release in ["2", "1"] {
-        bound.ask(&format!("orders-{release}"), &asks, json!({"release": release})).await;
+        bound.create_labelled(&format!("orders-{release}"), &asks, json!({"release": release})).await;
     }
     for name in ["orders-1", "orders-2"] {
-        bound.told(name, "Ambiguous", "").await;
+        bound.event_note(name, "Ambiguous", "").await;
     }
     bound.until_metric("zoobridge_bindings_unequal", 1.0).await;
-    bound.ask("orders-3", &asks, json!({"release": "3"})).await;
+    bound.create_labelled("orders-3", &asks, json!({"release": "3"})).await;
     bound.until_metric("zoobridge_bindings_unequal", 0.0).await;
     bound.merge("orders-1", json!({"metadata": {"labels": {"owner": "shop"}}})).await;
     bound.until_seen("other").await;
@@ -197,12 +205,16 @@ async fn a_restore_keeps_the_last_release_and_a_rollback_returns_to_an_earlier_o
 #[tokio::test]
 async fn a_successor_with_another_path_is_a_warning() {
     let bound = Bound::by_label().await;
-    bound.ask("orders", &[("path", ROOT)], json!({"a": "1"})).await;
+    bound.create_labelled("orders", &[("path", ROOT)], json!({"a": "1"})).await;
     bound.until_value("/config/orders/a", "1").await;
     bound
-        .ask("prod", &[("path", "/config/orders,prod"), ("binding-name", "orders")], json!({"a": "2"}))
+        .create_labelled(
+            "prod",
+            &[("path", "/config/orders,prod"), ("binding-name", "orders")],
+            json!({"a": "2"}),
+        )
         .await;
-    bound.told("orders", "Superseded", "/config/orders is no longer synced").await;
+    bound.event_note("orders", "Superseded", "/config/orders is no longer synced").await;
     bound
         .merge(
             "orders",
@@ -228,14 +240,14 @@ async fn a_restricted_znode_reaches_neither_a_config_map_nor_its_history() {
         let acl = ["auth::cdrwa", reader].map(|entry| entry.parse().unwrap()).to_vec();
         bridge.create(&format!("{ROOT}/{name}"), value, acl, CreateMode::Persistent).await.unwrap();
     }
-    bound.ask("orders", &[("path", ROOT), ("direction", "to-kubernetes")], json!({})).await;
-    assert!(!bound.told("orders", "Restricted", "1 of the znodes").await.contains("password"));
+    bound.create_labelled("orders", &[("path", ROOT), ("direction", "to-kubernetes")], json!({})).await;
+    assert!(!bound.event_note("orders", "Restricted", "1 of the znodes").await.contains("password"));
     assert_eq!(json!(bound.config_map().await), json!({"open": "1", "shared": "2"}));
     bound.merge("orders", json!({"metadata": {"annotations": {"zoobridge.io/keys": "open, shared"}}})).await;
-    bound.told("orders", "Synced", "").await;
+    bound.event_note("orders", "Synced", "").await;
 
-    bound.ask("writer", &[("path", ROOT)], json!({"password": "guess"})).await;
-    bound.told("writer", "ChangeReplaced", "key password").await;
+    bound.create_labelled("writer", &[("path", ROOT)], json!({"password": "guess"})).await;
+    bound.event_note("writer", "ChangeReplaced", "key password").await;
     for binding in ["orders", "writer"] {
         let texts = format!("{HISTORIES}/default.{binding}/texts");
         for name in bridge.children(&texts).await.unwrap().unwrap().0 {
@@ -255,10 +267,12 @@ async fn over_the_budget_of_a_namespace_only_the_addition_is_refused() {
     let mut bound = Bound::by_label_with("bindByLabel", "budgets: {bindings: 1M}, bindByLabel").await;
     let file = format!("a: &a {}\nb: [{}]", "x".repeat(7_000), ["*a"; 99].join(", "));
     let asks = |path| [("path", path), ("form", "properties"), ("expand", "true")];
-    bound.ask("orders", &asks(ROOT), json!({"application.yml": file, "limit": "1"})).await;
+    bound.create_labelled("orders", &asks(ROOT), json!({"application.yml": file, "limit": "1"})).await;
     bound.until_value("/config/orders/limit", "1").await;
-    bound.ask("more", &asks("/config/more"), json!({"application.yml": file, "limit": "1"})).await;
-    bound.told("more", "OverBudget", "budgets.bindings").await;
+    bound
+        .create_labelled("more", &asks("/config/more"), json!({"application.yml": file, "limit": "1"}))
+        .await;
+    bound.event_note("more", "OverBudget", "budgets.bindings").await;
     bound.kill().await;
     bound.start().await;
     bound.patch(json!({"limit": "20"})).await;
@@ -273,20 +287,20 @@ async fn over_the_budget_of_a_namespace_only_the_addition_is_refused() {
 async fn an_edit_that_exceeds_one_transaction_says_so() {
     let bound = Bound::by_label().await;
     let value = "x".repeat(522_000);
-    bound.ask("orders", &[("path", ROOT)], json!({"a": value, "b": value})).await;
-    bound.told("orders", "Synced", "exceeded one transaction").await;
+    bound.create_labelled("orders", &[("path", ROOT)], json!({"a": value, "b": value})).await;
+    bound.event_note("orders", "Synced", "exceeded one transaction").await;
 }
 
 #[tokio::test]
 async fn a_refused_change_of_one_key_holds_the_whole_edit() {
     let bound = Bound::by_label().await;
-    bound.ask("orders", &[("path", ROOT)], json!({"user": "1", "password": "1"})).await;
+    bound.create_labelled("orders", &[("path", ROOT)], json!({"user": "1", "password": "1"})).await;
     bound.until_value("/config/orders/user", "1").await;
     let acl = vec![Acl::world(zk_wire::acl::perms::READ)];
     let set = SetAclRequest { path: format!("{ROOT}/password"), acl, version: -1 };
     bound.eye.request(Request::SetAcl(set)).await.unwrap();
     bound.patch(json!({"user": "2", "password": "2"})).await;
-    bound.told("orders", "Rejected", "no other key is changed").await;
+    bound.event_note("orders", "Rejected", "no other key is changed").await;
     assert_eq!(json!(bound.znodes().await), json!({"user": "1", "password": "1"}));
     bound.patch(json!({"password": "1"})).await;
     bound.until_znodes(json!({"user": "2", "password": "1"})).await;

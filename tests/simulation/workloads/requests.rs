@@ -27,7 +27,7 @@ pub(super) struct Requests {
     /// When a team has last changed more than data.
     rearranged: Duration,
     /// The znodes and values that were asked for.
-    asked: BTreeSet<(String, String)>,
+    requested: BTreeSet<(String, String)>,
     /// The values that teams have rolled back to.
     rollbacks: BTreeSet<String>,
     /// The team that has written the common key of each path since the bindings have settled.
@@ -135,7 +135,7 @@ impl Requests {
             teams: ["orders", "cart", "pay"].map(|name| Team { name, ..Team::default() }),
             versions: BTreeMap::new(),
             rearranged: Duration::ZERO,
-            asked: BTreeSet::new(),
+            requested: BTreeSet::new(),
             rollbacks: BTreeSet::new(),
             writers: BTreeMap::new(),
         }
@@ -151,7 +151,7 @@ impl Requests {
         object["data"] = all.map(|key| (key, value.as_str())).collect();
         let common = annotation(&object, KEYS).contains(COMMON).then_some(COMMON);
         for key in own.iter().map(String::as_str).chain(common).filter(|_| is_labelled(&object)) {
-            self.asked.insert((format!("{}/{key}", annotation(&object, PATH)), value.clone()));
+            self.requested.insert((format!("{}/{key}", annotation(&object, PATH)), value.clone()));
         }
         let annotations = &object["metadata"]["annotations"];
         cluster.note(&format!("request {}: {value}, {} keys: {annotations}", name(&object), own.len()));
@@ -314,7 +314,7 @@ impl Workload for Requests {
                 None => continue,
                 Some(znode) => &znode.data,
             };
-            if !self.asked.contains(&(path.clone(), value.clone())) {
+            if !self.requested.contains(&(path.clone(), value.clone())) {
                 return Err(format!("nobody was granted {value} in {path}"));
             }
             let team = value.split('=').next().unwrap();

@@ -26,12 +26,12 @@ pub(crate) fn normalize(kind: &Kind, object: &mut Value) -> Result<(), ApiError>
     };
     // Both may be missing, since the path names them.
     for (field, value) in [("apiVersion", kind.api_version()), ("kind", kind.kind.to_owned())] {
-        let given = map.entry(field).or_insert_with(|| json!(value));
-        if given.is_null() || *given == "" {
-            *given = json!(value);
+        let submitted = map.entry(field).or_insert_with(|| json!(value));
+        if submitted.is_null() || *submitted == "" {
+            *submitted = json!(value);
         }
-        if *given != value {
-            let message = format!("{field} {given} cannot be handled as a {}: not {value:?}", kind.kind);
+        if *submitted != value {
+            let message = format!("{field} {submitted} cannot be handled as a {}: not {value:?}", kind.kind);
             return Err(ApiError::bad_request(message));
         }
     }

@@ -87,17 +87,17 @@ impl ApiError {
     }
 
     /// The object with this name has another uid.
-    pub(crate) fn other_uid(kind: &Kind, name: &str, given: &str, uid: &Value) -> Self {
+    pub(crate) fn other_uid(kind: &Kind, name: &str, submitted: &str, uid: &Value) -> Self {
         let uid = uid.as_str().unwrap_or_default();
         Self::precondition(
             kind,
             name,
-            &format!("Precondition failed: UID in precondition: {given}, UID in object meta: {uid}"),
+            &format!("Precondition failed: UID in precondition: {submitted}, UID in object meta: {uid}"),
         )
     }
 
     /// The same for a DELETE, which has a different message.
-    pub(crate) fn deletes_other(kind: &Kind, name: &str, what: &str, given: &str, found: &Value) -> Self {
+    pub(crate) fn deletes_other(kind: &Kind, name: &str, what: &str, submitted: &str, found: &Value) -> Self {
         let short = what.strip_prefix("Resource").unwrap_or(what);
         let found = found.as_str().unwrap_or_default();
         let end = if short == "UID" {
@@ -106,7 +106,7 @@ impl ApiError {
             "The object might have been modified"
         };
         let why = format!(
-            "the {what} in the precondition ({given}) does not match the {what} in record ({found}). {end}"
+            "the {what} in the precondition ({submitted}) does not match the {what} in record ({found}). {end}"
         );
         let message =
             format!("Operation cannot be fulfilled on {} {name:?}: {why}", with_group(kind.kind, kind));
@@ -173,21 +173,21 @@ impl ApiError {
         Self::options("PatchOptions", FieldError { field: "force".to_owned(), reason, message })
     }
 
-    pub(crate) fn no_dry_run(method: &Method, given: &str) -> Self {
+    pub(crate) fn no_dry_run(method: &Method, submitted: &str) -> Self {
         let kind = match *method {
             Method::POST => "CreateOptions",
             Method::PUT => "UpdateOptions",
             Method::PATCH => "PatchOptions",
             _ => "DeleteOptions",
         };
-        Self::options(kind, FieldError::unsupported("dryRun", &format!("[{given:?}]"), "\"All\""))
+        Self::options(kind, FieldError::unsupported("dryRun", &format!("[{submitted:?}]"), "\"All\""))
     }
 
-    pub(crate) fn no_policy(given: &str) -> Self {
+    pub(crate) fn no_policy(submitted: &str) -> Self {
         let supported = r#""Foreground", "Background", "Orphan", "nil""#;
         Self::options(
             "DeleteOptions",
-            FieldError::unsupported("propagationPolicy", &format!("{given:?}"), supported),
+            FieldError::unsupported("propagationPolicy", &format!("{submitted:?}"), supported),
         )
     }
 

@@ -35,8 +35,9 @@ pub(crate) fn complete(
     default(spec, "ipFamilies", json!(["IPv4"]));
     let ip = |spec: &Value| spec["clusterIP"].as_str().filter(|ip| !ip.is_empty()).map(str::to_owned);
     let ip = match (ip(spec), ip(before)) {
-        (Some(given), Some(before)) if given != before => {
-            let error = FieldError::invalid("spec.clusterIPs[0]", &json!([given]), "may not change once set");
+        (Some(submitted), Some(before)) if submitted != before => {
+            let error =
+                FieldError::invalid("spec.clusterIPs[0]", &json!([submitted]), "may not change once set");
             return Err(ApiError::invalid(kind, &name, &[error]));
         }
         (Some(ip), _) | (None, Some(ip)) => ip,

@@ -140,16 +140,16 @@ impl Store {
     ) -> Result<Arc<Value>, ApiError> {
         normalize(kind, &mut object)?;
         let metadata = metadata(&mut object)?;
-        let given =
+        let submitted =
             |metadata: &Map<String, Value>, field: &str| text(metadata, field).filter(|t| !t.is_empty());
-        if let (None, Some(prefix)) = (given(metadata, "name"), given(metadata, "generateName")) {
+        if let (None, Some(prefix)) = (submitted(metadata, "name"), submitted(metadata, "generateName")) {
             let suffix: String = stamp.uid.chars().filter(char::is_ascii_alphanumeric).take(5).collect();
             // At most 63 characters with the suffix, as upstream (`maxNameLength` in `names/generate.go`).
             let prefix: String = prefix.chars().take(58).collect();
             metadata.insert("name".to_owned(), format!("{prefix}{suffix}").into());
         }
         if kind.namespaced {
-            if given(metadata, "namespace").is_some_and(|given| given != namespace) {
+            if submitted(metadata, "namespace").is_some_and(|submitted| submitted != namespace) {
                 return Err(ApiError::other_namespace());
             }
             self.get(Kind::named("namespaces"), "", namespace)?;
@@ -157,7 +157,7 @@ impl Store {
         } else {
             metadata.remove("namespace");
         }
-        if given(metadata, "resourceVersion").is_some() {
+        if submitted(metadata, "resourceVersion").is_some() {
             return Err(ApiError::internal("resourceVersion should not be set on objects to be created"));
         }
         for not_given in ["deletionTimestamp", "deletionGracePeriodSeconds", "generation"] {
@@ -348,27 +348,27 @@ fn check_identity(
     before: &Value,
 ) -> Result<(), ApiError> {
     let before = &before["metadata"];
-    let given = |field: &str| text(metadata, field).filter(|text| !text.is_empty());
-    match given("name") {
+    let submitted = |field: &str| text(metadata, field).filter(|text| !text.is_empty());
+    match submitted("name") {
         None => {
             let why = "was undeterminable: name must be provided";
             return Err(ApiError::bad_request(format!("the name of the object ({name} based on URL) {why}")));
         }
-        Some(given) if given != name => {
+        Some(submitted) if submitted != name => {
             let message =
-                format!("the name of the object ({given}) does not match the name on the URL ({name})");
+                format!("the name of the object ({submitted}) does not match the name on the URL ({name})");
             return Err(ApiError::bad_request(message));
         }
         Some(_) => {}
     }
-    if kind.namespaced && given("namespace").is_some_and(|given| given != namespace) {
+    if kind.namespaced && submitted("namespace").is_some_and(|submitted| submitted != namespace) {
         return Err(ApiError::other_namespace());
     }
-    if let Some(uid) = given("uid").filter(|uid| before["uid"] != uid.as_str()) {
+    if let Some(uid) = submitted("uid").filter(|uid| before["uid"] != uid.as_str()) {
         let error = FieldError::invalid("metadata.uid", &uid.into(), "field is immutable");
         return Err(ApiError::invalid(kind, name, &[error]));
     }
-    if given("resourceVersion").is_some_and(|version| before["resourceVersion"] != version) {
+    if submitted("resourceVersion").is_some_and(|version| before["resourceVersion"] != version) {
         return Err(ApiError::conflict(kind, name));
     }
     Ok(())

@@ -51,7 +51,7 @@ impl Clients {
             if ready == clients.wires.len() {
                 return Ok(clients);
             }
-            clients.turn(|_, _, _, message| {
+            clients.receive_messages(|_, _, _, message| {
                 ready += usize::from(matches!(message, Message::Session));
                 Ok(())
             })?;
@@ -65,7 +65,7 @@ impl Clients {
     }
 
     /// Sends a request, and waits for its response. Other codes than `allowed` are errors.
-    pub(super) fn ask(
+    pub(super) fn send_request(
         &mut self,
         client: usize,
         request: &Request,
@@ -76,7 +76,11 @@ impl Clients {
     }
 
     /// Sends a request from each of these clients, and waits until all have succeeded.
-    pub(super) fn ask_all(&mut self, clients: Range<usize>, request: &Request) -> anyhow::Result<()> {
+    pub(super) fn request_from_all(
+        &mut self,
+        clients: Range<usize>,
+        request: &Request,
+    ) -> anyhow::Result<()> {
         clients.clone().try_for_each(|client| self.send(client, request))?;
         self.await_replies(clients.len(), request, &[ErrorCode::Ok])
     }
@@ -88,7 +92,7 @@ impl Clients {
         allowed: &[ErrorCode],
     ) -> anyhow::Result<()> {
         while count > 0 {
-            self.turn(|_, _, _, message| {
+            self.receive_messages(|_, _, _, message| {
                 if let Message::Reply(code, _) = message {
                     ensure!(allowed.contains(&code), "{}: the server answered {code}", request.op());
                     count -= 1;
@@ -101,13 +105,13 @@ impl Clients {
 
     /// Creates a znode unless it exists.
     pub(super) fn create(&mut self, client: usize, path: &str, mode: CreateMode) -> anyhow::Result<()> {
-        self.ask(client, &create(path, mode), &[ErrorCode::Ok, ErrorCode::NodeExists])
+        self.send_request(client, &create(path, mode), &[ErrorCode::Ok, ErrorCode::NodeExists])
     }
 
     /// Deletes a znode unless it has children.
     pub(super) fn delete(&mut self, client: usize, path: &str) -> anyhow::Result<()> {
         let delete = Request::Delete(DeleteRequest { path: path.to_owned(), version: -1 });
-        self.ask(client, &delete, &[ErrorCode::Ok, ErrorCode::NotEmpty])
+        self.send_request(client, &delete, &[ErrorCode::Ok, ErrorCode::NotEmpty])
     }
 
     /// Sets a znode that `watchers` clients watch, and returns the arrival time of each event.
@@ -124,7 +128,7 @@ impl Clients {
         let mut arrivals = Vec::new();
         let mut answered = false;
         while arrivals.len() < watchers || !answered {
-            self.turn(|_, _, now, message| {
+            self.receive_messages(|_, _, now, message| {
                 match message {
                     Message::Event => arrivals.push(now),
                     Message::Reply(ErrorCode::Ok, _) => answered = true,
@@ -165,7 +169,7 @@ impl Clients {
     }
 
     /// Waits for messages, and passes each on with its client, its connection and its arrival time.
-    pub(super) fn turn(
+    pub(super) fn receive_messages(
         &mut self,
         mut handle: impl FnMut(usize, &mut Wire, Instant, Message) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {

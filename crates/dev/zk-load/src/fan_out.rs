@@ -40,7 +40,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     let mut last = Times::new()?;
     let read = Request::GetData(WatchedRead { path: args.path.clone(), watch: true });
     for _ in 0..args.rounds {
-        clients.ask_all(0..watchers, &read)?;
+        clients.request_from_all(0..watchers, &read)?;
         let sent = Instant::now();
         let arrivals = clients.set_and_await_events(watchers, &args.path, watchers)?;
         arrivals.iter().for_each(|at| each.add(*at - sent));

@@ -48,7 +48,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     for number in 0..u32::from(args.providers) {
         clients.create(consumers, &args.provider(number), CreateMode::Ephemeral)?;
     }
-    clients.ask_all(0..consumers, &args.list())?;
+    clients.request_from_all(0..consumers, &args.list())?;
     let before = args.target.used()?;
     let started = Instant::now();
     let mut last = Times::new()?;
@@ -103,7 +103,7 @@ fn add_provider(args: &Args, clients: &mut Clients, number: u32) -> anyhow::Resu
     let mut last = started;
     let mut is_created = false;
     while listed < consumers || !is_created {
-        clients.turn(|client, wire, now, message| {
+        clients.receive_messages(|client, wire, now, message| {
             match message {
                 Message::Event => _ = wire.request(&list),
                 Message::Reply(ErrorCode::Ok, _) if client == consumers => is_created = true,
@@ -125,7 +125,7 @@ fn longest_read(probe: &mut Clients, is_over: &AtomicBool) -> anyhow::Result<Dur
     let mut longest = Duration::ZERO;
     while !is_over.load(Ordering::Relaxed) {
         let sent = Instant::now();
-        probe.ask(0, &read, &[ErrorCode::Ok])?;
+        probe.send_request(0, &read, &[ErrorCode::Ok])?;
         longest = longest.max(sent.elapsed());
         std::thread::sleep(PROBE_INTERVAL);
     }

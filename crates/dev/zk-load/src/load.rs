@@ -81,7 +81,7 @@ struct Sent {
 }
 
 /// One connection with its requests.
-struct Client {
+struct LoadClient {
     wire: Wire,
     in_flight: VecDeque<Sent>,
     /// Requests that are due, but must wait since too many are in flight.
@@ -96,7 +96,7 @@ struct Load<'a> {
     layout: Layout,
     rng: Rng,
     poll: Poll,
-    clients: Vec<Client>,
+    clients: Vec<LoadClient>,
     measured: Measured,
 }
 
@@ -141,7 +141,7 @@ impl Load<'_> {
     fn connect(&mut self, server: &Endpoint) -> anyhow::Result<()> {
         for token in 0..usize::from(self.args.connections) {
             let wire = Wire::open(server, self.poll.registry(), token)?;
-            let client = Client {
+            let client = LoadClient {
                 wire,
                 in_flight: VecDeque::new(),
                 due: VecDeque::new(),
@@ -161,7 +161,7 @@ impl Load<'_> {
     fn execute(&mut self, requests: Vec<Request>, allowed: &[ErrorCode]) -> anyhow::Result<()> {
         let mut requests = requests.into_iter();
         let mut waiting = 0;
-        let mut send = |client: &mut Client, waiting: &mut usize| {
+        let mut send = |client: &mut LoadClient, waiting: &mut usize| {
             for request in requests.by_ref().take(SETUP_IN_FLIGHT - *waiting) {
                 let xid = client.wire.request(&request);
                 let kind = Kind::Create;
@@ -187,7 +187,7 @@ impl Load<'_> {
     /// Handles messages until `done` returns true for the connection that got the last one.
     fn until(
         &mut self,
-        mut done: impl FnMut(&mut Client, &Measured) -> anyhow::Result<bool>,
+        mut done: impl FnMut(&mut LoadClient, &Measured) -> anyhow::Result<bool>,
     ) -> anyhow::Result<()> {
         let mut events = Events::with_capacity(1024);
         loop {
@@ -217,7 +217,7 @@ impl Load<'_> {
         let mut events = Events::with_capacity(1024);
         let mut answered_at = started;
         let limit = self.args.requests.unwrap_or(u64::MAX);
-        let refill = |client: &mut Client, pace: &mut Pace, free: usize, now: Instant| {
+        let refill = |client: &mut LoadClient, pace: &mut Pace, free: usize, now: Instant| {
             let count = (free as u64).min(limit - pace.sent);
             client.due.extend(std::iter::repeat_n(now, count as usize));
             pace.sent += count;
@@ -374,7 +374,7 @@ struct Pace {
     sent: u64,
 }
 
-impl Client {
+impl LoadClient {
     /// Handles all messages that have arrived. Returns the number of responses.
     fn receive(&mut self, measured: &mut Measured) -> anyhow::Result<usize> {
         let in_flight = &mut self.in_flight;

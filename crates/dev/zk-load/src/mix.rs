@@ -218,15 +218,15 @@ mod tests {
         let mut rng = Rng::with_seed(7);
         let mut created = 0..0;
         let mix: Mix = "create=1,delete=3".parse().unwrap();
-        let mut there = std::collections::BTreeSet::new();
+        let mut existing = std::collections::BTreeSet::new();
         for _ in 0..1_000 {
             match layout.draw(&mix, 3, &mut created, &mut rng).1 {
-                Request::Create(r) => assert!(there.insert(r.path)),
-                Request::Delete(r) => assert!(there.remove(&r.path)),
+                Request::Create(r) => assert!(existing.insert(r.path)),
+                Request::Delete(r) => assert!(existing.remove(&r.path)),
                 other => panic!("{other:?}"),
             }
         }
-        assert_eq!(there.len(), created.len());
+        assert_eq!(existing.len(), created.len());
         let mix: Mix = "get=9,set=1".parse().unwrap();
         let gets = (0..10_000).filter(|_| layout.draw(&mix, 0, &mut (0..0), &mut rng).0 == Kind::Get).count();
         assert!((8_500..9_500).contains(&gets), "{gets}");

@@ -52,10 +52,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     // Other members may not have the znodes yet.
     for client in 0..servers.len().min(count) {
         let sync = Request::Sync(PathRequest { path: args.root.clone() });
-        clients.ask(client, &sync, &[ErrorCode::Ok])?;
+        clients.send_request(client, &sync, &[ErrorCode::Ok])?;
     }
     for path in &paths {
-        clients.ask_all(0..count, &Request::GetData(WatchedRead { path: path.clone(), watch: true }))?;
+        clients
+            .request_from_all(0..count, &Request::GetData(WatchedRead { path: path.clone(), watch: true }))?;
     }
     let before = args.target.used()?;
     let started = Instant::now();

@@ -37,7 +37,7 @@ pub(super) struct Args {
     root: String,
 }
 
-struct Client {
+struct SessionClient {
     wire: Wire,
     number: u32,
     /// When its current step began.
@@ -50,7 +50,7 @@ struct Sessions<'a> {
     args: &'a Args,
     server: &'a Endpoint,
     poll: Poll,
-    clients: Vec<Option<Client>>,
+    clients: Vec<Option<SessionClient>>,
     begun: u32,
     /// The number of sessions that have finished.
     done: u32,
@@ -68,7 +68,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     let server = &args.target.endpoint()?;
     let acl = Acl::open();
     let root = CreateRequest { path: args.root.clone(), data: None, acl, mode: CreateMode::Persistent };
-    ask(server, &Request::Create(root), &[ErrorCode::Ok, ErrorCode::NodeExists])?;
+    request_in_new_session(server, &Request::Create(root), &[ErrorCode::Ok, ErrorCode::NodeExists])?;
     let mut sessions = Sessions {
         args,
         server,
@@ -90,7 +90,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     drop(clients);
     if !args.stay {
         let root = DeleteRequest { path: args.root.clone(), version: -1 };
-        ask(server, &Request::Delete(root), &[ErrorCode::Ok, ErrorCode::NotEmpty])?;
+        request_in_new_session(server, &Request::Delete(root), &[ErrorCode::Ok, ErrorCode::NotEmpty])?;
     }
     let stay = if args.stay { "that stay" } else { "that come and go" };
     let figures = Figures {
@@ -131,7 +131,7 @@ impl Sessions<'_> {
         let number = self.begun;
         let since = Instant::now();
         self.begun += 1;
-        self.clients[token] = Some(Client { wire, number, since, unanswered: 0, closing: false });
+        self.clients[token] = Some(SessionClient { wire, number, since, unanswered: 0, closing: false });
         Ok(())
     }
 
@@ -179,7 +179,7 @@ impl Sessions<'_> {
         Ok(())
     }
 
-    fn create(&self, client: &mut Client) -> anyhow::Result<()> {
+    fn create(&self, client: &mut SessionClient) -> anyhow::Result<()> {
         for n in 0..self.args.ephemerals {
             let create = CreateRequest {
                 path: format!("{}/{:08}-{n:06}", self.args.root, client.number),
@@ -194,7 +194,7 @@ impl Sessions<'_> {
     }
 
     /// All znodes of the session are created. Returns true if the session stays; otherwise closes it.
-    fn has_done(&mut self, client: &mut Client, now: Instant) -> anyhow::Result<bool> {
+    fn has_done(&mut self, client: &mut SessionClient, now: Instant) -> anyhow::Result<bool> {
         if self.args.stay {
             return Ok(true);
         }
@@ -206,7 +206,7 @@ impl Sessions<'_> {
     }
 
     /// Keeps a session that stays, and begins the next one.
-    fn next(&mut self, token: usize, client: Client) -> anyhow::Result<()> {
+    fn next(&mut self, token: usize, client: SessionClient) -> anyhow::Result<()> {
         self.clients[token] = Some(client);
         self.done += 1;
         if self.begun < self.args.sessions {
@@ -218,8 +218,8 @@ impl Sessions<'_> {
 }
 
 /// Sends one request in a new session.
-fn ask(server: &Endpoint, request: &Request, allowed: &[ErrorCode]) -> anyhow::Result<()> {
+fn request_in_new_session(server: &Endpoint, request: &Request, allowed: &[ErrorCode]) -> anyhow::Result<()> {
     let mut clients = Clients::open([server], 1)?;
-    clients.ask(0, request, allowed)?;
+    clients.send_request(0, request, allowed)?;
     clients.close()
 }

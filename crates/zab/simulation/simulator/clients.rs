@@ -19,7 +19,7 @@ use zk_wire::txn::Txn;
 
 use super::chance::Chance;
 use super::configuration::Configuration;
-use super::oracle::{Oracle, STRANGER, Violation};
+use super::oracle::{FOREIGN_XID, Oracle, Violation};
 use super::requests::{self, PATHS};
 
 /// The maximum number of in-flight requests per client.
@@ -166,9 +166,9 @@ impl Client {
     }
 
     /// The messages of a foreign client that knows this session's password and tries to close it, if that must fail.
-    pub fn stranger(&self) -> Option<[Bytes; 2]> {
+    pub fn foreign_close_messages(&self) -> Option<[Bytes; 2]> {
         let is_protected = self.is_owner && self.configuration.sessions.reattach == Reattach::Identity;
-        is_protected.then(|| [self.connect_request(Zxid::ZERO), encoded(&Request::CloseSession, STRANGER)])
+        is_protected.then(|| [self.connect_request(Zxid::ZERO), encoded(&Request::CloseSession, FOREIGN_XID)])
     }
 
     /// The `addauth` request that it sends first once a connection has its session.
@@ -256,7 +256,12 @@ impl Client {
     }
 
     /// Handles a server message, without its length prefix.
-    pub fn hear(&mut self, now: Duration, frame: &[u8], oracle: &mut Oracle) -> Result<Heard, Violation> {
+    pub fn handle_frame(
+        &mut self,
+        now: Duration,
+        frame: &[u8],
+        oracle: &mut Oracle,
+    ) -> Result<Heard, Violation> {
         self.waits_since = now;
         let mut reader = Reader::new(frame);
         if !self.is_connected {

@@ -2,7 +2,7 @@
 
 use std::io::{Cursor, Read};
 
-use zab::quorum::command::Disk;
+use zab::quorum::command::DiskRequest;
 use zab::quorum::event::{Done, Incoming};
 use zab::server::core::Core;
 use zab::server::snapshot::SnapshotHead;
@@ -15,7 +15,7 @@ use zk_wire::ids::Zxid;
 
 /// A request to the disk.
 pub enum Job {
-    Disk(Disk),
+    Disk(DiskRequest),
     Snapshot(SnapshotHead),
 }
 
@@ -47,7 +47,7 @@ pub struct Drive {
     appended: Zxid,
     pub durable: Zxid,
     /// Requests that an injected bug has deferred.
-    late: Vec<Disk>,
+    late: Vec<DiskRequest>,
 }
 
 pub fn options() -> StorageOptions {
@@ -89,8 +89,8 @@ impl Drive {
     /// Whether a write of `currentEpoch` is queued together with transactions.
     pub fn enters_with_transactions(&self) -> bool {
         let waits = |is_it: fn(&Job) -> bool| self.jobs.iter().any(is_it);
-        waits(|job| matches!(job, Job::Disk(Disk::SetCurrentEpoch(_))))
-            && waits(|job| matches!(job, Job::Disk(Disk::Persist(_))))
+        waits(|job| matches!(job, Job::Disk(DiskRequest::SetCurrentEpoch(_))))
+            && waits(|job| matches!(job, Job::Disk(DiskRequest::Persist(_))))
     }
 
     /// Executes all queued jobs. Their transactions are durable only after [`Drive::sync`]. Returns the completions
@@ -101,7 +101,7 @@ impl Drive {
         self.inject_bug(&mut jobs, &mut early, loses)?;
         for job in jobs {
             match job {
-                Job::Disk(request) => self.carry_out(request)?,
+                Job::Disk(request) => self.execute_request(request)?,
                 Job::Snapshot(head) => {
                     let storage = self.disk_worker.storage();
                     storage.roll()?;
@@ -118,18 +118,18 @@ impl Drive {
         Ok(early)
     }
 
-    fn carry_out(&mut self, request: Disk) -> Result<(), StorageError> {
+    fn execute_request(&mut self, request: DiskRequest) -> Result<(), StorageError> {
         let appended = match &request {
-            Disk::Persist(entry) => Some(entry.zxid()),
+            DiskRequest::Persist(entry) => Some(entry.zxid()),
             _ => None,
         };
         match request {
             // A crash in between may leave either the old log or the new state.
-            Disk::TruncateLog(zxid) => self.durable = self.durable.min(zxid),
-            Disk::Install(..) => self.durable = Zxid::ZERO,
+            DiskRequest::TruncateLog(zxid) => self.durable = self.durable.min(zxid),
+            DiskRequest::Install(..) => self.durable = Zxid::ZERO,
             _ => {}
         }
-        self.disk_worker.carry_out(request, &mut self.done)?;
+        self.disk_worker.execute_request(request, &mut self.done)?;
         match appended {
             Some(zxid) => self.appended = zxid,
             // Every other request first syncs the appended transactions.
@@ -186,20 +186,20 @@ impl Drive {
         early: &mut Vec<Done>,
         mut loses: impl FnMut() -> bool,
     ) -> Result<(), StorageError> {
-        let is_enter = |job: &Job| matches!(job, Job::Disk(Disk::SetCurrentEpoch(_)));
-        let is_append = |job: &Job| matches!(job, Job::Disk(Disk::Persist(_)));
+        let is_enter = |job: &Job| matches!(job, Job::Disk(DiskRequest::SetCurrentEpoch(_)));
+        let is_append = |job: &Job| matches!(job, Job::Disk(DiskRequest::Persist(_)));
         match DISK_BUGS.into_iter().find(|name| failpoints::is_active(name)) {
             Some("zookeeper-4643") => jobs.sort_by_key(|job| !is_enter(job)),
             Some("zookeeper-3911") if jobs.iter().any(is_enter) => {
                 jobs.sort_by_key(|job| !is_enter(job));
                 early.extend(jobs.iter().filter_map(|job| match job {
-                    Job::Disk(Disk::SetCurrentEpoch(epoch)) => Some(Done::CurrentEpochSet(*epoch)),
+                    Job::Disk(DiskRequest::SetCurrentEpoch(epoch)) => Some(Done::CurrentEpochSet(*epoch)),
                     _ => None,
                 }));
             }
             Some("zookeeper-4646") => {
                 early.extend(jobs.iter().filter_map(|job| match job {
-                    Job::Disk(Disk::Persist(entry)) => Some(Done::Logged(entry.zxid())),
+                    Job::Disk(DiskRequest::Persist(entry)) => Some(Done::Logged(entry.zxid())),
                     _ => None,
                 }));
             }
@@ -211,7 +211,7 @@ impl Drive {
             }
             Some("zookeeper-4882") => jobs.retain(|job| {
                 let is_lost = is_append(job) && loses();
-                if let (true, Job::Disk(Disk::Persist(entry))) = (is_lost, job) {
+                if let (true, Job::Disk(DiskRequest::Persist(entry))) = (is_lost, job) {
                     early.push(Done::Logged(entry.zxid()));
                 }
                 !is_lost
@@ -226,7 +226,7 @@ impl Drive {
     fn defer_snapshots(&mut self, jobs: &mut Vec<Job>) -> Result<(), StorageError> {
         for job in std::mem::take(jobs) {
             match job {
-                Job::Disk(Disk::Install(zxid, mut image, old)) => {
+                Job::Disk(DiskRequest::Install(zxid, mut image, old)) => {
                     let mut bytes = Vec::new();
                     let mut tree = Restoring::default();
                     if image.read_to_end(&mut bytes).is_err() {
@@ -238,19 +238,19 @@ impl Drive {
                     elsewhere.install(zxid, &mut Cursor::new(&bytes), old, &mut tree)?;
                     let tree = Some(Box::new(tree.finish().0));
                     self.done.push(Completion { done: Done::Installed(zxid), tree });
-                    self.late = vec![Disk::Install(zxid, Incoming(Box::new(Cursor::new(bytes))), old)];
+                    self.late = vec![DiskRequest::Install(zxid, Incoming(Box::new(Cursor::new(bytes))), old)];
                 }
-                Job::Disk(Disk::SetCurrentEpoch(epoch)) => {
+                Job::Disk(DiskRequest::SetCurrentEpoch(epoch)) => {
                     for late in std::mem::take(&mut self.late) {
-                        self.carry_out(late)?;
+                        self.execute_request(late)?;
                         self.done.pop();
                     }
-                    jobs.push(Job::Disk(Disk::SetCurrentEpoch(epoch)));
+                    jobs.push(Job::Disk(DiskRequest::SetCurrentEpoch(epoch)));
                 }
-                Job::Disk(Disk::Flush) => {
+                Job::Disk(DiskRequest::Flush) => {
                     // The link has broken in between.
                     self.late.clear();
-                    jobs.push(Job::Disk(Disk::Flush));
+                    jobs.push(Job::Disk(DiskRequest::Flush));
                 }
                 other => jobs.push(other),
             }

@@ -101,7 +101,7 @@ impl Faults {
         if chance.in_thousand(self.late) { chance.micros(10_000, 400_000) } else { chance.micros(50, 2_000) }
     }
 
-    pub fn cease(&mut self) {
+    pub fn stop_faults(&mut self) {
         self.kinds.clear();
         self.late = 0;
         self.moves = 2;

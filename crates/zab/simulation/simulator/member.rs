@@ -245,7 +245,7 @@ impl Member {
         let core = match &mut config.ensemble {
             Some(ensemble) => {
                 ensemble.members = members.clone();
-                Core::of_ensemble(config, tree, quorum, clock).with_image_parts(SNAPSHOT_PART)
+                Core::of_ensemble(config, tree, quorum, clock).with_snapshot_chunks(SNAPSHOT_PART)
             }
             None => Core::new(config, tree, clock),
         };

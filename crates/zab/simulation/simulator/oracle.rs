@@ -18,7 +18,7 @@ use super::configuration::Configuration;
 use super::counts::Counts;
 
 /// The xid of the request with which a foreign client tries to close a session.
-pub const STRANGER: i32 = 1 << 30;
+pub const FOREIGN_XID: i32 = 1 << 30;
 
 /// The description of a violated invariant.
 pub type Violation = String;
@@ -253,7 +253,7 @@ impl Oracle {
         let session = entry.header.session;
         let zxid = entry.zxid();
         match &entry.txn {
-            _ if entry.header.cxid == STRANGER => {
+            _ if entry.header.cxid == FOREIGN_XID => {
                 Err(format!("Reattach: {zxid} is a foreign client's request for {session}"))
             }
             Txn::CloseSession(_) => {

@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use zab::quorum::command::Peer;
+use zab::quorum::command::PeerRequest;
 use zab::server::core::Output;
 
 /// The hash so far.
@@ -18,7 +18,7 @@ impl Trace {
             Output::Held(id) | Output::Close(id) => id.0.hash(hasher),
             Output::Persist(entry) => (entry.header.zxid.0, entry.header.session.0).hash(hasher),
             Output::Snapshot(head) => (head.zxid.0, head.sessions.len()).hash(hasher),
-            Output::Peer(Peer::Send(link, packet)) => (link.0, packet.to_bytes()).hash(hasher),
+            Output::Peer(PeerRequest::Send(link, packet)) => (link.0, packet.to_bytes()).hash(hasher),
             Output::Peer(other) => std::mem::discriminant(other).hash(hasher),
             Output::Disk(request) => std::mem::discriminant(request).hash(hasher),
         }

@@ -146,7 +146,7 @@ impl World {
             configuration = Configuration::choose(&mut chance);
         }
         let mut world = World::new(Rc::new(configuration), chance)?;
-        world.faults.cease();
+        world.faults.stop_faults();
         world.faults.moves = 200;
         world.members.iter_mut().for_each(|member| member.slow_until = Duration::MAX);
         (0..steps).try_for_each(|_| world.step())
@@ -199,7 +199,7 @@ impl World {
         for _ in 0..steps {
             self.step()?;
         }
-        self.faults.cease();
+        self.faults.stop_faults();
         self.fault_free_since = Some(self.now);
         self.heal();
         // A bare majority is enough, once there are data. After reconfigurations its members are not known here.

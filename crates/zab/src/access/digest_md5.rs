@@ -22,7 +22,7 @@ pub enum Exchange {
 
 /// The next step of the server.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum SaslStep {
     /// The challenge.
     Challenge(String),
     /// The client has proven its identity.
@@ -36,7 +36,7 @@ pub enum Step {
 
 /// Why authentication failed. No message shows a digest.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum SaslRefusal {
     /// A message that is not valid DIGEST-MD5.
     #[error("the client's message is malformed: {0}")]
     Malformed(&'static str),
@@ -66,7 +66,7 @@ impl Exchange {
         token: &[u8],
         nonce: impl FnOnce() -> String,
         users: &BTreeMap<String, Secret>,
-    ) -> Result<Step, Refusal> {
+    ) -> Result<SaslStep, SaslRefusal> {
         match std::mem::replace(self, Exchange::Done) {
             Exchange::New if token.is_empty() => {
                 let nonce = nonce();
@@ -75,11 +75,11 @@ impl Exchange {
                     service.realm
                 );
                 *self = Exchange::Challenged(nonce);
-                Ok(Step::Challenge(challenge))
+                Ok(SaslStep::Challenge(challenge))
             }
-            Exchange::New => Err(Refusal::Malformed("the first message is not empty")),
+            Exchange::New => Err(SaslRefusal::Malformed("the first message is not empty")),
             Exchange::Challenged(nonce) => verify(service, token, &nonce, users),
-            Exchange::Done => Err(Refusal::Over),
+            Exchange::Done => Err(SaslRefusal::Over),
         }
     }
 }
@@ -90,49 +90,49 @@ fn verify(
     token: &[u8],
     nonce: &str,
     users: &BTreeMap<String, Secret>,
-) -> Result<Step, Refusal> {
+) -> Result<SaslStep, SaslRefusal> {
     if token.len() > MAX_RESPONSE_BYTES {
-        return Err(Refusal::Malformed("it is too long"));
+        return Err(SaslRefusal::Malformed("it is too long"));
     }
-    let text = std::str::from_utf8(token).map_err(|_| Refusal::Malformed("it is not UTF-8"))?;
-    let directives = directives(text).map_err(Refusal::Malformed)?;
+    let text = std::str::from_utf8(token).map_err(|_| SaslRefusal::Malformed("it is not UTF-8"))?;
+    let directives = directives(text).map_err(SaslRefusal::Malformed)?;
     let get = |key: &'static str| directives.get(key).map(String::as_str);
-    let must = |key: &'static str, why| get(key).ok_or(Refusal::Malformed(why));
+    let must = |key: &'static str, why| get(key).ok_or(SaslRefusal::Malformed(why));
     let user = must("username", "username is missing")?;
     let client_nonce = must("cnonce", "cnonce is missing")?;
     let response = must("response", "response is missing")?;
     let uri = must("digest-uri", "digest-uri is missing")?;
     let realm = get("realm").unwrap_or_default();
     if must("nonce", "nonce is missing")? != nonce {
-        return Err(Refusal::Malformed("the nonce differs from that of the challenge"));
+        return Err(SaslRefusal::Malformed("the nonce differs from that of the challenge"));
     }
     if must("nc", "nc is missing")? != NONCE_COUNT {
-        return Err(Refusal::Malformed("nc is not 1"));
+        return Err(SaslRefusal::Malformed("nc is not 1"));
     }
     if realm != service.realm && !realm.is_empty() {
-        return Err(Refusal::Malformed("the realm differs from that of the challenge"));
+        return Err(SaslRefusal::Malformed("the realm differs from that of the challenge"));
     }
     if get("qop").unwrap_or("auth") != "auth" {
-        return Err(Refusal::Malformed("qop is not auth"));
+        return Err(SaslRefusal::Malformed("qop is not auth"));
     }
     let mut parts = uri.split('/');
     if !parts.next().is_some_and(|name| name.eq_ignore_ascii_case(service.name))
         || !parts.next().is_some_and(|host| host.eq_ignore_ascii_case(service.realm))
     {
-        return Err(Refusal::Malformed("the digest-uri names another service"));
+        return Err(SaslRefusal::Malformed("the digest-uri names another service"));
     }
     let authorization = get("authzid").filter(|id| !id.is_empty());
-    let password = users.get(user).ok_or(Refusal::UnknownUser)?.reveal();
+    let password = users.get(user).ok_or(SaslRefusal::UnknownUser)?.reveal();
     let proof = Proof { user, realm, password, nonce, client_nonce, uri, authorization };
     if !same(&proof.response(), response) {
-        return Err(Refusal::WrongPassword);
+        return Err(SaslRefusal::WrongPassword);
     }
     // A client is always the user whose password it knows (`SaslServerCallbackHandler`). A member must not even ask to
     // be another one (`SaslQuorumServerCallbackHandler`).
     if service == MEMBERS && authorization.is_some_and(|id| id != user) {
-        return Err(Refusal::OtherIdentity);
+        return Err(SaslRefusal::OtherIdentity);
     }
-    Ok(Step::Proven { user: user.to_owned(), token: format!("rspauth={}", proof.rspauth()) })
+    Ok(SaslStep::Proven { user: user.to_owned(), token: format!("rspauth={}", proof.rspauth()) })
 }
 
 #[cfg(test)]
@@ -148,11 +148,11 @@ mod tests {
     fn challenged() -> Exchange {
         let mut exchange = Exchange::New;
         let step = exchange.step(CLIENTS, b"", || "N".to_owned(), &users());
-        assert!(matches!(step, Ok(Step::Challenge(_))));
+        assert!(matches!(step, Ok(SaslStep::Challenge(_))));
         exchange
     }
 
-    fn answer(exchange: &mut Exchange, response: &str) -> Result<Step, Refusal> {
+    fn answer(exchange: &mut Exchange, response: &str) -> Result<SaslStep, SaslRefusal> {
         exchange.step(CLIENTS, response.as_bytes(), String::new, &users())
     }
 
@@ -174,13 +174,13 @@ mod tests {
         for (user, password) in [("bob", "bobsecret"), ("jürgen", "pässword")] {
             let mut exchange = challenged();
             match answer(&mut exchange, &response(user, password, URI)) {
-                Ok(Step::Proven { user: proven, token }) => {
+                Ok(SaslStep::Proven { user: proven, token }) => {
                     assert_eq!(proven, user);
                     assert!(token.starts_with("rspauth=") && token.len() == 40);
                 }
                 other => panic!("{other:?}"),
             }
-            assert_eq!(answer(&mut exchange, ""), Err(Refusal::Over));
+            assert_eq!(answer(&mut exchange, ""), Err(SaslRefusal::Over));
         }
     }
 
@@ -188,28 +188,28 @@ mod tests {
     fn wrong_passwords_and_malformed_messages_are_refused() {
         let good = response("bob", "bobsecret", URI);
         let cases = [
-            (response("bob", "wrong", URI), Refusal::WrongPassword),
-            (response("eve", "bobsecret", URI), Refusal::UnknownUser),
+            (response("bob", "wrong", URI), SaslRefusal::WrongPassword),
+            (response("eve", "bobsecret", URI), SaslRefusal::UnknownUser),
             (
                 response("bob", "bobsecret", "imap/zk-sasl-md5"),
-                Refusal::Malformed("the digest-uri names another service"),
+                SaslRefusal::Malformed("the digest-uri names another service"),
             ),
             (
                 response("bob", "bobsecret", "zookeeper"),
-                Refusal::Malformed("the digest-uri names another service"),
+                SaslRefusal::Malformed("the digest-uri names another service"),
             ),
             (
                 good.replace("nonce=\"N\"", "nonce=\"M\""),
-                Refusal::Malformed("the nonce differs from that of the challenge"),
+                SaslRefusal::Malformed("the nonce differs from that of the challenge"),
             ),
-            (good.replace("nc=00000001", "nc=00000002"), Refusal::Malformed("nc is not 1")),
-            (good.replace("qop=auth", "qop=auth-conf"), Refusal::Malformed("qop is not auth")),
-            (format!("{good},username=\"bob\""), Refusal::Malformed("a directive is repeated")),
-            (String::new(), Refusal::Malformed("username is missing")),
-            ("username".to_owned(), Refusal::Malformed("a directive has no value")),
-            ("username=\"bob".to_owned(), Refusal::Malformed("a quoted value has no closing quote")),
-            ("username=\"bob\\".to_owned(), Refusal::Malformed("a quoted value has no closing quote")),
-            ("x".repeat(MAX_RESPONSE_BYTES + 1), Refusal::Malformed("it is too long")),
+            (good.replace("nc=00000001", "nc=00000002"), SaslRefusal::Malformed("nc is not 1")),
+            (good.replace("qop=auth", "qop=auth-conf"), SaslRefusal::Malformed("qop is not auth")),
+            (format!("{good},username=\"bob\""), SaslRefusal::Malformed("a directive is repeated")),
+            (String::new(), SaslRefusal::Malformed("username is missing")),
+            ("username".to_owned(), SaslRefusal::Malformed("a directive has no value")),
+            ("username=\"bob".to_owned(), SaslRefusal::Malformed("a quoted value has no closing quote")),
+            ("username=\"bob\\".to_owned(), SaslRefusal::Malformed("a quoted value has no closing quote")),
+            ("x".repeat(MAX_RESPONSE_BYTES + 1), SaslRefusal::Malformed("it is too long")),
         ];
         for (response, expected) in cases {
             assert_eq!(answer(&mut challenged(), &response), Err(expected), "{response}");
@@ -228,7 +228,7 @@ mod tests {
         let users = BTreeMap::from(users);
         let log_in = |service, user: &str, password: &str, authorization: Option<&str>| {
             let mut exchange = Exchange::New;
-            let Ok(Step::Challenge(challenge)) = exchange.step(MEMBERS, b"", || "N".to_owned(), &users)
+            let Ok(SaslStep::Challenge(challenge)) = exchange.step(MEMBERS, b"", || "N".to_owned(), &users)
             else {
                 panic!("no challenge")
             };
@@ -243,8 +243,8 @@ mod tests {
                 text = format!("{start}authzid=\"{}\",response={}{}", id, proof.response(), &end[32..]);
             }
             exchange.step(MEMBERS, text.as_bytes(), String::new, &users).map(|step| match step {
-                Step::Proven { user, .. } => user,
-                Step::Challenge(_) => panic!("challenged twice"),
+                SaslStep::Proven { user, .. } => user,
+                SaslStep::Challenge(_) => panic!("challenged twice"),
             })
         };
         for user in ["zk/host1@EXAMPLE.COM", "zk"] {
@@ -256,19 +256,19 @@ mod tests {
             {
                 assert_eq!(
                     log_in(MEMBERS, user, "secret", Some(other)),
-                    Err(Refusal::OtherIdentity),
+                    Err(SaslRefusal::OtherIdentity),
                     "{other}"
                 );
-                assert_eq!(log_in(MEMBERS, other, "secret", None), Err(Refusal::UnknownUser), "{other}");
+                assert_eq!(log_in(MEMBERS, other, "secret", None), Err(SaslRefusal::UnknownUser), "{other}");
                 assert_eq!(
                     log_in(MEMBERS, other, "secret", Some(user)),
-                    Err(Refusal::UnknownUser),
+                    Err(SaslRefusal::UnknownUser),
                     "{other}"
                 );
             }
-            assert_eq!(log_in(MEMBERS, user, "guessed", None), Err(Refusal::WrongPassword));
+            assert_eq!(log_in(MEMBERS, user, "guessed", None), Err(SaslRefusal::WrongPassword));
             let of_a_client = log_in(CLIENTS, user, "secret", None);
-            assert!(matches!(of_a_client, Err(Refusal::Malformed(_))), "{of_a_client:?}");
+            assert!(matches!(of_a_client, Err(SaslRefusal::Malformed(_))), "{of_a_client:?}");
         }
     }
 }

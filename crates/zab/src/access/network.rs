@@ -100,12 +100,12 @@ fn v6(text: &str) -> Option<u128> {
         [front, back] => (segments_or_none(front)?, segments_or_none(back)?),
         _ => return None,
     };
-    let given = front.len() + back.len();
+    let explicit_groups = front.len() + back.len();
     let is_whole = halves.len() == 1;
-    if (is_whole && given != 8) || (!is_whole && given >= 8) {
+    if (is_whole && explicit_groups != 8) || (!is_whole && explicit_groups >= 8) {
         return None;
     }
-    let zeros = vec![0; 8 - given];
+    let zeros = vec![0; 8 - explicit_groups];
     Some(
         front
             .iter()

@@ -5,12 +5,12 @@ fn acl(perms: i32, scheme: &str, name: &str) -> Acl {
     Acl { perms, id: id(scheme, name) }
 }
 
-fn under(rules: Rules) -> Identities {
+fn identities_with(rules: Rules) -> Identities {
     Identities::of_address("10.1.2.3".parse().unwrap(), Arc::new(rules))
 }
 
 fn who(auth: Option<&str>) -> Identities {
-    let mut who = under(Rules::default());
+    let mut who = identities_with(Rules::default());
     if let Some(auth) = auth {
         who.authenticate("digest", Some(auth.as_bytes())).unwrap();
     }
@@ -32,12 +32,12 @@ fn schemes_without_a_provider_fail_authentication() {
     assert_eq!(who(None).authenticate("digest", None), Err(Refusal::Failed));
     assert_eq!(who(None).authenticate("ip", None), Ok(()));
     let off = Rules { digest: false, ..Rules::default() };
-    assert_eq!(under(off).authenticate("digest", Some(b"user:pw")), Err(Refusal::Failed));
+    assert_eq!(identities_with(off).authenticate("digest", Some(b"user:pw")), Err(Refusal::Failed));
     // SASL and certificates do not authenticate through `addauth`.
     for scheme in ["sasl", "x509"] {
-        assert_eq!(under(all_schemes()).authenticate(scheme, Some(b"bob")), Err(Refusal::Failed));
+        assert_eq!(identities_with(all_schemes()).authenticate(scheme, Some(b"bob")), Err(Refusal::Failed));
     }
-    let mut certified = under(all_schemes());
+    let mut certified = identities_with(all_schemes());
     certified.prove_certificate("CN=bob");
     assert_eq!(certified.authenticate("x509", None), Ok(()));
 }
@@ -65,7 +65,7 @@ fn acls_grant_permissions_to_matching_identities() {
 
 #[test]
 fn x509_and_sasl_identities_match_their_acl_entries() {
-    let mut who = under(all_schemes());
+    let mut who = identities_with(all_schemes());
     who.prove_certificate("CN=bob,O=acme");
     who.prove_sasl("bob");
     for (entry, granted) in [
@@ -79,7 +79,7 @@ fn x509_and_sasl_identities_match_their_acl_entries() {
         assert_eq!(who.may(perms::READ, std::slice::from_ref(&entry)), granted, "{entry:?}");
     }
     // Without the provider the identity grants nothing.
-    let mut alone = under(Rules::default());
+    let mut alone = identities_with(Rules::default());
     alone.prove_sasl("bob");
     assert!(!alone.may(perms::READ, &[acl(1, "sasl", "bob")]));
 }
@@ -93,17 +93,17 @@ fn configured_super_users_bypass_acls() {
         sasl_super_users: vec!["boss".to_owned()],
         ..all_schemes()
     };
-    let mut by_digest = under(rules.clone());
+    let mut by_digest = identities_with(rules.clone());
     by_digest.authenticate("digest", Some(b"user:no")).unwrap();
     assert!(!by_digest.may(perms::ADMIN, &closed));
     by_digest.authenticate("digest", Some(b"user:pw")).unwrap();
     assert!(by_digest.may(perms::ADMIN, &closed));
-    let mut by_certificate = under(rules.clone());
+    let mut by_certificate = identities_with(rules.clone());
     by_certificate.prove_certificate("CN=rooty");
     assert!(!by_certificate.may(perms::ADMIN, &closed));
     by_certificate.prove_certificate("CN=root");
     assert!(by_certificate.may(perms::ADMIN, &closed));
-    let mut by_sasl = under(rules);
+    let mut by_sasl = identities_with(rules);
     by_sasl.prove_sasl("bob");
     assert!(!by_sasl.may(perms::ADMIN, &closed));
     by_sasl.prove_sasl("boss");
@@ -114,7 +114,7 @@ fn configured_super_users_bypass_acls() {
 
 #[test]
 fn let_any_sasl_user_do_x_grants_to_every_sasl_user() {
-    let mut who = under(Rules { any_sasl_user: Some("all".to_owned()), ..all_schemes() });
+    let mut who = identities_with(Rules { any_sasl_user: Some("all".to_owned()), ..all_schemes() });
     assert!(!who.may(perms::READ, &[acl(1, "sasl", "all")]));
     who.prove_sasl("bob");
     assert!(who.may(perms::READ, &[acl(1, "sasl", "all")]));
@@ -123,7 +123,7 @@ fn let_any_sasl_user_do_x_grants_to_every_sasl_user() {
 
 #[test]
 fn skipped_acls_grant_everything() {
-    let who = under(Rules { skip_acl: true, ..Rules::default() });
+    let who = identities_with(Rules { skip_acl: true, ..Rules::default() });
     assert!(who.may(perms::ADMIN, &[acl(1, "digest", "x:y")]));
 }
 
@@ -152,7 +152,7 @@ fn fix_up_deduplicates_expands_and_validates_acls() {
 
 #[test]
 fn acl_ids_are_validated_per_scheme() {
-    let who = under(all_schemes());
+    let who = identities_with(all_schemes());
     for (scheme, name, valid) in [
         ("sasl", "bob", true),
         ("sasl", "zk/host@REALM", true),
@@ -172,7 +172,7 @@ fn acl_ids_are_validated_per_scheme() {
 
 #[test]
 fn auth_expands_to_all_authenticated_identities() {
-    let mut who = under(all_schemes());
+    let mut who = identities_with(all_schemes());
     who.authenticate("digest", Some(b"user:pw")).unwrap();
     who.prove_certificate("CN=bob");
     who.prove_sasl("bob");
@@ -182,7 +182,7 @@ fn auth_expands_to_all_authenticated_identities() {
 
 #[test]
 fn user_names_are_shown_without_credentials() {
-    let mut who = under(Rules { super_digest: Some(Secret::new(USER_PW)), ..all_schemes() });
+    let mut who = identities_with(Rules { super_digest: Some(Secret::new(USER_PW)), ..all_schemes() });
     who.authenticate("digest", Some(b"user:pw")).unwrap();
     who.prove_sasl("bob");
     assert_eq!(who.users(), "10.1.2.3,user,bob");
@@ -193,18 +193,19 @@ fn user_names_are_shown_without_credentials() {
 
 #[test]
 fn a_client_of_another_ensemble_is_rejected() {
-    let mut who = under(all_schemes());
+    let mut who = identities_with(all_schemes());
     assert_eq!(who.authenticate("ensemble", Some(b"ours")), Ok(()));
     assert_eq!(who.authenticate("ensemble", None), Ok(()));
     assert_eq!(who.authenticate("ensemble", Some(b"theirs")), Err(Refusal::WrongEnsemble));
-    let mut unnamed = under(Rules { ensemble: Some(vec![]), ..Rules::default() });
+    let mut unnamed = identities_with(Rules { ensemble: Some(vec![]), ..Rules::default() });
     assert_eq!(unnamed.authenticate("ensemble", Some(b"theirs")), Ok(()));
     assert_eq!(unnamed.all().len(), 1);
 }
 
 #[test]
 fn enforced_schemes_require_one_matching_identity() {
-    let mut who = under(Rules { enforced: vec!["sasl".to_owned(), "digest".to_owned()], ..all_schemes() });
+    let mut who =
+        identities_with(Rules { enforced: vec!["sasl".to_owned(), "digest".to_owned()], ..all_schemes() });
     assert!(!who.is_admitted());
     who.prove_certificate("CN=bob");
     assert!(!who.is_admitted());

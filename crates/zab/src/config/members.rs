@@ -11,7 +11,7 @@ use super::settings::Setting;
 use super::treatment::Group;
 use super::treatment::Treatment::{Honoured, Warned};
 use super::{ConfigError, ServerConfig};
-use crate::quorum::members::{Kind, Member, Members, Sid, host_and_rest};
+use crate::quorum::members::{Member, MemberKind, Members, Sid, host_and_rest};
 
 pub(super) const KEYS: &[Group] = &[
     Group {
@@ -80,7 +80,7 @@ const BIND_ATTEMPTS: u32 = 3;
 /// The configured members, and the settings that apply only to an ensemble.
 #[derive(Debug)]
 pub(super) struct Ensemble {
-    servers: Vec<Server>,
+    servers: Vec<ServerLine>,
     /// Lines `server.N=` without a value.
     unnamed: Vec<Setting>,
     /// `group.N`, `weight.N` and the version.
@@ -97,7 +97,7 @@ pub(super) struct Ensemble {
 }
 
 #[derive(Debug)]
-struct Server {
+struct ServerLine {
     line: Setting,
     id: i64,
     is_observer: bool,
@@ -166,7 +166,7 @@ impl Ensemble {
     /// applies without `myid`.
     pub(super) fn client(&self, data_dir: &Path) -> Option<&Setting> {
         let me = self.my_id(data_dir).ok();
-        let is_mine = |server: &&Server| match me {
+        let is_mine = |server: &&ServerLine| match me {
             Some(me) => me.0 == server.id,
             None => self.servers.len() == 1,
         };
@@ -269,7 +269,7 @@ impl Ensemble {
         let Some(setting) = self.limits.iter().find(|setting| setting.name() == "peerType") else {
             return Ok(());
         };
-        let kind: Kind =
+        let kind: MemberKind =
             setting.value.parse().map_err(|()| setting.invalid("it must be participant or observer"))?;
         if kind != member.kind {
             let Setting { place, key, value } = setting;
@@ -310,7 +310,7 @@ fn version_in_name(file: &Setting) -> Option<Setting> {
 }
 
 /// `QuorumServer.initializeWithAddressString`. Several addresses are accepted, since a standalone server uses none.
-fn server(line: &Setting) -> Result<Server, ConfigError> {
+fn server(line: &Setting) -> Result<ServerLine, ConfigError> {
     let id = line.name().trim_start_matches("server.").parse().map_err(|_| {
         let Setting { place, key, value } = line.clone();
         ConfigError::Value { place, key, value, reason: "the key must end with a number" }
@@ -322,10 +322,10 @@ fn server(line: &Setting) -> Result<Server, ConfigError> {
     let mut is_observer = false;
     for address in addresses.split('|') {
         let member: Member = address.parse().map_err(|reason| line.invalid(reason))?;
-        is_observer = member.kind == Kind::Observer;
+        is_observer = member.kind == MemberKind::Observer;
     }
     let client = client.map(|client| Setting { value: client.to_owned(), ..line.clone() });
-    Ok(Server { line: line.clone(), id, is_observer, client })
+    Ok(ServerLine { line: line.clone(), id, is_observer, client })
 }
 
 /// `;PORT` or `;HOST:PORT`.

@@ -116,7 +116,7 @@ pub struct PeerSasl {
 
 /// The keys as they were read.
 #[derive(Debug)]
-pub(super) struct Peers {
+pub(super) struct PeerKeys {
     ssl: bool,
     port_unification: bool,
     reload: bool,
@@ -131,9 +131,9 @@ pub(super) struct Peers {
     listen_on_all: Option<bool>,
 }
 
-impl Default for Peers {
+impl Default for PeerKeys {
     fn default() -> Self {
-        Peers {
+        PeerKeys {
             ssl: false,
             port_unification: false,
             reload: true,
@@ -150,7 +150,7 @@ impl Default for Peers {
     }
 }
 
-impl Peers {
+impl PeerKeys {
     /// Returns false if the key belongs to another area.
     pub(super) fn set(&mut self, setting: &Setting) -> Result<bool, ConfigError> {
         match setting.name() {
@@ -315,7 +315,7 @@ mod tests {
             ("pod=zk-0.zk:0\nquorumListenOnAllIPs=false", ListenOn::Host),
         ] {
             let settings = parse(lines, "zoo.cfg").unwrap();
-            let mut peers = Peers::default();
+            let mut peers = PeerKeys::default();
             for setting in &settings {
                 peers.set(setting).unwrap();
             }

@@ -93,7 +93,7 @@ pub fn known() -> impl Iterator<Item = (&'static str, Treatment)> {
 
 /// How the caller must handle a setting.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Handling {
     /// Apply it.
     Take,
     /// Nothing.
@@ -104,15 +104,15 @@ pub(super) enum Verdict {
 ///
 /// # Errors
 /// The key is unsupported and must not be ignored, or it looks like a misspelt security key.
-pub(super) fn judge(setting: &Setting) -> Result<Verdict, ConfigError> {
+pub(super) fn judge(setting: &Setting) -> Result<Handling, ConfigError> {
     let Setting { place, key, value } = setting;
     match treatment(setting.name()) {
-        Some(Treatment::Honoured) => Ok(Verdict::Take),
-        Some(Treatment::Warned(_)) => Ok(Verdict::Ignore),
+        Some(Treatment::Honoured) => Ok(Handling::Take),
+        Some(Treatment::Warned(_)) => Ok(Handling::Ignore),
         Some(Treatment::Refused { harmless, .. })
             if harmless.contains(&value.to_ascii_lowercase().as_str()) =>
         {
-            Ok(Verdict::Ignore)
+            Ok(Handling::Ignore)
         }
         Some(Treatment::Refused { why, .. }) => {
             Err(ConfigError::NotImplemented { place: place.clone(), key: key.clone(), reason: why })
@@ -123,11 +123,11 @@ pub(super) fn judge(setting: &Setting) -> Result<Verdict, ConfigError> {
             }
             Some(meant) => {
                 tracing::warn!(key, place, did_you_mean = meant, "unknown key: it has no effect");
-                Ok(Verdict::Ignore)
+                Ok(Handling::Ignore)
             }
             None => {
                 tracing::warn!(key, place, "unknown key: it has no effect");
-                Ok(Verdict::Ignore)
+                Ok(Handling::Ignore)
             }
         },
     }

@@ -285,7 +285,7 @@ impl Security {
             let names = ["secureClientPort", "client.portUnification"];
             return contradiction(&names, "TLS is enabled, but ssl.keyStore.location is missing");
         }
-        if wants_tls && self.tls.asks() && !self.tls.has_trust_store() {
+        if wants_tls && self.tls.requests_certificate() && !self.tls.has_trust_store() {
             let names = ["secureClientPort", "client.portUnification", "ssl.clientAuth"];
             let why = "client certificates are requested, but ssl.trustStore.location is missing: \
                        set it, or ssl.clientAuth=none";

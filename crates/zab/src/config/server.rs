@@ -11,8 +11,8 @@ use super::file::parse;
 use super::limits::Limits;
 use super::members::{Ensemble, EnsembleConfig, client_parts};
 use super::metrics::Metrics;
-use super::peers::{PeerSecurity, Peers};
-use super::registry::{Verdict, is_defaulted, is_unset, judge, warn_if_ignored, without_wrapped_secrets};
+use super::peers::{PeerKeys, PeerSecurity};
+use super::registry::{Handling, is_defaulted, is_unset, judge, warn_if_ignored, without_wrapped_secrets};
 use super::security::{Security, SecurityConfig};
 use super::sessions::{ReaperConfig, SessionRules};
 use super::settings::{Setting, parse_option, places};
@@ -163,10 +163,10 @@ impl ServerConfig {
         let mut ensemble = Ensemble::default();
         let mut admin = Admin::default();
         let mut security = Security::default();
-        let mut peers = Peers::default();
+        let mut peers = PeerKeys::default();
         for setting in settings.iter().filter(|setting| !is_unset(setting)) {
             let mut take = || {
-                Ok(judge(setting)? == Verdict::Ignore
+                Ok(judge(setting)? == Handling::Ignore
                     || ensemble.set(setting)?
                     || metrics.set(setting)?
                     || admin.set(setting)?
@@ -305,16 +305,16 @@ impl ServerConfig {
 
 /// As in Apache ZooKeeper, fewer than [`MIN_RETAINED`] are not an error.
 fn retained(setting: &Setting) -> Result<usize, ConfigError> {
-    let asked = setting.at_least(0, i32::MAX as u64)? as usize;
-    if asked < MIN_RETAINED {
+    let configured = setting.at_least(0, i32::MAX as u64)? as usize;
+    if configured < MIN_RETAINED {
         tracing::warn!(
-            asked,
+            asked = configured,
             kept = MIN_RETAINED,
             place = setting.place,
             "retaining more snapshots than configured: this is the minimum, as on Apache ZooKeeper"
         );
     }
-    Ok(asked.max(MIN_RETAINED))
+    Ok(configured.max(MIN_RETAINED))
 }
 
 /// Apache ZooKeeper takes this only from JVM flags, so it may be unable to read data that `zoo.cfg` allowed here.

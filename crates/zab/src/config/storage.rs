@@ -159,14 +159,14 @@ mod tests {
             let Retention { snapshots, min_free_bytes } = storage(settings).unwrap().retention(5, before);
             (snapshots, min_free_bytes)
         };
-        for (settings, anew, as_before) in [
+        for (settings, when_new, as_before) in [
             (&[][..], (usize::MAX, 0), (5, 7)),
             (&["autopurge.purgeInterval=24"], (5, 0), (5, 7)),
             (&["autopurge.purgeInterval=0"], (usize::MAX, 0), (usize::MAX, 0)),
             (&["autopurge.purgeInterval=-1"], (usize::MAX, 0), (usize::MAX, 0)),
             (&["autopurge.minFreeSpaceInMb=1"], (usize::MAX, 1 << 20), (5, 1 << 20)),
         ] {
-            assert_eq!(kept(settings, None), anew, "{settings:?}");
+            assert_eq!(kept(settings, None), when_new, "{settings:?}");
             assert_eq!(kept(settings, Some(before)), as_before, "{settings:?}");
         }
     }

@@ -131,12 +131,12 @@ pub(super) struct TlsKeys {
     cipher_suites: Option<Vec<String>>,
     handshake_timeout: Duration,
     checks_names: bool,
-    key_store: Store,
-    trust_store: Store,
+    key_store: StoreKeys,
+    trust_store: StoreKeys,
 }
 
 #[derive(Debug, Default)]
-struct Store {
+struct StoreKeys {
     location: Option<PathBuf>,
     password: Option<Secret>,
     password_path: Option<PathBuf>,
@@ -153,8 +153,8 @@ impl TlsKeys {
             cipher_suites: None,
             handshake_timeout: Duration::from_secs(5),
             checks_names: true,
-            key_store: Store::default(),
-            trust_store: Store::default(),
+            key_store: StoreKeys::default(),
+            trust_store: StoreKeys::default(),
         }
     }
 
@@ -191,7 +191,7 @@ impl TlsKeys {
     }
 
     /// Whether connecting peers are asked for a certificate.
-    pub(super) fn asks(&self) -> bool {
+    pub(super) fn requests_certificate(&self) -> bool {
         self.client_auth != ClientAuth::None
     }
 
@@ -214,7 +214,7 @@ impl TlsKeys {
     }
 }
 
-impl Store {
+impl StoreKeys {
     fn set(&mut self, key: &str, setting: &Setting) -> Result<bool, ConfigError> {
         let value = || setting.value.clone();
         match key {

@@ -16,7 +16,7 @@ use super::peers::Peers;
 use super::report::{Question, Tally};
 use super::snapshot_pace::Load;
 use super::snapshot_thread::{SnapshotOptions, SnapshotThread};
-use crate::quorum::command::Disk;
+use crate::quorum::command::DiskRequest;
 use crate::quorum::event::{Done, Event};
 use crate::server::core::{Core, Input, Output};
 use crate::server::now::Now;
@@ -160,7 +160,7 @@ impl Driver {
         for output in self.core.outputs() {
             let (id, outgoing) = match output {
                 Output::Persist(entry) => {
-                    for_disk.push(Disk::Persist(entry));
+                    for_disk.push(DiskRequest::Persist(entry));
                     continue;
                 }
                 Output::Disk(request) => {
@@ -219,7 +219,7 @@ impl Driver {
 
 /// Sends these requests to the log thread together; otherwise it would start an fsync for the first one alone. Returns
 /// false if the thread has ended.
-fn hand_over(log: &mpsc::UnboundedSender<LogRequest>, requests: &mut Vec<Disk>) -> bool {
+fn hand_over(log: &mpsc::UnboundedSender<LogRequest>, requests: &mut Vec<DiskRequest>) -> bool {
     requests.is_empty() || log.send(LogRequest::Disk(std::mem::take(requests))).is_ok()
 }
 
@@ -243,7 +243,7 @@ async fn receive_from_peers(peers: &mut Option<Peers>, events: &mut Vec<Event>) 
 mod tests {
     use super::*;
     use crate::config::ServerConfig;
-    use crate::server::connection::Peer;
+    use crate::server::connection::ClientEnd;
     use crate::storage::{Restore, Retention};
     use crate::tree::Tree;
     use crate::tree::restore::Restoring;
@@ -287,7 +287,9 @@ mod tests {
         let (log, mut requests) = mpsc::unbounded_channel();
         for n in 0..4 * MAX_BATCH as u64 {
             let address = std::net::SocketAddr::from((std::net::Ipv4Addr::LOCALHOST, 1));
-            inputs_tx.try_send(Input::Opened(ConnectionId(n), Peer { address, is_secure: false })).unwrap();
+            inputs_tx
+                .try_send(Input::Opened(ConnectionId(n), ClientEnd { address, is_secure: false }))
+                .unwrap();
             inputs_tx.try_send(Input::Frame(ConnectionId(n), connect_request())).unwrap();
         }
         drop(inputs_tx);
@@ -321,7 +323,7 @@ mod tests {
             LogRequest::BeginSnapshot(..) => panic!("not an append"),
         });
         let logged = logged.map(|request| match request {
-            Disk::Persist(entry) => entry.header.op,
+            DiskRequest::Persist(entry) => entry.header.op,
             _ => panic!("not an append"),
         });
         let ended = logged.into_iter().position(|op| op == OpCode::CloseSession);

@@ -18,7 +18,7 @@ use super::process;
 use super::tls::{Tls, begins_with_handshake};
 use super::words::Words;
 use crate::config::Limits;
-use crate::server::connection::Peer;
+use crate::server::connection::ClientEnd;
 use crate::server::core::Input;
 use crate::tree::watches::ConnectionId;
 
@@ -117,7 +117,7 @@ impl Shared {
     async fn begin(
         &self,
         (reader, writer): (impl AsyncRead + Unpin + Send + 'static, impl AsyncWrite + Unpin + Send + 'static),
-        peer: Peer,
+        peer: ClientEnd,
         subject: Option<String>,
         place: impl Send + 'static,
     ) {
@@ -204,7 +204,7 @@ impl Listener {
         let _ = socket.set_nodelay(true);
         match &self.encryption {
             Encryption::Off => {
-                let peer = Peer { address: peer, is_secure: false };
+                let peer = ClientEnd { address: peer, is_secure: false };
                 shared.begin(socket.into_split(), peer, None, place).await;
             }
             Encryption::On(tls) => self.start_handshake(socket, peer, place, Arc::clone(tls), true),
@@ -235,14 +235,14 @@ impl Listener {
             let opening = async {
                 if !must && !begins_with_handshake(&socket, tls.handshake_timeout()).await {
                     drop(handshake);
-                    let peer = Peer { address, is_secure: false };
+                    let peer = ClientEnd { address, is_secure: false };
                     return shared.begin(socket.into_split(), peer, None, place).await;
                 }
                 let accepted = tls.accept_client(socket).await;
                 drop(handshake);
                 match accepted {
                     Ok((stream, subject)) => {
-                        let peer = Peer { address, is_secure: true };
+                        let peer = ClientEnd { address, is_secure: true };
                         shared.begin(tokio::io::split(stream), peer, subject, place).await;
                     }
                     Err(error) => tracing::warn!(%address, %error, "closing a connection: TLS failed"),

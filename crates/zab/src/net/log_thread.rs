@@ -8,14 +8,14 @@ use tokio::sync::oneshot;
 use zk_wire::ids::Zxid;
 
 use super::report::Tally;
-use crate::quorum::command::Disk;
+use crate::quorum::command::DiskRequest;
 use crate::storage::disk_worker::{Completion, DiskWorker};
 use crate::storage::{Purger, SnapshotSink, Storage, StorageError};
 
 /// A request to the thread. Requests are executed in order.
 pub enum LogRequest {
     /// Disk requests from the core.
-    Disk(Vec<Disk>),
+    Disk(Vec<DiskRequest>),
     /// Roll the log, then return a writer for the snapshot at this zxid.
     BeginSnapshot(Zxid, oneshot::Sender<(Box<dyn SnapshotSink>, Purger)>),
 }
@@ -46,7 +46,7 @@ pub fn run(
             match request {
                 LogRequest::Disk(requests) => {
                     for request in requests {
-                        let bytes = disk_worker.carry_out(request, &mut completions)?;
+                        let bytes = disk_worker.execute_request(request, &mut completions)?;
                         if bytes > 0 {
                             tally.logged(bytes);
                             appended += 1;

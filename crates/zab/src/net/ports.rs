@@ -14,7 +14,7 @@ use tokio_util::task::TaskTracker;
 use super::listener::{Encryption, Listener, Shared};
 use super::tls::Tls;
 use crate::config::ServerConfig;
-use crate::quorum::members::{Member, Place};
+use crate::quorum::members::{HostPort, Member};
 use crate::start_error::StartError;
 
 /// Ports that are bound.
@@ -126,7 +126,7 @@ impl ClientPort {
         stop.drop_guard()
     }
 
-    fn place_in(&self, line: &Member) -> Option<Place> {
+    fn place_in(&self, line: &Member) -> Option<HostPort> {
         match self.encryption {
             Encryption::On(_) => line.secure_client.clone(),
             Encryption::Off | Encryption::Either(_) => line.client.clone(),
@@ -166,7 +166,7 @@ impl ClientPort {
     }
 
     /// An address in `zoo.cfg` keeps other networks out, so a reconfiguration cannot change it.
-    async fn bind(&self, place: &Place) -> io::Result<TcpListener> {
+    async fn bind(&self, place: &HostPort) -> io::Result<TcpListener> {
         if !self.address.ip().is_unspecified() {
             return bind(SocketAddr::new(self.address.ip(), place.port)).await;
         }
@@ -177,7 +177,7 @@ impl ClientPort {
 
 /// Retries until a port that a running server needs is bound. Each new cause of failure is logged once.
 pub(super) async fn bind_eventually<T, F: Future<Output = io::Result<T>>>(
-    place: &Place,
+    place: &HostPort,
     bind: impl Fn() -> F,
 ) -> T {
     let mut logged = None;

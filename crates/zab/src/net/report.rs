@@ -116,7 +116,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 impl Reporter {
     /// Asks the driver for a report. `None` if it has ended or is stuck.
     pub async fn report(&self) -> Option<Report> {
-        let (view, of_namespaces) = self.ask(|core| (core.view(), core.namespace_metrics())).await?;
+        let (view, of_namespaces) = self.query_core(|core| (core.view(), core.namespace_metrics())).await?;
         let uptime = self.facts.started.elapsed();
         let mut metrics = self.facts.metrics(&view, uptime);
         metrics.extend(of_namespaces);
@@ -124,7 +124,7 @@ impl Reporter {
     }
 
     /// Calls `query` with the core in the driver's task. `None` if that has ended or is stuck.
-    pub async fn ask<T: Send + 'static>(
+    pub async fn query_core<T: Send + 'static>(
         &self,
         query: impl FnOnce(&mut Core) -> T + Send + 'static,
     ) -> Option<T> {
@@ -138,6 +138,14 @@ impl Reporter {
             answered.await.ok()
         };
         tokio::time::timeout(REQUEST_TIMEOUT, asking).await.ok().flatten()
+    }
+
+    /// The former name of [`Self::query_core`].
+    pub async fn ask<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&mut Core) -> T + Send + 'static,
+    ) -> Option<T> {
+        self.query_core(query).await
     }
 }
 

@@ -48,49 +48,51 @@ impl Words {
         let facts = &self.reporter.facts;
         // These do not depend on the state of the server. The others are not answered without a leader.
         if !matches!(&word, b"ruok" | b"isro" | b"envi" | b"gtmk" | b"stmk") {
-            reporter.ask(|core| core.serving()).await??;
+            reporter.query_core(|core| core.serving()).await??;
         }
         let text = match &word {
             b"ruok" => "imok".to_owned(),
-            b"isro" => match reporter.ask(|core| core.serving()).await? {
+            b"isro" => match reporter.query_core(|core| core.serving()).await? {
                 None => "null".to_owned(),
                 Some(Serving::ReadOnly) => "ro".to_owned(),
                 Some(_) => "rw".to_owned(),
             },
             b"srvr" => {
-                let view = reporter.ask(|core| core.view()).await?;
+                let view = reporter.query_core(|core| core.view()).await?;
                 view.mode?;
                 words::srvr(&view)
             }
             b"stat" => {
-                let (view, connections) = reporter.ask(|core| (core.view(), core.connection_views())).await?;
+                let (view, connections) =
+                    reporter.query_core(|core| (core.view(), core.connection_views())).await?;
                 view.mode?;
                 words::stat(&view, &connections)
             }
-            b"cons" => words::cons(&reporter.ask(|core| core.connection_views()).await?),
+            b"cons" => words::cons(&reporter.query_core(|core| core.connection_views()).await?),
             b"dump" => {
-                let seen = reporter.ask(|core| (core.sessions_view(), core.connection_views())).await?;
+                let seen =
+                    reporter.query_core(|core| (core.sessions_view(), core.connection_views())).await?;
                 words::dump(&seen.0, &seen.1)
             }
-            b"wchs" => words::wchs(&reporter.ask(|core| core.watches_view()).await?),
-            b"wchc" => words::wchc(&reporter.ask(|core| core.watches_view()).await?),
-            b"wchp" => words::wchp(&reporter.ask(|core| core.watches_view()).await?),
-            b"hash" => words::hash(&reporter.ask(|core| core.digests()).await?),
+            b"wchs" => words::wchs(&reporter.query_core(|core| core.watches_view()).await?),
+            b"wchc" => words::wchc(&reporter.query_core(|core| core.watches_view()).await?),
+            b"wchp" => words::wchp(&reporter.query_core(|core| core.watches_view()).await?),
+            b"hash" => words::hash(&reporter.query_core(|core| core.digests()).await?),
             b"mntr" => {
                 let report = reporter.report().await?;
                 words::mntr(report.view.mode?, report.view.peer_state(), &report.metrics)
             }
             b"crst" => {
-                reporter.ask(|core| core.reset_connection_stats()).await?;
+                reporter.query_core(|core| core.reset_connection_stats()).await?;
                 "Connection stats reset.\n".to_owned()
             }
             b"srst" => {
-                reporter.ask(|core| core.reset_stats()).await?;
+                reporter.query_core(|core| core.reset_stats()).await?;
                 "Server stats reset.\n".to_owned()
             }
             b"dirs" => self.of_disk(|words| words.dirs()).await?,
             b"conf" => {
-                let membership = reporter.ask(|core| core.membership()).await?;
+                let membership = reporter.query_core(|core| core.membership()).await?;
                 self.of_disk(|words| words.conf()).await?
                     + &membership.map(|own| own.conf()).unwrap_or_default()
             }

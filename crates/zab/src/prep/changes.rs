@@ -10,7 +10,7 @@ use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::StatPersisted;
 
 use crate::tree::numbered::Numbered;
-use crate::tree::znodes::Key;
+use crate::tree::znodes::HashedPath;
 use crate::tree::{Tree, length};
 
 /// A znode as it will be.
@@ -31,7 +31,7 @@ pub struct FutureNode {
 /// Proposed and not yet applied changes over a tree. All keys must be of that tree.
 #[derive(Debug)]
 pub struct Changes {
-    records: Numbered<Record>,
+    records: Numbered<ChangeRecord>,
     /// The numbers of the records by the hash of their path. A table of whole records would not stay in the CPU's cache.
     by_path: HashTable<u32>,
     /// The records that each proposal changes, in order and once each.
@@ -42,14 +42,14 @@ pub struct Changes {
 
 /// A znode after the last proposal that changes it.
 #[derive(Debug, Default)]
-struct Record {
+struct ChangeRecord {
     path: Box<str>,
     hash: u64,
-    state: State,
+    state: ProposedState,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct ProposedState {
     zxid: Zxid,
     /// `None` if the znode will be deleted.
     node: Option<FutureNode>,
@@ -59,7 +59,7 @@ struct State {
 #[derive(Debug, Default)]
 struct Undo {
     /// One for each record that it has touched; `None` if the record is new.
-    states: Vec<Option<State>>,
+    states: Vec<Option<ProposedState>>,
     digest: Digest,
 }
 
@@ -84,7 +84,7 @@ impl Changes {
 
     /// The znode as it will be.
     #[must_use]
-    pub fn get(&self, tree: &Tree, key: Key<'_>) -> Option<FutureNode> {
+    pub fn get(&self, tree: &Tree, key: HashedPath<'_>) -> Option<FutureNode> {
         if let Some(number) = self.find(key) {
             return self.records[number].state.node.clone();
         }
@@ -99,19 +99,19 @@ impl Changes {
 
     /// Whether the znode will exist.
     #[must_use]
-    pub fn has(&self, tree: &Tree, key: Key<'_>) -> bool {
+    pub fn has(&self, tree: &Tree, key: HashedPath<'_>) -> bool {
         match self.find(key) {
             Some(number) => self.records[number].state.node.is_some(),
             None => tree.get_by_key(key).is_some(),
         }
     }
 
-    fn find(&self, key: Key<'_>) -> Option<u32> {
+    fn find(&self, key: HashedPath<'_>) -> Option<u32> {
         self.by_path.find(key.hash(), |number| *self.records[*number].path == *key.path()).copied()
     }
 
     /// Records that proposal `zxid` sets a znode with its data. The znode was read with [`Changes::get`], or is new.
-    pub fn put(&mut self, zxid: Zxid, key: Key<'_>, mut node: FutureNode, data: Option<&[u8]>) {
+    pub fn put(&mut self, zxid: Zxid, key: HashedPath<'_>, mut node: FutureNode, data: Option<&[u8]>) {
         let before = node.digest;
         node.data_bytes = length(data);
         node.digest = Digest::of_node(key.path(), data, &node.stat);
@@ -120,7 +120,7 @@ impl Changes {
 
     /// Records that proposal `zxid` gives a znode another stat, and keeps its data. The znode was read with
     /// [`Changes::get`], and still has the stat from there.
-    pub fn put_stat(&mut self, zxid: Zxid, key: Key<'_>, mut node: FutureNode, stat: StatPersisted) {
+    pub fn put_stat(&mut self, zxid: Zxid, key: HashedPath<'_>, mut node: FutureNode, stat: StatPersisted) {
         let before = node.digest;
         node.digest = before.with_stat(key.path().as_bytes(), &node.stat, &stat);
         node.stat = stat;
@@ -128,11 +128,11 @@ impl Changes {
     }
 
     /// Records that proposal `zxid` deletes a znode, which was read with [`Changes::get`].
-    pub fn delete(&mut self, zxid: Zxid, key: Key<'_>, node: &FutureNode) {
+    pub fn delete(&mut self, zxid: Zxid, key: HashedPath<'_>, node: &FutureNode) {
         self.change(zxid, key, node.digest, None);
     }
 
-    fn change(&mut self, zxid: Zxid, key: Key<'_>, before: Digest, node: Option<FutureNode>) {
+    fn change(&mut self, zxid: Zxid, key: HashedPath<'_>, before: Digest, node: Option<FutureNode>) {
         if self.touched.back().is_none_or(|(by, _)| *by != zxid) {
             self.undo.states.clear();
             self.undo.digest = self.digest;
@@ -140,11 +140,11 @@ impl Changes {
         let after = node.as_ref().map_or(Digest::ZERO, |node| node.digest);
         self.digest = self.digest.minus(before).plus(after);
         let hash = key.hash();
-        let state = State { zxid, node };
+        let state = ProposedState { zxid, node };
         let (number, replaced) = match self.find(key) {
             Some(number) => (number, Some(std::mem::replace(&mut self.records[number].state, state))),
             None => {
-                let number = self.records.add(Record { path: key.path().into(), hash, state });
+                let number = self.records.add(ChangeRecord { path: key.path().into(), hash, state });
                 self.by_path.insert_unique(hash, number, |number| self.records[*number].hash);
                 (number, None)
             }
@@ -185,7 +185,7 @@ impl Changes {
     #[must_use]
     pub fn ephemerals(&self, tree: &Tree, session: SessionId) -> BTreeSet<String> {
         let mut paths: BTreeSet<String> = tree.ephemerals(session).map(|path| path.to_string()).collect();
-        for Record { path, state, .. } in self.by_path.iter().map(|number| &self.records[*number]) {
+        for ChangeRecord { path, state, .. } in self.by_path.iter().map(|number| &self.records[*number]) {
             let owned = state.node.as_ref().and_then(|node| tree.owner(node.stat.ephemeral_owner).session());
             if owned == Some(session) {
                 paths.insert(path.to_string());

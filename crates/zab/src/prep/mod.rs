@@ -29,7 +29,7 @@ use zk_wire::txn::{
 use crate::access::{self, Identities};
 use crate::tree::node::{MAX_TTL_MS, Owner};
 use crate::tree::quota::Excess;
-use crate::tree::znodes::Key;
+use crate::tree::znodes::HashedPath;
 use crate::tree::{CONFIG, Tree, length};
 use changes::{Changes, FutureNode};
 
@@ -54,7 +54,7 @@ pub struct RequestContext<'a> {
 #[derive(Debug)]
 pub struct Prep {
     changes: Changes,
-    rules: Rules,
+    rules: WriteRules,
     /// The current maximum transaction length, in bytes.
     longest: usize,
     /// Buffer for encoding a transaction, to check its length.
@@ -64,7 +64,7 @@ pub struct Prep {
 
 /// What the configuration allows.
 #[derive(Debug, Clone, Copy)]
-pub struct Rules {
+pub struct WriteRules {
     /// Whether TTL znodes are enabled (`zookeeper.extendedTypesEnabled`).
     pub extended_types: bool,
     /// Whether hard quotas are enforced, and soft ones logged (`enforceQuota`). Usage is counted when transactions are
@@ -101,7 +101,7 @@ const PERMANENT: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", CONFIG];
 impl Prep {
     /// No proposals yet.
     #[must_use]
-    pub fn new(tree: &Tree, rules: Rules) -> Self {
+    pub fn new(tree: &Tree, rules: WriteRules) -> Self {
         let changes = Changes::new(tree);
         let longest = rules.max_txn;
         Prep { changes, rules, longest, scratch: Vec::new(), excesses: Vec::new() }
@@ -118,16 +118,16 @@ impl Prep {
     }
 
     /// The transaction of a write request; an error transaction if it fails.
-    pub fn write(&mut self, tree: &Tree, asked: RequestContext<'_>, request: Request) -> LoggedTxn {
+    pub fn write(&mut self, tree: &Tree, context: RequestContext<'_>, request: Request) -> LoggedTxn {
         let txn = match request {
-            Request::CloseSession => return self.close_session(tree, asked),
-            Request::Multi(ops) => self.multi(tree, asked, ops),
-            _ => self.single(tree, asked, request),
+            Request::CloseSession => return self.close_session(tree, context),
+            Request::Multi(ops) => self.multi(tree, context, ops),
+            _ => self.single(tree, context, request),
         };
-        let logged = txn.map(|txn| self.logged(asked, txn)).and_then(|logged| self.that_fits(logged));
+        let logged = txn.map(|txn| self.logged(context, txn)).and_then(|logged| self.that_fits(logged));
         logged.unwrap_or_else(|code| {
-            self.changes.roll_back(asked.zxid);
-            failed(asked, code)
+            self.changes.roll_back(context.zxid);
+            failed(context, code)
         })
     }
 
@@ -135,19 +135,19 @@ impl Prep {
     pub fn reconfigure(
         &mut self,
         tree: &Tree,
-        asked: RequestContext<'_>,
+        context: RequestContext<'_>,
         members: Result<String, ErrorCode>,
     ) -> LoggedTxn {
-        match self.members_txn(tree, asked, members) {
-            Ok(txn) => self.logged(asked, txn),
-            Err(code) => failed(asked, code),
+        match self.members_txn(tree, context, members) {
+            Ok(txn) => self.logged(context, txn),
+            Err(code) => failed(context, code),
         }
     }
 
     fn members_txn(
         &mut self,
         tree: &Tree,
-        asked: RequestContext<'_>,
+        context: RequestContext<'_>,
         members: Result<String, ErrorCode>,
     ) -> Result<Txn, ErrorCode> {
         if !self.rules.reconfig_enabled {
@@ -156,11 +156,11 @@ impl Prep {
         let data = Some(Bytes::from(members?));
         let key = tree.key(CONFIG);
         let mut node = self.changes.get(tree, key).ok_or(ErrorCode::NoNode)?;
-        allow(asked.who, perms::WRITE, &node.acl)?;
+        allow(context.who, perms::WRITE, &node.acl)?;
         node.stat.version = -1;
-        node.stat.mzxid = asked.zxid;
-        node.stat.mtime = asked.time_ms;
-        self.changes.put(asked.zxid, key, node, data.as_deref());
+        node.stat.mzxid = context.zxid;
+        node.stat.mtime = context.time_ms;
+        self.changes.put(context.zxid, key, node, data.as_deref());
         Ok(Txn::Reconfig(SetDataTxn { path: CONFIG.to_owned(), data, version: -1 }))
     }
 
@@ -182,13 +182,13 @@ impl Prep {
 
     /// The transaction of a request that could not be decoded.
     #[must_use]
-    pub fn refuse(&self, asked: RequestContext<'_>, code: ErrorCode) -> LoggedTxn {
-        failed(asked, code)
+    pub fn refuse(&self, context: RequestContext<'_>, code: ErrorCode) -> LoggedTxn {
+        failed(context, code)
     }
 
     /// The transaction that begins a session.
-    pub fn create_session(&mut self, asked: RequestContext<'_>, timeout_ms: i32) -> LoggedTxn {
-        self.logged(asked, Txn::CreateSession(CreateSessionTxn { timeout_ms }))
+    pub fn create_session(&mut self, context: RequestContext<'_>, timeout_ms: i32) -> LoggedTxn {
+        self.logged(context, Txn::CreateSession(CreateSessionTxn { timeout_ms }))
     }
 
     /// Whether this znode will exist after all proposals have been applied.
@@ -203,21 +203,28 @@ impl Prep {
         self.changes.ephemerals(tree, session)
     }
 
-    fn logged(&self, asked: RequestContext<'_>, txn: Txn) -> LoggedTxn {
+    fn logged(&self, context: RequestContext<'_>, txn: Txn) -> LoggedTxn {
         let digest = Some(TxnDigest::new(self.changes.digest()));
-        LoggedTxn { header: header(asked, &txn), txn, digest }
+        LoggedTxn { header: header(context, &txn), txn, digest }
     }
 
-    fn single(&mut self, tree: &Tree, asked: RequestContext<'_>, request: Request) -> Result<Txn, ErrorCode> {
+    fn single(
+        &mut self,
+        tree: &Tree,
+        context: RequestContext<'_>,
+        request: Request,
+    ) -> Result<Txn, ErrorCode> {
         match request {
-            Request::Create(r) => self.create(tree, asked, Create::plain(r, CreateKind::Create)),
-            Request::Create2(r) => self.create(tree, asked, Create::plain(r, CreateKind::Create2)),
-            Request::CreateContainer(r) => self.create(tree, asked, Create::plain(r, CreateKind::Container)),
-            Request::CreateTtl(r) => self.create(tree, asked, Create::ttl(r)),
-            Request::Delete(r) => self.delete(tree, asked, r),
-            Request::DeleteContainer(r) => self.delete_container(tree, asked, r),
-            Request::SetData(r) => self.set_data(tree, asked, r),
-            Request::SetAcl(r) => self.set_acl(tree, asked, r),
+            Request::Create(r) => self.create(tree, context, Create::plain(r, CreateKind::Create)),
+            Request::Create2(r) => self.create(tree, context, Create::plain(r, CreateKind::Create2)),
+            Request::CreateContainer(r) => {
+                self.create(tree, context, Create::plain(r, CreateKind::Container))
+            }
+            Request::CreateTtl(r) => self.create(tree, context, Create::ttl(r)),
+            Request::Delete(r) => self.delete(tree, context, r),
+            Request::DeleteContainer(r) => self.delete_container(tree, context, r),
+            Request::SetData(r) => self.set_data(tree, context, r),
+            Request::SetAcl(r) => self.set_acl(tree, context, r),
             _ => Err(ErrorCode::Unimplemented),
         }
     }
@@ -226,7 +233,12 @@ impl Prep {
     ///
     /// # Errors
     /// The elements together are longer than a transaction may be. This is found before all of them are built.
-    fn multi(&mut self, tree: &Tree, asked: RequestContext<'_>, ops: Vec<WriteOp>) -> Result<Txn, ErrorCode> {
+    fn multi(
+        &mut self,
+        tree: &Tree,
+        context: RequestContext<'_>,
+        ops: Vec<WriteOp>,
+    ) -> Result<Txn, ErrorCode> {
         let mut txns = Vec::with_capacity(ops.len());
         let mut failed = false;
         let mut acl_bytes = 0;
@@ -234,7 +246,7 @@ impl Prep {
             let txn = if failed {
                 Txn::Error(ErrorCode::RuntimeInconsistency)
             } else {
-                self.element(tree, asked, op).unwrap_or_else(Txn::Error)
+                self.element(tree, context, op).unwrap_or_else(Txn::Error)
             };
             failed |= matches!(txn, Txn::Error(_));
             acl_bytes += access::encoded_length(acl_of(&txn));
@@ -244,41 +256,43 @@ impl Prep {
             txns.push(txn);
         }
         if failed {
-            self.changes.roll_back(asked.zxid);
+            self.changes.roll_back(context.zxid);
         }
         Ok(Txn::Multi(txns))
     }
 
-    fn element(&mut self, tree: &Tree, asked: RequestContext<'_>, op: WriteOp) -> Result<Txn, ErrorCode> {
+    fn element(&mut self, tree: &Tree, context: RequestContext<'_>, op: WriteOp) -> Result<Txn, ErrorCode> {
         // In a multi the mode decides, and not the operation (`Op.Create`).
         match op {
             WriteOp::Create(r) | WriteOp::Create2(r) if r.mode == CreateMode::Container => {
-                self.create(tree, asked, Create::plain(r, CreateKind::Container))
+                self.create(tree, context, Create::plain(r, CreateKind::Container))
             }
-            WriteOp::Create(r) => self.create(tree, asked, Create::plain(r, CreateKind::Create)),
-            WriteOp::Create2(r) => self.create(tree, asked, Create::plain(r, CreateKind::Create2)),
-            WriteOp::CreateContainer(r) => self.create(tree, asked, Create::plain(r, CreateKind::Container)),
-            WriteOp::CreateTtl(r) => self.create(tree, asked, Create::ttl_in_multi(r)),
-            WriteOp::Delete(r) => self.delete(tree, asked, r),
-            WriteOp::SetData(r) => self.set_data(tree, asked, r),
-            WriteOp::Check(r) => self.check(tree, asked, r),
+            WriteOp::Create(r) => self.create(tree, context, Create::plain(r, CreateKind::Create)),
+            WriteOp::Create2(r) => self.create(tree, context, Create::plain(r, CreateKind::Create2)),
+            WriteOp::CreateContainer(r) => {
+                self.create(tree, context, Create::plain(r, CreateKind::Container))
+            }
+            WriteOp::CreateTtl(r) => self.create(tree, context, Create::ttl_in_multi(r)),
+            WriteOp::Delete(r) => self.delete(tree, context, r),
+            WriteOp::SetData(r) => self.set_data(tree, context, r),
+            WriteOp::Check(r) => self.check(tree, context, r),
         }
     }
 
     fn create(
         &mut self,
         tree: &Tree,
-        asked: RequestContext<'_>,
+        context: RequestContext<'_>,
         mut create: Create,
     ) -> Result<Txn, ErrorCode> {
         self.check_mode(&create)?;
-        if create.mode.is_ephemeral() && !asked.may_own {
+        if create.mode.is_ephemeral() && !context.may_own {
             return Err(ErrorCode::EphemeralOnLocalSession);
         }
         let parent_key = tree.key(parent_in(&create.path)?);
-        create.acl = asked.who.fix_up(create.acl)?;
+        create.acl = context.who.fix_up(create.acl)?;
         let parent = self.changes.get(tree, parent_key).ok_or(ErrorCode::NoNode)?;
-        allow(asked.who, perms::CREATE, &parent.acl)?;
+        allow(context.who, perms::CREATE, &parent.acl)?;
         let numbered =
             create.mode.is_sequential().then(|| format!("{}{:010}", create.path, parent.stat.cversion));
         let path = numbered.as_ref().unwrap_or(&create.path);
@@ -291,15 +305,15 @@ impl Prep {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
         self.within_quota(tree, path, 1, length(create.data.as_deref()))?;
-        let parent_cversion = self.add_child(asked.zxid, parent_key, parent);
+        let parent_cversion = self.add_child(context.zxid, parent_key, parent);
         let node = FutureNode {
             data_bytes: 0,
             acl: tree.share(&create.acl),
-            stat: new_stat(asked, create.owner(asked.session)),
+            stat: new_stat(context, create.owner(context.session)),
             children: 0,
             digest: Digest::ZERO,
         };
-        self.changes.put(asked.zxid, key, node, create.data.as_deref());
+        self.changes.put(context.zxid, key, node, create.data.as_deref());
         create.path = numbered.unwrap_or(create.path);
         Ok(create.into_txn(parent_cversion))
     }
@@ -334,7 +348,7 @@ impl Prep {
     }
 
     /// Adds a child to the parent. Returns the parent's counter, which is logged too.
-    fn add_child(&mut self, zxid: Zxid, key: Key<'_>, mut parent: FutureNode) -> i32 {
+    fn add_child(&mut self, zxid: Zxid, key: HashedPath<'_>, mut parent: FutureNode) -> i32 {
         parent.children += 1;
         let stat =
             StatPersisted { cversion: parent.stat.cversion.wrapping_add(1), pzxid: zxid, ..parent.stat };
@@ -342,17 +356,22 @@ impl Prep {
         stat.cversion
     }
 
-    fn delete(&mut self, tree: &Tree, asked: RequestContext<'_>, r: DeleteRequest) -> Result<Txn, ErrorCode> {
+    fn delete(
+        &mut self,
+        tree: &Tree,
+        context: RequestContext<'_>,
+        r: DeleteRequest,
+    ) -> Result<Txn, ErrorCode> {
         let parent_key = tree.key(deletable_parent(&r.path)?);
         let parent = self.changes.get(tree, parent_key).ok_or(ErrorCode::NoNode)?;
-        allow(asked.who, perms::DELETE, &parent.acl)?;
+        allow(context.who, perms::DELETE, &parent.acl)?;
         let key = tree.key(&r.path);
         let node = self.changes.get(tree, key).ok_or(ErrorCode::NoNode)?;
         same_version(r.version, node.stat.version)?;
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
-        self.remove_child(asked.zxid, parent_key, parent, key, &node);
+        self.remove_child(context.zxid, parent_key, parent, key, &node);
         Ok(Txn::Delete(DeleteTxn { path: r.path }))
     }
 
@@ -362,7 +381,7 @@ impl Prep {
     fn delete_container(
         &mut self,
         tree: &Tree,
-        asked: RequestContext<'_>,
+        context: RequestContext<'_>,
         r: PathRequest,
     ) -> Result<Txn, ErrorCode> {
         let parent_key = tree.key(deletable_parent(&r.path)?);
@@ -375,17 +394,17 @@ impl Prep {
             return Err(ErrorCode::BadVersion);
         }
         let parent = self.changes.get(tree, parent_key).ok_or(ErrorCode::NoNode)?;
-        allow(asked.who, perms::DELETE, &parent.acl)?;
-        self.remove_child(asked.zxid, parent_key, parent, key, &node);
+        allow(context.who, perms::DELETE, &parent.acl)?;
+        self.remove_child(context.zxid, parent_key, parent, key, &node);
         Ok(Txn::DeleteContainer(DeleteTxn { path: r.path }))
     }
 
     fn remove_child(
         &mut self,
         zxid: Zxid,
-        parent_key: Key<'_>,
+        parent_key: HashedPath<'_>,
         mut parent: FutureNode,
-        key: Key<'_>,
+        key: HashedPath<'_>,
         node: &FutureNode,
     ) {
         parent.children = parent.children.saturating_sub(1);
@@ -397,67 +416,67 @@ impl Prep {
     fn set_data(
         &mut self,
         tree: &Tree,
-        asked: RequestContext<'_>,
+        context: RequestContext<'_>,
         r: SetDataRequest,
     ) -> Result<Txn, ErrorCode> {
         path::validate(&r.path).map_err(|_| ErrorCode::BadArguments)?;
         let key = tree.key(&r.path);
         let mut node = self.changes.get(tree, key).ok_or(ErrorCode::NoNode)?;
-        allow(asked.who, perms::WRITE, &node.acl)?;
+        allow(context.who, perms::WRITE, &node.acl)?;
         self.within_quota(tree, &r.path, 0, length(r.data.as_deref()) - node.data_bytes)?;
         same_version(r.version, node.stat.version)?;
         node.stat.version = node.stat.version.wrapping_add(1);
-        node.stat.mzxid = asked.zxid;
-        node.stat.mtime = asked.time_ms;
+        node.stat.mzxid = context.zxid;
+        node.stat.mtime = context.time_ms;
         let version = node.stat.version;
-        self.changes.put(asked.zxid, key, node, r.data.as_deref());
+        self.changes.put(context.zxid, key, node, r.data.as_deref());
         Ok(Txn::SetData(SetDataTxn { path: r.path, data: r.data, version }))
     }
 
     fn set_acl(
         &mut self,
         tree: &Tree,
-        asked: RequestContext<'_>,
+        context: RequestContext<'_>,
         r: SetAclRequest,
     ) -> Result<Txn, ErrorCode> {
         path::validate(&r.path).map_err(|_| ErrorCode::BadArguments)?;
-        let acl = asked.who.fix_up(r.acl)?;
+        let acl = context.who.fix_up(r.acl)?;
         let key = tree.key(&r.path);
         let mut node = self.changes.get(tree, key).ok_or(ErrorCode::NoNode)?;
-        allow(asked.who, perms::ADMIN, &node.acl)?;
+        allow(context.who, perms::ADMIN, &node.acl)?;
         same_version(r.version, node.stat.aversion)?;
         node.acl = tree.share(&acl);
         let stat = StatPersisted { aversion: node.stat.aversion.wrapping_add(1), ..node.stat };
-        self.changes.put_stat(asked.zxid, key, node, stat);
+        self.changes.put_stat(context.zxid, key, node, stat);
         Ok(Txn::SetAcl(SetAclTxn { path: r.path, acl, version: stat.aversion }))
     }
 
     fn check(
         &self,
         tree: &Tree,
-        asked: RequestContext<'_>,
+        context: RequestContext<'_>,
         r: CheckVersionRequest,
     ) -> Result<Txn, ErrorCode> {
         path::validate(&r.path).map_err(|_| ErrorCode::BadArguments)?;
         let node = self.changes.get(tree, tree.key(&r.path)).ok_or(ErrorCode::NoNode)?;
-        allow(asked.who, perms::READ, &node.acl)?;
+        allow(context.who, perms::READ, &node.acl)?;
         same_version(r.version, node.stat.version)?;
         Ok(Txn::Check(CheckVersionTxn { path: r.path, version: node.stat.version.wrapping_add(1) }))
     }
 
     /// Ends a session, and deletes all ephemeral znodes that it will own by then.
-    pub fn close_session(&mut self, tree: &Tree, asked: RequestContext<'_>) -> LoggedTxn {
-        let paths: BTreeSet<String> = self.changes.ephemerals(tree, asked.session);
+    pub fn close_session(&mut self, tree: &Tree, context: RequestContext<'_>) -> LoggedTxn {
+        let paths: BTreeSet<String> = self.changes.ephemerals(tree, context.session);
         for path in &paths {
             let key = tree.key(path);
             let parent_key = tree.key(path::parent(path).unwrap_or_default());
             if let (Some(parent), Some(node)) =
                 (self.changes.get(tree, parent_key), self.changes.get(tree, key))
             {
-                self.remove_child(asked.zxid, parent_key, parent, key, &node);
+                self.remove_child(context.zxid, parent_key, parent, key, &node);
             }
         }
-        self.logged(asked, Txn::CloseSession(Some(paths.into_iter().collect())))
+        self.logged(context, Txn::CloseSession(Some(paths.into_iter().collect())))
     }
 }
 
@@ -510,28 +529,28 @@ impl Create {
     }
 }
 
-fn header(asked: RequestContext<'_>, txn: &Txn) -> TxnHeader {
+fn header(context: RequestContext<'_>, txn: &Txn) -> TxnHeader {
     TxnHeader {
-        session: asked.session,
-        cxid: asked.cxid,
-        zxid: asked.zxid,
-        time_ms: asked.time_ms,
+        session: context.session,
+        cxid: context.cxid,
+        zxid: context.zxid,
+        time_ms: context.time_ms,
         op: txn.op(),
     }
 }
 
-fn failed(asked: RequestContext<'_>, code: ErrorCode) -> LoggedTxn {
+fn failed(context: RequestContext<'_>, code: ErrorCode) -> LoggedTxn {
     let txn = Txn::Error(code);
-    LoggedTxn { header: header(asked, &txn), txn, digest: None }
+    LoggedTxn { header: header(context, &txn), txn, digest: None }
 }
 
-fn new_stat(asked: RequestContext<'_>, owner: Owner) -> StatPersisted {
+fn new_stat(context: RequestContext<'_>, owner: Owner) -> StatPersisted {
     StatPersisted {
-        czxid: asked.zxid,
-        mzxid: asked.zxid,
-        pzxid: asked.zxid,
-        ctime: asked.time_ms,
-        mtime: asked.time_ms,
+        czxid: context.zxid,
+        mzxid: context.zxid,
+        pzxid: context.zxid,
+        ctime: context.time_ms,
+        mtime: context.time_ms,
         ephemeral_owner: owner.persisted(),
         ..StatPersisted::default()
     }
@@ -593,7 +612,7 @@ mod tests {
     fn the_limit_for_a_transaction_holds_to_the_byte() {
         let tree = Tree::new();
         let who = Identities::internal();
-        let asked = RequestContext {
+        let context = RequestContext {
             session: SessionId(1),
             cxid: 1,
             zxid: Zxid(1),
@@ -603,8 +622,8 @@ mod tests {
         };
         let write = |request: &Request, max_txn| {
             let rules =
-                Rules { extended_types: false, enforce_quota: false, reconfig_enabled: false, max_txn };
-            Prep::new(&tree, rules).write(&tree, asked, request.clone())
+                WriteRules { extended_types: false, enforce_quota: false, reconfig_enabled: false, max_txn };
+            Prep::new(&tree, rules).write(&tree, context, request.clone())
         };
         let path = format!("/{}", "a".repeat(200));
         let data = Some(Bytes::from(vec![0; 200]));

@@ -17,17 +17,17 @@ use super::record::Record;
 #[derive(Debug)]
 pub enum Command {
     /// For the log thread.
-    Disk(Disk),
+    Disk(DiskRequest),
     /// For the connections to other members.
-    Peer(Peer),
+    Peer(PeerRequest),
     /// For the server itself, which executes it before the next command.
-    Own(Own),
+    Local(Local),
 }
 
 /// A disk request. All requests share one queue, and their completions are reported in that order. Every request except
-/// [`Disk::Persist`] waits until the earlier ones are durable.
+/// [`DiskRequest::Persist`] waits until the earlier ones are durable.
 #[derive(Debug)]
-pub enum Disk {
+pub enum DiskRequest {
     /// Append to the log. Transactions that are queued together share one fsync.
     Persist(Arc<Entry>),
     /// Report when all earlier requests are durable.
@@ -59,13 +59,13 @@ pub enum OldData {
 
 /// A request to use or open a connection. Order is preserved per connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Peer {
+pub enum PeerRequest {
     /// All current and pending members.
     Members(Arc<Members>),
     /// Connect to the election port of a member.
-    CallForElection(Sid),
+    ConnectElection(Sid),
     /// Connect to the quorum port of the leader.
-    CallLeader(Sid),
+    ConnectLeader(Sid),
     /// Close the connection after sending what is already queued.
     HangUp(LinkId),
     /// The first message on an election port.
@@ -75,7 +75,7 @@ pub enum Peer {
     /// A packet on a quorum port.
     Send(LinkId, Packet),
     /// A chunk of a snapshot. [`super::event::Event::Sent`] requests the next one.
-    SendImage(LinkId, Bytes),
+    SendSnapshotChunk(LinkId, Bytes),
     /// Find the last transaction that a learner's log, which ends at the first zxid, has in common with the log on
     /// disk, which is durable up to the second zxid.
     Find(LinkId, Zxid, Zxid),
@@ -98,7 +98,7 @@ pub enum Serving {
 
 /// A command for the server itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Own {
+pub enum Local {
     /// A quorum has logged the transaction: apply it.
     Deliver(Arc<Entry>),
     /// All committed transactions have been applied: serve clients.

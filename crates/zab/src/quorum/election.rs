@@ -248,7 +248,7 @@ impl Election {
     /// Applies a membership change: this member may have gained or lost its vote.
     pub fn set_members(&mut self, tally: &Tally) {
         if [MemberState::Following, MemberState::Observing].contains(&self.state) {
-            self.state = self.beside(self.vote.leader, tally);
+            self.state = self.state_with_leader(self.vote.leader, tally);
         }
     }
 
@@ -477,14 +477,14 @@ impl Election {
 
     fn find(&mut self, vote: Vote, tally: &Tally, outcomes: &mut Vec<Outcome>) {
         self.vote = vote;
-        self.state = self.beside(vote.leader, tally);
+        self.state = self.state_with_leader(vote.leader, tally);
         self.repeat_at = Duration::MAX;
         self.wins_at = None;
         outcomes.push(Outcome::Found(vote.leader));
     }
 
     /// This member's state under the given leader.
-    fn beside(&self, leader: Sid, tally: &Tally) -> MemberState {
+    fn state_with_leader(&self, leader: Sid, tally: &Tally) -> MemberState {
         if leader == self.me {
             MemberState::Leading
         } else if tally.is_active_voter(self.me) {

@@ -36,18 +36,18 @@ pub enum Event {
     /// A packet on the quorum port.
     Packet(LinkId, Packet),
     /// The snapshot after [`Packet::Snap`] starts.
-    Image(LinkId, Incoming),
+    Snapshot(LinkId, Incoming),
     /// A chunk of the snapshot has arrived.
     Receiving(LinkId),
     /// A chunk of a snapshot or of the log has been sent to a learner.
     Sent(LinkId),
-    /// The result of [`super::command::Peer::Find`].
+    /// The result of [`super::command::PeerRequest::Find`].
     Found(LinkId, Option<Zxid>),
     /// A disk request has completed.
     Done(Done),
 }
 
-/// A completed disk request. Completions arrive in request order ([`super::command::Disk`]).
+/// A completed disk request. Completions arrive in request order ([`super::command::DiskRequest`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Done {
     /// The log is durable up to this transaction.

@@ -158,7 +158,7 @@ impl Identity {
     /// The packet that reports it to a leader or a learner.
     #[must_use]
     pub fn packet(self) -> Packet {
-        note(&self)
+        packet_with(&self)
     }
 
     /// The identity in a packet, if it carries one.
@@ -169,12 +169,12 @@ impl Identity {
 }
 
 /// The packet that carries this value to a peer that exchanges ids.
-pub(super) fn note(value: &impl ToString) -> Packet {
+pub(super) fn packet_with(value: &impl ToString) -> Packet {
     let body = value.to_string().into();
     Packet::Request(Forwarded { session: SessionId::NONE, cxid: 0, op: OpCode::Ping, body, auth: Vec::new() })
 }
 
-/// The value in a packet from [`note`]. This is unambiguous: learners never forward client pings.
+/// The value in a packet from [`packet_with`]. This is unambiguous: learners never forward client pings.
 pub(super) fn noted<T: FromStr>(packet: &Packet) -> Option<T> {
     match packet {
         Packet::Request(Forwarded { session: SessionId::NONE, op: OpCode::Ping, body, .. }) => {

@@ -20,7 +20,7 @@ use bytes::Bytes;
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::quorum::{ACCEPTED_BEFORE, LearnerInfo, Packet};
 
-use super::command::{Command, Disk, OldData, Own, Peer, Serving};
+use super::command::{Command, DiskRequest, Local, OldData, PeerRequest, Serving};
 use super::entry::Entry;
 use super::event::{Done, Incoming};
 use super::identity::{self, Identity, PROTOCOL};
@@ -29,10 +29,10 @@ use super::members::Members;
 use super::progress::Progress;
 use super::terms::Terms;
 use super::voters::{self, StoredVersion, Voters};
-use super::{Left, MAX_BACKLOG, Member, RESET, Sid};
+use super::{Left, LocalMember, MAX_BACKLOG, RESET, Sid};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Phase {
+enum LearnerPhase {
     Calling,
     Introduced,
     Accepting,
@@ -48,7 +48,7 @@ enum Phase {
 pub(super) struct Learning {
     leader: Sid,
     link: Option<LinkId>,
-    phase: Phase,
+    phase: LearnerPhase,
     /// The leader's epoch, once it is known.
     epoch: u32,
     /// Whether the leader is a zoobridge server.
@@ -60,9 +60,9 @@ pub(super) struct Learning {
     committed: Zxid,
     acknowledged: Zxid,
     /// Whether this member has reported zxid 0 to the leader, to get a snapshot.
-    asks_for_image: bool,
+    requests_snapshot: bool,
     /// A snapshot up to this zxid is expected.
-    image: Option<(Zxid, OldData)>,
+    snapshot: Option<(Zxid, OldData)>,
     /// Packets from the leader, held while the log is being truncated or replaced.
     held: Option<VecDeque<Packet>>,
     /// The bytes of the transactions in `held`.
@@ -92,23 +92,23 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(20);
 pub(super) const LEADER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Learning {
-    pub(super) fn new(now: Duration, member: &Member, leader: Sid, commands: &mut Vec<Command>) -> Self {
+    pub(super) fn new(now: Duration, member: &LocalMember, leader: Sid, commands: &mut Vec<Command>) -> Self {
         let backoff = member.backoff(leader);
         if backoff.is_zero() {
-            commands.push(Command::Peer(Peer::CallLeader(leader)));
+            commands.push(Command::Peer(PeerRequest::ConnectLeader(leader)));
         }
         Learning {
             leader,
             link: None,
-            phase: Phase::Calling,
+            phase: LearnerPhase::Calling,
             epoch: 0,
             leader_is_zoobridge: false,
             observes: member.observes(),
             longest: usize::MAX,
             committed: Zxid::ZERO,
             acknowledged: Zxid::ZERO,
-            asks_for_image: false,
-            image: None,
+            requests_snapshot: false,
+            snapshot: None,
             held: None,
             held_bytes: 0,
             identity: None,
@@ -133,7 +133,7 @@ impl Learning {
     }
 
     /// Ends a backoff: another voter is `LOOKING`, so this member may be needed.
-    pub(super) fn hurry(&mut self, now: Duration) {
+    pub(super) fn end_backoff(&mut self, now: Duration) {
         if self.calls_at != Duration::MAX && self.heard > now {
             self.heard = now;
             self.calls_at = now;
@@ -146,7 +146,7 @@ impl Learning {
     }
 
     pub(super) fn is_serving(&self) -> bool {
-        self.phase == Phase::Serving
+        self.phase == LearnerPhase::Serving
     }
 
     pub(super) fn longest(&self) -> usize {
@@ -158,18 +158,18 @@ impl Learning {
     }
 
     pub(super) fn send(&self, packet: Packet, commands: &mut Vec<Command>) {
-        commands.extend(self.link.map(|link| Command::Peer(Peer::Send(link, packet))));
+        commands.extend(self.link.map(|link| Command::Peer(PeerRequest::Send(link, packet))));
     }
 
-    pub(super) fn hang_up(&self, commands: &mut Vec<Command>) {
-        commands.extend(self.link.map(|link| Command::Peer(Peer::HangUp(link))));
+    pub(super) fn close_link(&self, commands: &mut Vec<Command>) {
+        commands.extend(self.link.map(|link| Command::Peer(PeerRequest::HangUp(link))));
     }
 
     /// Returns false if the connection is not wanted.
     pub(super) fn opened(
         &mut self,
         now: Duration,
-        member: &Member,
+        member: &LocalMember,
         link: LinkId,
         called: Sid,
         commands: &mut Vec<Command>,
@@ -178,7 +178,7 @@ impl Learning {
             return false;
         }
         self.link = Some(link);
-        self.phase = Phase::Introduced;
+        self.phase = LearnerPhase::Introduced;
         self.heard = now;
         let info = LearnerInfo {
             observes: self.observes,
@@ -202,7 +202,7 @@ impl Learning {
         }
         self.link = None;
         match self.phase {
-            Phase::Calling | Phase::Introduced => self.reconnect(now),
+            LearnerPhase::Calling | LearnerPhase::Introduced => self.reconnect(now),
             _ => Err("the connection to the leader has ended"),
         }
     }
@@ -211,24 +211,24 @@ impl Learning {
         if now >= self.found_by {
             return Err("the elected member is not leading");
         }
-        self.phase = Phase::Calling;
+        self.phase = LearnerPhase::Calling;
         self.calls_at = now + RECONNECT_DELAY;
         Ok(())
     }
 
-    pub(super) fn next_timeout(&self, member: &Member) -> Duration {
+    pub(super) fn next_timeout(&self, member: &LocalMember) -> Duration {
         self.calls_at.min(self.heard + self.read_timeout(member))
     }
 
     /// The read timeout for the leader's connection.
-    fn read_timeout(&self, member: &Member) -> Duration {
-        if self.phase == Phase::Serving { member.timing.sync_limit } else { member.timing.init_limit }
+    fn read_timeout(&self, member: &LocalMember) -> Duration {
+        if self.phase == LearnerPhase::Serving { member.timing.sync_limit } else { member.timing.init_limit }
     }
 
     pub(super) fn timeout(
         &mut self,
         now: Duration,
-        member: &Member,
+        member: &LocalMember,
         commands: &mut Vec<Command>,
     ) -> Result<(), Left> {
         if now >= self.heard + self.read_timeout(member) {
@@ -236,7 +236,7 @@ impl Learning {
         }
         if now >= self.calls_at {
             self.calls_at = Duration::MAX;
-            commands.push(Command::Peer(Peer::CallLeader(self.leader)));
+            commands.push(Command::Peer(PeerRequest::ConnectLeader(self.leader)));
         }
         Ok(())
     }
@@ -249,25 +249,25 @@ impl Learning {
     }
 
     /// Handles the start of a snapshot.
-    pub(super) fn image(
+    pub(super) fn install_snapshot(
         &mut self,
         now: Duration,
         link: LinkId,
-        image: Incoming,
+        snapshot: Incoming,
         commands: &mut Vec<Command>,
     ) {
         self.receiving(now, link);
         if self.link == Some(link)
-            && let Some((zxid, old)) = self.image.take()
+            && let Some((zxid, old)) = self.snapshot.take()
         {
-            commands.push(Command::Disk(Disk::Install(zxid, image, old)));
+            commands.push(Command::Disk(DiskRequest::Install(zxid, snapshot, old)));
         }
     }
 
     pub(super) fn packet(
         &mut self,
         now: Duration,
-        member: &mut Member,
+        member: &mut LocalMember,
         link: LinkId,
         packet: Packet,
         commands: &mut Vec<Command>,
@@ -294,7 +294,12 @@ impl Learning {
         }
     }
 
-    fn take(&mut self, member: &mut Member, packet: Packet, commands: &mut Vec<Command>) -> Result<(), Left> {
+    fn take(
+        &mut self,
+        member: &mut LocalMember,
+        packet: Packet,
+        commands: &mut Vec<Command>,
+    ) -> Result<(), Left> {
         if let Some(theirs) = Identity::of(&packet) {
             return self.identified(member, theirs, commands);
         }
@@ -306,16 +311,16 @@ impl Learning {
             return self.receive_voters(member, voters, commands);
         }
         match (self.phase, packet) {
-            (Phase::Introduced, Packet::LeaderInfo { epoch, longest, .. }) => {
+            (LearnerPhase::Introduced, Packet::LeaderInfo { epoch, longest, .. }) => {
                 self.epoch = epoch;
                 self.leader_is_zoobridge = longest.is_some();
                 self.longest = longest.map_or(usize::MAX, |longest| longest as usize);
                 if epoch > member.epochs.accepted {
-                    self.phase = Phase::Accepting;
-                    commands.push(Command::Disk(Disk::SetAcceptedEpoch(epoch)));
+                    self.phase = LearnerPhase::Accepting;
+                    commands.push(Command::Disk(DiskRequest::SetAcceptedEpoch(epoch)));
                 } else if epoch == member.epochs.accepted || self.observes {
                     // No quorum relies on an observer's `acceptedEpoch`, so it may follow an earlier epoch, too.
-                    self.tell_position(member, ACCEPTED_BEFORE, commands);
+                    self.send_ack_epoch(member, ACCEPTED_BEFORE, commands);
                 } else {
                     if member.epochs.current > epoch {
                         tracing::error!(
@@ -326,35 +331,35 @@ impl Learning {
                     return Err("the leader's epoch is too old");
                 }
             }
-            (Phase::Positioned, Packet::Diff(_)) if self.asks_for_image => {
+            (LearnerPhase::Positioned, Packet::Diff(_)) if self.requests_snapshot => {
                 return Err("this member needs a snapshot, and the leader has sent only transactions");
             }
-            (Phase::Positioned, Packet::Diff(_)) => {
+            (LearnerPhase::Positioned, Packet::Diff(_)) => {
                 self.keep_committed(member, member.history.last(), commands)?;
                 // The leader has confirmed all that this member has logged, and sends no `COMMIT` for it.
                 self.committed = member.history.last();
-                self.phase = Phase::Synchronising;
+                self.phase = LearnerPhase::Synchronising;
                 self.deliver(member, commands);
             }
-            (Phase::Positioned, Packet::Trunc(zxid)) => {
+            (LearnerPhase::Positioned, Packet::Trunc(zxid)) => {
                 self.keep_committed(member, zxid, commands)?;
-                self.phase = Phase::Synchronising;
+                self.phase = LearnerPhase::Synchronising;
                 self.held = Some(VecDeque::new());
-                commands.push(Command::Disk(Disk::TruncateLog(zxid)));
+                commands.push(Command::Disk(DiskRequest::TruncateLog(zxid)));
             }
-            (Phase::Positioned, Packet::Snap(zxid)) => {
+            (LearnerPhase::Positioned, Packet::Snap(zxid)) => {
                 self.keep_committed(member, zxid, commands)?;
-                self.phase = Phase::Synchronising;
+                self.phase = LearnerPhase::Synchronising;
                 self.held = Some(VecDeque::new());
-                self.image = Some((zxid, self.old_data(member, zxid)));
+                self.snapshot = Some((zxid, self.old_data(member, zxid)));
             }
-            (Phase::Synchronising, Packet::NewLeader { zxid, config }) => {
+            (LearnerPhase::Synchronising, Packet::NewLeader { zxid, config }) => {
                 if zxid.epoch() != self.epoch {
                     return Err("the leader has changed its epoch");
                 }
                 let members = config.parse::<Members>().ok();
                 if let Some(list) = members.as_ref().filter(|_| self.voters.is_none())
-                    && let Some(voters) = member.voters_under(list, self.epoch)
+                    && let Some(voters) = member.voters_to_adopt(list, self.epoch)
                 {
                     member.set_voters(voters);
                     member.save(commands);
@@ -369,41 +374,43 @@ impl Learning {
                 if failpoints::is_active("zookeeper-4394") {
                     member.history.forget(self.committed);
                 }
-                self.phase = Phase::Entering;
-                commands.push(Command::Disk(Disk::SetCurrentEpoch(self.epoch)));
+                self.phase = LearnerPhase::Entering;
+                commands.push(Command::Disk(DiskRequest::SetCurrentEpoch(self.epoch)));
             }
-            (Phase::Ready, Packet::UpToDate) => {
+            (LearnerPhase::Ready, Packet::UpToDate) => {
                 if let Some(members) = self.members.take() {
                     member.activate(members, commands);
                     self.keeps_its_role(member)?;
                 }
-                self.phase = Phase::Serving;
+                self.phase = LearnerPhase::Serving;
                 member.is_torn = false;
                 if let Some(terms) = self.terms.take() {
                     member.record.terms = terms;
                 }
                 self.deliver(member, commands);
                 let serving = if self.observes { Serving::Observer } else { Serving::Follower };
-                commands.push(Command::Own(Own::Serve(serving)));
+                commands.push(Command::Local(Local::Serve(serving)));
                 self.send(Packet::Ack(Zxid::new(self.epoch, 0)), commands);
                 self.report_stored_voters(member, commands);
                 member.save(commands);
             }
-            (phase, Packet::Proposal { entry, .. }) if phase >= Phase::Synchronising => {
+            (phase, Packet::Proposal { entry, .. }) if phase >= LearnerPhase::Synchronising => {
                 self.append(member, entry, commands)?;
             }
-            (phase, Packet::Commit(zxid)) if phase >= Phase::Synchronising => {
+            (phase, Packet::Commit(zxid)) if phase >= LearnerPhase::Synchronising => {
                 self.commit(member, zxid, commands)?;
             }
-            (phase, Packet::Inform { zxid, entry }) if phase >= Phase::Synchronising => {
+            (phase, Packet::Inform { zxid, entry }) if phase >= LearnerPhase::Synchronising => {
                 self.append(member, entry, commands)?;
                 self.commit(member, zxid, commands)?;
             }
-            (phase, Packet::CommitAndActivate { zxid, leader }) if phase >= Phase::Synchronising => {
+            (phase, Packet::CommitAndActivate { zxid, leader }) if phase >= LearnerPhase::Synchronising => {
                 self.commit(member, zxid, commands)?;
                 self.activate(member, zxid, Sid(leader), commands)?;
             }
-            (phase, Packet::InformAndActivate { zxid, leader, entry }) if phase >= Phase::Synchronising => {
+            (phase, Packet::InformAndActivate { zxid, leader, entry })
+                if phase >= LearnerPhase::Synchronising =>
+            {
                 self.append(member, entry, commands)?;
                 self.commit(member, zxid, commands)?;
                 self.activate(member, zxid, Sid(leader), commands)?;
@@ -412,9 +419,9 @@ impl Learning {
                 let touched = std::mem::take(&mut self.touched).into_iter().collect();
                 self.send(Packet::Ping { zxid, touched: Some(touched) }, commands);
             }
-            (Phase::Serving, Packet::Sync) => commands.push(Command::Own(Own::Synced)),
-            (Phase::Serving, Packet::Revalidated(session, is_alive)) => {
-                commands.push(Command::Own(Own::Revalidated(session, is_alive)));
+            (LearnerPhase::Serving, Packet::Sync) => commands.push(Command::Local(Local::Synced)),
+            (LearnerPhase::Serving, Packet::Revalidated(session, is_alive)) => {
+                commands.push(Command::Local(Local::Revalidated(session, is_alive)));
             }
             (phase, unexpected) => {
                 tracing::warn!(?phase, ?unexpected, "leaving the leader: it sent an unexpected packet");
@@ -428,7 +435,7 @@ impl Learning {
     /// store it.
     fn identified(
         &mut self,
-        member: &mut Member,
+        member: &mut LocalMember,
         theirs: Identity,
         commands: &mut Vec<Command>,
     ) -> Result<(), Left> {
@@ -449,11 +456,11 @@ impl Learning {
     /// Handles the leader's voters. Before this member has accepted the epoch, they are only compared.
     fn receive_voters(
         &mut self,
-        member: &mut Member,
+        member: &mut LocalMember,
         theirs: Voters,
         commands: &mut Vec<Command>,
     ) -> Result<(), Left> {
-        if self.phase < Phase::Positioned {
+        if self.phase < LearnerPhase::Positioned {
             self.voters = Some(theirs);
             return Ok(());
         }
@@ -462,23 +469,23 @@ impl Learning {
             member.set_voters(theirs);
         }
         // Otherwise they are saved when the synchronization begins.
-        if self.phase > Phase::Positioned {
+        if self.phase > LearnerPhase::Positioned {
             member.save(commands);
         }
         self.keeps_its_role(member)
     }
 
     /// Whether the leader counts by voters that have been replaced. A quorum of those proves nothing.
-    fn has_outdated_voters(&self, member: &Member) -> bool {
+    fn has_outdated_voters(&self, member: &LocalMember) -> bool {
         let both = member.tally.static_voters().zip(self.voters.as_ref()).filter(|_| !member.is_empty());
         both.is_some_and(|(ours, theirs)| {
             ours.version() > theirs.version() && !ours.has_the_quorums_of(theirs)
         })
     }
 
-    fn report_stored_voters(&self, member: &Member, commands: &mut Vec<Command>) {
+    fn report_stored_voters(&self, member: &LocalMember, commands: &mut Vec<Command>) {
         if self.voters.is_some() {
-            self.send(identity::note(&StoredVersion(member.stored_voters)), commands);
+            self.send(identity::packet_with(&StoredVersion(member.stored_voters)), commands);
         }
     }
 
@@ -486,7 +493,7 @@ impl Learning {
     /// terms show that it lacks them, it has lost them or one of the two has foreign data. Only an operator knows which.
     fn keep_committed(
         &self,
-        member: &mut Member,
+        member: &mut LocalMember,
         end: Zxid,
         commands: &mut Vec<Command>,
     ) -> Result<(), Left> {
@@ -515,10 +522,10 @@ impl Learning {
 
     /// What is known about this member's data, which a snapshot up to this zxid replaces. A leader without an id may
     /// have the disk of another ensemble, and one whose tree differs may have reused an epoch.
-    fn old_data(&self, member: &Member, image: Zxid) -> OldData {
+    fn old_data(&self, member: &LocalMember, snapshot: Zxid) -> OldData {
         let id = member.record.ensemble.established();
         let has_same_id = id.is_some() && id == self.identity.and_then(Identity::established);
-        if member.history.last() > image || member.differed > 0 {
+        if member.history.last() > snapshot || member.differed > 0 {
             OldData::Diverged
         } else if has_same_id || member.source == Some((self.leader, self.epoch)) {
             OldData::Behind
@@ -527,7 +534,12 @@ impl Learning {
         }
     }
 
-    fn append(&mut self, member: &mut Member, entry: Bytes, commands: &mut Vec<Command>) -> Result<(), Left> {
+    fn append(
+        &mut self,
+        member: &mut LocalMember,
+        entry: Bytes,
+        commands: &mut Vec<Command>,
+    ) -> Result<(), Left> {
         let entry = Entry::received(entry, member.timing.max_entry).map_err(
             |_| "the leader has sent a transaction that is invalid or longer than jute.maxbuffer allows",
         )?;
@@ -539,12 +551,17 @@ impl Learning {
         }
         let entry = Arc::new(entry);
         member.history.push(Arc::clone(&entry));
-        member.note(&entry);
-        commands.push(Command::Disk(Disk::Persist(entry)));
+        member.record_logged(&entry);
+        commands.push(Command::Disk(DiskRequest::Persist(entry)));
         Ok(())
     }
 
-    fn commit(&mut self, member: &mut Member, zxid: Zxid, commands: &mut Vec<Command>) -> Result<(), Left> {
+    fn commit(
+        &mut self,
+        member: &mut LocalMember,
+        zxid: Zxid,
+        commands: &mut Vec<Command>,
+    ) -> Result<(), Left> {
         if zxid > member.history.last() {
             return Err("the leader has committed a transaction that it has not proposed");
         }
@@ -556,7 +573,7 @@ impl Learning {
     /// Activates the reconfiguration with this zxid. `leader` is the designated leader.
     fn activate(
         &mut self,
-        member: &mut Member,
+        member: &mut LocalMember,
         zxid: Zxid,
         leader: Sid,
         commands: &mut Vec<Command>,
@@ -575,7 +592,7 @@ impl Learning {
     }
 
     /// Observers and followers receive different packets, so a member whose role changes must reconnect.
-    fn keeps_its_role(&self, member: &Member) -> Result<(), Left> {
+    fn keeps_its_role(&self, member: &LocalMember) -> Result<(), Left> {
         match (self.observes == member.observes(), member.tally.is_active_voter(self.leader)) {
             (true, true) => Ok(()),
             (false, _) => Err("the reconfiguration has changed this member's role"),
@@ -583,21 +600,21 @@ impl Learning {
         }
     }
 
-    fn deliver(&mut self, member: &mut Member, commands: &mut Vec<Command>) {
+    fn deliver(&mut self, member: &mut LocalMember, commands: &mut Vec<Command>) {
         while let Some(entry) = member.history.next_up_to(self.committed) {
-            commands.push(Command::Own(Own::Deliver(entry)));
+            commands.push(Command::Local(Local::Deliver(entry)));
         }
     }
 
     /// Sends `ACKEPOCH` with the last logged zxid, which has been durable since before the election.
-    fn tell_position(&mut self, member: &Member, epoch: i32, commands: &mut Vec<Command>) {
-        self.phase = Phase::Positioned;
+    fn send_ack_epoch(&mut self, member: &LocalMember, epoch: i32, commands: &mut Vec<Command>) {
+        self.phase = LearnerPhase::Positioned;
         // The leader does not count this member in discovery then.
         let epoch = if self.has_outdated_voters(member) { ACCEPTED_BEFORE } else { epoch };
         // A failed truncation must not delay the acceptance of a later epoch: without this member there may be no
         // quorum for it.
-        self.asks_for_image = member.needs_image && (epoch == ACCEPTED_BEFORE || member.differed > 0);
-        let position = if self.asks_for_image {
+        self.requests_snapshot = member.needs_snapshot && (epoch == ACCEPTED_BEFORE || member.differed > 0);
+        let position = if self.requests_snapshot {
             Packet::AckEpoch { last: Zxid::ZERO, epoch: ACCEPTED_BEFORE }
         } else {
             Packet::AckEpoch { last: member.logged(), epoch }
@@ -611,14 +628,14 @@ impl Learning {
     pub(super) fn done(
         &mut self,
         now: Duration,
-        member: &mut Member,
+        member: &mut LocalMember,
         done: Done,
         commands: &mut Vec<Command>,
     ) -> Result<(), Left> {
         match done {
-            Done::AcceptedEpochSet(epoch) if (self.phase, self.epoch) == (Phase::Accepting, epoch) => {
+            Done::AcceptedEpochSet(epoch) if (self.phase, self.epoch) == (LearnerPhase::Accepting, epoch) => {
                 let current = i32::try_from(member.epochs.current).unwrap_or(i32::MAX);
-                self.tell_position(member, current, commands);
+                self.send_ack_epoch(member, current, commands);
             }
             Done::LogTruncated(zxid) | Done::Installed(zxid) => {
                 self.committed = zxid;
@@ -634,7 +651,7 @@ impl Learning {
                 tracing::info!(
                     "cannot truncate the log to the leader's zxid; requesting a snapshot from the leader"
                 );
-                self.hang_up(commands);
+                self.close_link(commands);
                 // The leader may need this member for its quorum, so it must not wait for the next election.
                 self.link = None;
                 self.held = None;
@@ -642,8 +659,8 @@ impl Learning {
                 self.reconnect(now)?;
             }
             Done::NotInstalled(_) => return Err("the leader's snapshot cannot be used"),
-            Done::CurrentEpochSet(epoch) if (self.phase, self.epoch) == (Phase::Entering, epoch) => {
-                self.phase = Phase::Ready;
+            Done::CurrentEpochSet(epoch) if (self.phase, self.epoch) == (LearnerPhase::Entering, epoch) => {
+                self.phase = LearnerPhase::Ready;
                 member.source = Some((self.leader, epoch));
                 // What was committed before `NEWLEADER` needs no acknowledgement of its own.
                 let known = self.committed.min(member.history.durable());
@@ -667,8 +684,8 @@ impl Learning {
 
     /// Acknowledges each durable transaction individually. An Apache ZooKeeper leader expects every `ACK`, even for a
     /// transaction that was committed long ago (`LearnerHandler.SyncLimitCheck`).
-    pub(super) fn acknowledge(&mut self, member: &Member, commands: &mut Vec<Command>) {
-        if self.phase < Phase::Ready || self.observes {
+    pub(super) fn acknowledge(&mut self, member: &LocalMember, commands: &mut Vec<Command>) {
+        if self.phase < LearnerPhase::Ready || self.observes {
             return;
         }
         let logged = member.history.durable();
@@ -691,7 +708,7 @@ mod tests {
     const LINK: LinkId = LinkId(1);
 
     /// The `ACKEPOCH` that a learner sends to a leader of this epoch. The learner has accepted epoch 7.
-    fn position(me: i64, needs_image: bool, epoch: u32) -> Result<(Zxid, i32), Left> {
+    fn position(me: i64, needs_snapshot: bool, epoch: u32) -> Result<(Zxid, i32), Left> {
         let timing = Timing {
             tick: NOW,
             init_limit: NOW,
@@ -702,7 +719,7 @@ mod tests {
         let epochs = Epochs { accepted: 7, current: 2 };
         let history = History::new(Zxid::new(2, 5), 0);
         let mut member = Quorum::new(Sid(me), Tally::fixed(members(3, 1)), timing, epochs, history).member;
-        member.needs_image = needs_image;
+        member.needs_snapshot = needs_snapshot;
         let mut learning = Learning::new(NOW, &member, Sid(3), &mut Vec::new());
         assert!(learning.opened(NOW, &member, LINK, Sid(3), &mut Vec::new()));
         let mut commands = Vec::new();
@@ -712,7 +729,9 @@ mod tests {
             learning.done(NOW, &mut member, Done::AcceptedEpochSet(epoch), &mut commands)?;
         }
         match commands.pop() {
-            Some(Command::Peer(Peer::Send(LINK, Packet::AckEpoch { last, epoch }))) => Ok((last, epoch)),
+            Some(Command::Peer(PeerRequest::Send(LINK, Packet::AckEpoch { last, epoch }))) => {
+                Ok((last, epoch))
+            }
             other => panic!("{other:?}"),
         }
     }

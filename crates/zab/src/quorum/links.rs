@@ -42,18 +42,18 @@ const LAST_WAIT: Duration = Duration::from_secs(1);
 const CROSSING: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Link {
+enum LinkState {
     /// An incoming connection whose peer has not sent its id yet.
     Unknown,
     /// We have asked this member to connect back.
-    Asked(Sid),
+    AwaitingCallback(Sid),
     /// The handshake is complete.
     Complete(Sid),
 }
 
 /// A member that should have a connection, or has one.
 #[derive(Debug, Default)]
-struct Peer {
+struct PeerState {
     /// The connection to use.
     link: Option<LinkId>,
     opened_at: Duration,
@@ -70,8 +70,8 @@ struct Peer {
 pub struct Links {
     me: Sid,
     address: String,
-    peers: BTreeMap<Sid, Peer>,
-    links: BTreeMap<LinkId, Link>,
+    peers: BTreeMap<Sid, PeerState>,
+    links: BTreeMap<LinkId, LinkState>,
 }
 
 impl Links {
@@ -116,8 +116,8 @@ impl Links {
     #[must_use]
     pub fn member(&self, link: LinkId) -> Option<Sid> {
         match self.links.get(&link)? {
-            Link::Complete(sid) => Some(*sid),
-            Link::Unknown | Link::Asked(_) => None,
+            LinkState::Complete(sid) => Some(*sid),
+            LinkState::Unknown | LinkState::AwaitingCallback(_) => None,
         }
     }
 
@@ -141,7 +141,7 @@ impl Links {
     /// Handles a new connection. For an outgoing one, `called` is the remote member.
     pub fn opened(&mut self, now: Duration, link: LinkId, called: Option<Sid>, orders: &mut Vec<Order>) {
         let Some(sid) = called else {
-            self.links.insert(link, Link::Unknown);
+            self.links.insert(link, LinkState::Unknown);
             return;
         };
         let greeting =
@@ -149,10 +149,10 @@ impl Links {
         orders.push(Order::Greet(link, greeting));
         if sid > self.me {
             // An earlier unanswered request is obsolete.
-            let asked = self.links.iter().find(|(_, state)| **state == Link::Asked(sid));
-            orders.extend(asked.map(|(old, _)| Order::HangUp(*old)));
-            self.links.retain(|_, state| *state != Link::Asked(sid));
-            self.links.insert(link, Link::Asked(sid));
+            let awaiting = self.links.iter().find(|(_, state)| **state == LinkState::AwaitingCallback(sid));
+            orders.extend(awaiting.map(|(old, _)| Order::HangUp(*old)));
+            self.links.retain(|_, state| *state != LinkState::AwaitingCallback(sid));
+            self.links.insert(link, LinkState::AwaitingCallback(sid));
         } else {
             self.complete(now, link, sid, orders);
         }
@@ -184,8 +184,8 @@ impl Links {
 
     /// Records a message other than a greeting, and returns its sender. If the sender was asked to connect back and
     /// uses this connection instead, the connection is kept.
-    pub fn heard(&mut self, now: Duration, link: LinkId, orders: &mut Vec<Order>) -> Option<Sid> {
-        if let Some(Link::Asked(sid)) = self.links.get(&link) {
+    pub fn record_message(&mut self, now: Duration, link: LinkId, orders: &mut Vec<Order>) -> Option<Sid> {
+        if let Some(LinkState::AwaitingCallback(sid)) = self.links.get(&link) {
             self.complete(now, link, *sid, orders);
         }
         self.member(link)
@@ -193,7 +193,7 @@ impl Links {
 
     /// Handles a connection that was closed, by either side.
     pub fn closed(&mut self, now: Duration, link: LinkId) {
-        let Some(Link::Complete(sid)) = self.links.remove(&link) else { return };
+        let Some(LinkState::Complete(sid)) = self.links.remove(&link) else { return };
         if let Some(peer) = self.peers.get_mut(&sid)
             && peer.link == Some(link)
         {
@@ -212,7 +212,7 @@ impl Links {
     }
 
     fn complete(&mut self, now: Duration, link: LinkId, sid: Sid, orders: &mut Vec<Order>) {
-        self.links.insert(link, Link::Complete(sid));
+        self.links.insert(link, LinkState::Complete(sid));
         let peer = self.peers.entry(sid).or_default();
         peer.opened_at = now;
         if let Some(old) = peer.link.replace(link) {
@@ -223,7 +223,7 @@ impl Links {
     }
 }
 
-impl Peer {
+impl PeerState {
     fn call(&mut self, now: Duration) {
         self.call_at = now + self.wait;
         self.wait = (self.wait * 2).min(LAST_WAIT);
@@ -346,7 +346,7 @@ mod tests {
         assert!(links.peers.len() == 6, "{links:?}");
         // The peer has no address for us, so it replies on our connection.
         links.opened(START, LinkId(5), Some(Sid(3)), &mut Vec::new());
-        let said = orders(|orders| assert_eq!(links.heard(START, LinkId(5), orders), Some(Sid(3))));
+        let said = orders(|orders| assert_eq!(links.record_message(START, LinkId(5), orders), Some(Sid(3))));
         assert_eq!(said, [Order::Ready(Sid(3))]);
     }
 

@@ -6,11 +6,11 @@ use std::time::Duration;
 use zk_wire::ids::Zxid;
 use zk_wire::txn::{SetDataTxn, Txn};
 
-use super::command::{Command, Disk};
+use super::command::{Command, DiskRequest};
 use super::entry::Entry;
 use super::history::History;
 use super::identity::{self, EnsembleId, Identity, Origin};
-use super::members::{Kind, Members, Sid};
+use super::members::{MemberKind, Members, Sid};
 use super::progress::Progress;
 use super::record::Record;
 use super::tally::Tally;
@@ -26,14 +26,14 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(250);
 
 /// The state that all roles share.
 #[derive(Debug)]
-pub(super) struct Member {
+pub(super) struct LocalMember {
     pub(super) me: Sid,
     pub(super) tally: Tally,
     pub(super) timing: Timing,
     pub(super) epochs: Epochs,
     pub(super) history: History,
     /// Whether only a snapshot can help: `TRUNC` failed, or the tree differs from the leader's.
-    pub(super) needs_image: bool,
+    pub(super) needs_snapshot: bool,
     /// Whether the tree is from a fuzzy snapshot, and may include parts of transactions not yet received.
     pub(super) is_torn: bool,
     /// Whether a membership change has not been applied to the connections yet.
@@ -62,17 +62,17 @@ pub(super) struct Member {
     pub(super) unused_id: EnsembleId,
 }
 
-impl Member {
+impl LocalMember {
     /// A member whose directory has no record.
     pub(super) fn new(me: Sid, tally: Tally, timing: Timing, epochs: Epochs, history: History) -> Self {
         let record = Record::new(me, tally.is_fixed(), Members::clone(tally.active()));
-        Member {
+        LocalMember {
             me,
             tally,
             timing,
             epochs,
             history,
-            needs_image: false,
+            needs_snapshot: false,
             is_torn: false,
             has_new_members: false,
             successor: None,
@@ -131,7 +131,7 @@ impl Member {
         }
         if self.is_readdressed {
             tracing::info!(members = %self.tally.active(), "using the addresses that have changed in zoo.cfg");
-            commands.push(Command::Disk(Disk::SaveMembers(Arc::clone(self.tally.active()))));
+            commands.push(Command::Disk(DiskRequest::SaveMembers(Arc::clone(self.tally.active()))));
             self.save(commands);
         }
         self.report_voters();
@@ -163,7 +163,7 @@ impl Member {
 
     /// The voters to adopt under a leader that stores none and counts by this list. It decides, as far as this member
     /// knows no voters, has missed a reconfiguration, or has the same list in `zoo.cfg`.
-    pub(super) fn voters_under(&self, list: &Members, epoch: u32) -> Option<Voters> {
+    pub(super) fn voters_to_adopt(&self, list: &Members, epoch: u32) -> Option<Voters> {
         let ours = self.tally.static_voters().filter(|_| list.voters().next().is_some())?;
         if ours.is_provisional() || (list.version > ours.version() && !ours.is_only(list)) {
             return Some(Voters::of_dynamic(list.clone()));
@@ -247,7 +247,7 @@ impl Member {
         self.record.voters = voters.filter(|voters| !voters.is_provisional()).cloned();
         if self.saved.as_ref() != Some(&self.record) {
             self.saved = Some(self.record.clone());
-            commands.push(Command::Disk(Disk::Record(Box::new(self.record.clone()))));
+            commands.push(Command::Disk(DiskRequest::Record(Box::new(self.record.clone()))));
         }
     }
 
@@ -316,7 +316,9 @@ impl Member {
     /// Whether it repeatedly fails to get the snapshot that replaces its differing tree. Such members are in no quorum,
     /// so there is no leader while they are the majority. Only an operator knows whose data are right then.
     pub(super) fn is_stuck(&self) -> bool {
-        self.needs_image && self.differed > 0 && self.failures.is_some_and(|(_, attempts)| attempts >= STUCK)
+        self.needs_snapshot
+            && self.differed > 0
+            && self.failures.is_some_and(|(_, attempts)| attempts >= STUCK)
     }
 
     /// The backoff before connecting to this leader. Each attempt may cost the leader a snapshot.
@@ -330,7 +332,7 @@ impl Member {
     }
 
     /// Processes a newly logged transaction. After a reconfiguration, both configurations apply until it is committed.
-    pub(super) fn note(&mut self, entry: &Entry) {
+    pub(super) fn record_logged(&mut self, entry: &Entry) {
         if let Txn::Reconfig(SetDataTxn { data: Some(data), .. }) = &entry.txn
             && let Ok(members) = String::from_utf8_lossy(data).parse()
         {
@@ -344,7 +346,7 @@ impl Member {
         if self.tally.activate(members) {
             let members = self.tally.active();
             tracing::info!(me = %self.me, %members, "the ensemble membership has changed");
-            commands.push(Command::Disk(Disk::SaveMembers(Arc::clone(members))));
+            commands.push(Command::Disk(DiskRequest::SaveMembers(Arc::clone(members))));
             self.has_new_members = true;
         }
     }
@@ -352,7 +354,7 @@ impl Member {
     /// Whether its `server.N` line makes it an observer. A server without a line is a non-voting follower. In a
     /// static ensemble a voter votes until the ensemble has changed its voters.
     pub(super) fn observes(&self) -> bool {
-        self.tally.active().get(self.me).is_some_and(|member| member.kind == Kind::Observer)
+        self.tally.active().get(self.me).is_some_and(|member| member.kind == MemberKind::Observer)
             && !self.tally.is_active_voter(self.me)
     }
 

@@ -26,21 +26,21 @@ impl fmt::Debug for Sid {
 
 /// Whether a member votes (`LearnerType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum MemberKind {
     /// It votes.
     Participant,
     /// It follows without a vote.
     Observer,
 }
 
-impl FromStr for Kind {
+impl FromStr for MemberKind {
     type Err = ();
 
     /// In upper or lower case, as in `peerType`.
     fn from_str(text: &str) -> Result<Self, ()> {
         match text.trim().to_ascii_lowercase().as_str() {
-            "participant" => Ok(Kind::Participant),
-            "observer" => Ok(Kind::Observer),
+            "participant" => Ok(MemberKind::Participant),
+            "observer" => Ok(MemberKind::Observer),
             _ => Err(()),
         }
     }
@@ -48,14 +48,14 @@ impl FromStr for Kind {
 
 /// A host name or an address, which is not resolved here, and a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct HostPort {
     /// Without brackets.
     pub host: String,
     /// The port.
     pub port: u16,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for HostPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", Bracketed(&self.host), self.port)
     }
@@ -80,18 +80,18 @@ pub struct Member {
     /// The port for leader election.
     pub election_port: u16,
     /// Whether it votes.
-    pub kind: Kind,
+    pub kind: MemberKind,
     /// Its client address, unless that is only set in its own `zoo.cfg`.
-    pub client: Option<Place>,
+    pub client: Option<HostPort>,
     /// Its client address for TLS.
-    pub secure_client: Option<Place>,
+    pub secure_client: Option<HostPort>,
 }
 
 impl Member {
     /// Its election address.
     #[must_use]
-    pub fn election(&self) -> Place {
-        Place { host: self.host.clone(), port: self.election_port }
+    pub fn election(&self) -> HostPort {
+        HostPort { host: self.host.clone(), port: self.election_port }
     }
 
     /// Whether its host is `0.0.0.0` or `::`, at which no other machine reaches it.
@@ -102,8 +102,8 @@ impl Member {
 
     /// Its quorum address, for learners.
     #[must_use]
-    pub fn quorum(&self) -> Place {
-        Place { host: self.host.clone(), port: self.quorum_port }
+    pub fn quorum(&self) -> HostPort {
+        HostPort { host: self.host.clone(), port: self.quorum_port }
     }
 }
 
@@ -131,7 +131,7 @@ impl FromStr for Member {
         let (host, rest) = host_and_rest(server).ok_or(FORM)?;
         let fields: Vec<&str> = rest.split(':').map(str::trim).collect();
         let (quorum, election, kind) = match fields[..] {
-            [quorum, election] => (quorum, election, Kind::Participant),
+            [quorum, election] => (quorum, election, MemberKind::Participant),
             [quorum, election, kind] => (quorum, election, kind.parse().map_err(|()| FORM)?),
             _ => return Err(FORM),
         };
@@ -145,8 +145,8 @@ impl FromStr for Member {
 impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = match self.kind {
-            Kind::Participant => "participant",
-            Kind::Observer => "observer",
+            MemberKind::Participant => "participant",
+            MemberKind::Observer => "observer",
         };
         write!(f, "{}:{}:{}:{kind}", Bracketed(&self.host), self.quorum_port, self.election_port)?;
         match (&self.client, &self.secure_client) {
@@ -167,9 +167,9 @@ pub(crate) fn host_and_rest(text: &str) -> Option<(&str, &str)> {
 }
 
 /// `PORT` alone means the wildcard address.
-fn client_place(text: &str) -> Option<Place> {
+fn client_place(text: &str) -> Option<HostPort> {
     let (host, port) = host_and_rest(text).unwrap_or(("0.0.0.0", text));
-    Some(Place { host: host.to_owned(), port: port.trim().parse().ok()? })
+    Some(HostPort { host: host.to_owned(), port: port.trim().parse().ok()? })
 }
 
 /// A validation error in a configuration.
@@ -322,13 +322,13 @@ impl Members {
 
     /// The voters, by id.
     pub fn voters(&self) -> impl Iterator<Item = Sid> {
-        self.iter().filter(|(_, member)| member.kind == Kind::Participant).map(|(sid, _)| sid)
+        self.iter().filter(|(_, member)| member.kind == MemberKind::Participant).map(|(sid, _)| sid)
     }
 
     /// Whether this member votes.
     #[must_use]
     pub fn is_voter(&self, sid: Sid) -> bool {
-        self.get(sid).is_some_and(|member| member.kind == Kind::Participant)
+        self.get(sid).is_some_and(|member| member.kind == MemberKind::Participant)
     }
 
     /// Whether this member may lead. A voter with weight 0 only follows.

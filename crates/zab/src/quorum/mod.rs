@@ -11,8 +11,8 @@
 //! ```
 //!
 //! A member reports only durable state: votes, accepted epochs and acknowledgements follow an [`event::Done`], and
-//! claim nothing that a crash could undo. A [`command::Own::Deliver`] comes only after a quorum has acknowledged, or
-//! before [`command::Own::Serve`], when no client reads yet; always in zxid order.
+//! claim nothing that a crash could undo. A [`command::Local::Deliver`] comes only after a quorum has acknowledged, or
+//! before [`command::Local::Serve`], when no client reads yet; always in zxid order.
 //!
 //! A member guards against wrong disks and member lists: it ignores votes from other ensembles ([`identity`]), abstains
 //! while it has no data ([`election`]), and never drops transactions that it knows are committed ([`record`],
@@ -51,7 +51,7 @@ use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::quorum::{Forwarded, LearnerInfo, Packet};
 use zk_wire::request::ReconfigRequest;
 
-use command::{Command, Disk, Own, Peer, Serving};
+use command::{Command, DiskRequest, Local, PeerRequest, Serving};
 use election::{Election, EmptyVote, Outcome};
 use entry::Entry;
 use event::{Done, Event, Port};
@@ -61,11 +61,11 @@ use identity::{EnsembleId, Origin};
 use leading::Leading;
 use learning::Learning;
 use links::{LinkId, Links, Order};
-use member::Member;
+use member::LocalMember;
 use members::Members;
 pub use members::Sid;
 use record::Record;
-use screen::Screen;
+use screen::VoteFilter;
 use tally::Tally;
 
 /// The timeouts between members.
@@ -156,10 +156,10 @@ const EARLY: Duration = Duration::from_millis(200);
 /// One member.
 #[derive(Debug)]
 pub struct Quorum {
-    member: Member,
+    member: LocalMember,
     election: Election,
     links: Links,
-    screen: Screen,
+    vote_filter: VoteFilter,
     failed_winners: FailedWinners,
     role: Role,
     orders: Vec<Order>,
@@ -188,8 +188,8 @@ impl Quorum {
     #[must_use]
     pub fn new(me: Sid, tally: Tally, timing: Timing, epochs: Epochs, history: History) -> Self {
         Quorum {
-            member: Member::new(me, tally, timing, epochs, history),
-            screen: Screen::default(),
+            member: LocalMember::new(me, tally, timing, epochs, history),
+            vote_filter: VoteFilter::default(),
             failed_winners: FailedWinners::default(),
             election: Election::new(me),
             links: Links::new(me),
@@ -234,11 +234,11 @@ impl Quorum {
 
     /// The record to write before the process ends, so that the next start knows what is committed.
     #[must_use]
-    pub fn final_record(&self) -> Option<Disk> {
+    pub fn final_record(&self) -> Option<DiskRequest> {
         let committed = self.member.history.delivered();
         let saved = self.member.saved.as_ref()?;
         let is_news = self.leader().is_some() && committed.counter() > 0 && committed != saved.committed;
-        is_news.then(|| Disk::Record(Box::new(Record { committed, ..saved.clone() })))
+        is_news.then(|| DiskRequest::Record(Box::new(Record { committed, ..saved.clone() })))
     }
 
     /// The id of the ensemble, once it is established.
@@ -248,12 +248,12 @@ impl Quorum {
     }
 
     /// Applies a membership change to the connections and the election.
-    fn meet(&mut self, now: Duration, commands: &mut Vec<Command>) {
+    fn apply_membership(&mut self, now: Duration, commands: &mut Vec<Command>) {
         if std::mem::take(&mut self.member.has_new_members) {
             let tally = &self.member.tally;
             self.links.set_members(now, tally);
             self.election.set_members(tally);
-            commands.push(Command::Peer(Peer::Members(Arc::new(tally.all()))));
+            commands.push(Command::Peer(PeerRequest::Members(Arc::new(tally.all()))));
         }
     }
 
@@ -365,7 +365,7 @@ impl Quorum {
         }
     }
 
-    /// Asks a quorum to confirm this member's leadership. [`Own::Confirmed`] follows with this round or a later one.
+    /// Asks a quorum to confirm this member's leadership. [`Local::Confirmed`] follows with this round or a later one.
     pub fn confirm(&mut self, commands: &mut Vec<Command>) -> u64 {
         match &mut self.role {
             Role::Leading(leading) => leading.confirm(&self.member, commands),
@@ -376,7 +376,7 @@ impl Quorum {
     /// Sends a learner the response to a forwarded request.
     pub fn answer(&mut self, to: LinkId, answer: Packet, commands: &mut Vec<Command>) {
         if self.is_leading() {
-            commands.push(Command::Peer(Peer::Send(to, answer)));
+            commands.push(Command::Peer(PeerRequest::Send(to, answer)));
         }
     }
 
@@ -403,7 +403,7 @@ impl Quorum {
         if !matches!(&self.role, Role::Learning(learning) if learning.leader_is_zoobridge()) {
             return;
         }
-        self.member.needs_image = true;
+        self.member.needs_snapshot = true;
         self.member.differed += 1;
         self.start_election(now, "the tree differs from the leader's", commands);
     }
@@ -415,13 +415,13 @@ impl Quorum {
     pub fn is_out(&self) -> bool {
         self.member.stays_out()
             || self.member.is_stuck()
-            || matches!(self.role, Role::Looking(_)) && self.screen.is_foreign_here(&self.member)
+            || matches!(self.role, Role::Looking(_)) && self.vote_filter.is_foreign_here(&self.member)
     }
 
-    /// The whole snapshot that [`Own::Image`] requested is queued.
-    pub fn image_sent(&mut self, link: LinkId, commands: &mut Vec<Command>) {
+    /// The whole snapshot that [`Local::Image`] requested is queued.
+    pub fn snapshot_sent(&mut self, link: LinkId, commands: &mut Vec<Command>) {
         if let Role::Leading(leading) = &mut self.role {
-            leading.image_sent(&self.member, link, commands);
+            leading.snapshot_sent(&self.member, link, commands);
         }
     }
 
@@ -462,7 +462,7 @@ impl Quorum {
 
     /// Handles the expiry of [`Quorum::next_timeout`].
     pub fn timeout(&mut self, now: Duration, commands: &mut Vec<Command>) {
-        self.meet(now, commands);
+        self.apply_membership(now, commands);
         self.links.timeout(now, &mut self.orders);
         let stays = match &mut self.role {
             Role::Looking(looking) => {
@@ -470,17 +470,17 @@ impl Quorum {
                     self.election.timeout(now, &self.member.tally, &mut self.outcomes);
                 }
                 let member = &self.member;
-                let is_foreign = self.screen.is_foreign_here(member);
+                let is_foreign = self.vote_filter.is_foreign_here(member);
                 let may_read = !(member.is_torn
-                    || member.needs_image
+                    || member.needs_snapshot
                     || member.is_empty()
                     || member.stays_out()
                     || is_foreign);
                 if looking.reads_at.take_if(|at| *at <= now).is_some() && may_read {
-                    commands.push(Command::Own(Own::Serve(Serving::ReadOnly)));
+                    commands.push(Command::Local(Local::Serve(Serving::ReadOnly)));
                 }
                 for early in looking.early.extract_if(.., |early| now > early.since + EARLY) {
-                    commands.push(Command::Peer(Peer::HangUp(early.link)));
+                    commands.push(Command::Peer(PeerRequest::HangUp(early.link)));
                 }
                 Ok(())
             }
@@ -502,10 +502,12 @@ impl Quorum {
                 self.links.greeted(now, link, &greeting, &mut self.orders);
                 Ok(())
             }
-            Event::Notified(link, notification) => match self.links.heard(now, link, &mut self.orders) {
-                Some(from) => self.notified(now, from, notification, commands),
-                None => Ok(()),
-            },
+            Event::Notified(link, notification) => {
+                match self.links.record_message(now, link, &mut self.orders) {
+                    Some(from) => self.notified(now, from, notification, commands),
+                    None => Ok(()),
+                }
+            }
             Event::Opened(link, Port::Quorum, called) => self.opened(now, link, called, commands),
             Event::Unreachable(sid) => match &mut self.role {
                 Role::Learning(learning) => learning.unreachable(now, sid),
@@ -513,7 +515,7 @@ impl Quorum {
             },
             Event::Closed(link) => {
                 if let Some(sid) = self.links.member(link) {
-                    self.screen.forget(sid);
+                    self.vote_filter.forget(sid);
                 }
                 self.links.closed(now, link);
                 self.closed(now, link, commands)
@@ -525,9 +527,9 @@ impl Quorum {
                 }
                 Ok(())
             }
-            Event::Image(link, image) => {
+            Event::Snapshot(link, snapshot) => {
                 if let Role::Learning(learning) = &mut self.role {
-                    learning.image(now, link, image, commands);
+                    learning.install_snapshot(now, link, snapshot, commands);
                 }
                 Ok(())
             }
@@ -556,10 +558,10 @@ impl Quorum {
                 member.history.cut(zxid);
                 member.tally.cut(zxid);
             }
-            Done::LogNotTruncated(_) => member.needs_image = true,
+            Done::LogNotTruncated(_) => member.needs_snapshot = true,
             Done::Installed(zxid) => {
                 member.history.replace(zxid);
-                member.needs_image = false;
+                member.needs_snapshot = false;
                 member.is_torn = true;
             }
             Done::Logged(zxid) => member.history.logged(zxid),
@@ -628,7 +630,7 @@ impl Quorum {
             _ => false,
         };
         if !is_wanted {
-            commands.push(Command::Peer(Peer::HangUp(link)));
+            commands.push(Command::Peer(PeerRequest::HangUp(link)));
         }
         Ok(())
     }
@@ -702,7 +704,7 @@ impl Quorum {
         match self.election.position_of(sid) {
             Some(position) if position <= (epoch.into(), member.history.last()) => return false,
             Some((its_epoch, its_last)) => {
-                if self.screen.is_news(sid) {
+                if self.vote_filter.is_news(sid) {
                     tracing::error!(
                         member = %sid, its_epoch, %its_last, epoch, last = %member.history.last(),
                         "rejecting a member that is ahead of this leader: its data may be from an earlier ensemble. \
@@ -713,7 +715,7 @@ impl Quorum {
                     // This makes the learner log the cause too, and back off.
                     let info =
                         Packet::LeaderInfo { epoch, protocol: zk_wire::quorum::PROTOCOL, longest: None };
-                    commands.push(Command::Peer(Peer::Send(link, info)));
+                    commands.push(Command::Peer(PeerRequest::Send(link, info)));
                 }
             }
             None => {}
@@ -725,7 +727,7 @@ impl Quorum {
     fn vote(&mut self, now: Duration) {
         let member = &self.member;
         // A member whose tree is wrong must not lead.
-        let differs = member.needs_image && member.differed > 0;
+        let differs = member.needs_snapshot && member.differed > 0;
         let (last, epoch) = if differs { (Zxid::ZERO, 0) } else { (member.logged(), member.epochs.current) };
         self.election.set_differs(differs);
         self.election.begin(now, last, epoch, &member.tally, &mut self.outcomes);
@@ -737,7 +739,7 @@ impl Quorum {
             self.start_election(now, why, commands);
         }
         if let Role::Leading(leading) = &mut self.role {
-            leading.change_voters(&mut self.member, &self.screen, commands);
+            leading.change_voters(&mut self.member, &self.vote_filter, commands);
         }
         while !self.orders.is_empty() || !self.outcomes.is_empty() {
             for order in std::mem::take(&mut self.orders) {
@@ -751,9 +753,9 @@ impl Quorum {
 
     fn execute_order(&mut self, order: Order, commands: &mut Vec<Command>) {
         commands.push(Command::Peer(match order {
-            Order::Call(sid) => Peer::CallForElection(sid),
-            Order::HangUp(link) => Peer::HangUp(link),
-            Order::Greet(link, greeting) => Peer::Greet(link, greeting),
+            Order::Call(sid) => PeerRequest::ConnectElection(sid),
+            Order::HangUp(link) => PeerRequest::HangUp(link),
+            Order::Greet(link, greeting) => PeerRequest::Greet(link, greeting),
             Order::Ready(sid) => {
                 if !matches!(&self.role, Role::Looking(looking) if !looking.is_flushed) {
                     self.election.opened(sid, &self.member.tally, &mut self.outcomes);
@@ -776,14 +778,14 @@ impl Quorum {
             Outcome::Notify(sid, mut notification) => {
                 if let Some(link) = self.links.link(sid) {
                     self.annotate(&mut notification);
-                    commands.push(Command::Peer(Peer::Notify(link, notification)));
+                    commands.push(Command::Peer(PeerRequest::Notify(link, notification)));
                 }
             }
             Outcome::Learned(received) => {
                 let is_other = !received.same_as(self.member.tally.active());
                 let Some(members) = self.member.configuration_to_adopt(received) else { return };
                 self.member.activate(members, commands);
-                self.meet(now, commands);
+                self.apply_membership(now, commands);
                 if is_other {
                     self.vote(now);
                 }
@@ -795,11 +797,11 @@ impl Quorum {
     fn found(&mut self, now: Duration, leader: Sid, commands: &mut Vec<Command>) {
         let Role::Looking(looking) = &mut self.role else { return };
         // From here on the tree may change in ways that no client should see.
-        commands.push(Command::Own(Own::Retire));
+        commands.push(Command::Local(Local::Retire));
         let early = std::mem::take(&mut looking.early);
         if leader != self.member.me {
             tracing::info!(%leader, "following a leader");
-            commands.extend(early.into_iter().map(|early| Command::Peer(Peer::HangUp(early.link))));
+            commands.extend(early.into_iter().map(|early| Command::Peer(PeerRequest::HangUp(early.link))));
             self.role = Role::Learning(Learning::new(now, &self.member, leader, commands));
             return;
         }
@@ -825,9 +827,9 @@ impl Quorum {
         let has_served = self.leader().is_some();
         match &self.role {
             Role::Looking(_) => return,
-            Role::Leading(leading) => leading.hang_up(commands),
+            Role::Leading(leading) => leading.close_links(commands),
             Role::Learning(learning) => {
-                learning.hang_up(commands);
+                learning.close_link(commands);
                 if learning.is_synchronising() {
                     self.member.failed(learning.leader(), why);
                 }
@@ -839,7 +841,7 @@ impl Quorum {
             }
         }
         self.role = Role::Looking(Looking::since(now, &self.member.timing));
-        commands.push(Command::Own(Own::Retire));
+        commands.push(Command::Local(Local::Retire));
         self.prepare_vote(commands);
         // After the flush, so that the vote does not wait for this write.
         if has_served {
@@ -853,7 +855,7 @@ impl Quorum {
         if self.member.stays_out() {
             self.member.raise_alarm()
         } else {
-            commands.push(Command::Disk(Disk::Flush))
+            commands.push(Command::Disk(DiskRequest::Flush))
         }
     }
 }

@@ -8,7 +8,7 @@ use zk_wire::codes::ErrorCode;
 use zk_wire::ids::Zxid;
 use zk_wire::request::ReconfigRequest;
 
-use super::members::{Member, Members, Place, Sid};
+use super::members::{HostPort, Member, Members, Sid};
 use super::tally::Tally;
 
 /// The configuration that a request asks for. Its version is the zxid of its transaction. `min_voters` is 1 with
@@ -112,7 +112,7 @@ fn share_a_place(one: &Member, other: &Member) -> bool {
             member.client.clone(),
             member.secure_client.clone(),
         ];
-        let is_public = |place: &Place| match place.host.parse::<IpAddr>() {
+        let is_public = |place: &HostPort| match place.host.parse::<IpAddr>() {
             Ok(ip) => !ip.is_loopback() && !ip.is_unspecified(),
             Err(_) => place.host != "localhost",
         };
@@ -137,7 +137,7 @@ mod tests {
         }
     }
 
-    fn asked(request: &ReconfigRequest, tally: &Tally) -> Result<String, ErrorCode> {
+    fn next_members(request: &ReconfigRequest, tally: &Tally) -> Result<String, ErrorCode> {
         next(request, tally, Zxid::new(1, 7), 2).map(|members| members.to_string())
     }
 
@@ -146,13 +146,15 @@ mod tests {
         let tally = Tally::new(members(3, 0).with_version(5));
         let joined = request("server.4=d:1:2;3, server.3=c:1:2:observer;3", "2", "");
         assert_eq!(
-            asked(&joined, &tally).unwrap(),
+            next_members(&joined, &tally).unwrap(),
             "server.1=m1:2888:3888:participant\nserver.3=c:1:2:observer;0.0.0.0:3\n\
              server.4=d:1:2:participant;0.0.0.0:3\nversion=100000007"
         );
         let listed = request("", "", "server.7=a:1:2;3,server.8=b:1:2;3");
         assert!(
-            asked(&listed, &tally).unwrap().starts_with("server.7=a:1:2:participant;0.0.0.0:3\nserver.8")
+            next_members(&listed, &tally)
+                .unwrap()
+                .starts_with("server.7=a:1:2:participant;0.0.0.0:3\nserver.8")
         );
     }
 
@@ -171,11 +173,13 @@ mod tests {
             (request("", "", "server.1=a:1"), ErrorCode::BadArguments),
             (ReconfigRequest { current_config_id: 4, ..request("", "3", "") }, ErrorCode::BadVersion),
         ] {
-            assert_eq!(asked(&asks, &tally), Err(expected), "{asks:?}");
+            assert_eq!(next_members(&asks, &tally), Err(expected), "{asks:?}");
         }
-        assert!(asked(&ReconfigRequest { current_config_id: 5, ..request("", "3", "") }, &tally).is_ok());
-        assert!(asked(&request("server.4=0.0.0.0:1:2:observer;3", "", ""), &tally).is_ok());
+        assert!(
+            next_members(&ReconfigRequest { current_config_id: 5, ..request("", "3", "") }, &tally).is_ok()
+        );
+        assert!(next_members(&request("server.4=0.0.0.0:1:2:observer;3", "", ""), &tally).is_ok());
         tally.propose(members(4, 0).with_version(6));
-        assert_eq!(asked(&request("", "3", ""), &tally), Err(ErrorCode::ReconfigInProgress));
+        assert_eq!(next_members(&request("", "3", ""), &tally), Err(ErrorCode::ReconfigInProgress));
     }
 }

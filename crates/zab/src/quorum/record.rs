@@ -117,7 +117,7 @@ pub struct Stored {
 
 /// Why a server must not start on a directory.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum StartRefusal {
     /// Its writes would be dropped when it joins its ensemble again.
     #[error(
         "the data belong to a member of an ensemble with the voters {voters:?}, and this server is configured to run \
@@ -209,7 +209,7 @@ impl Stored {
     ///
     /// # Errors
     /// Other members have a vote.
-    pub fn admit_standalone(&self) -> Result<(), Refusal> {
+    pub fn admit_standalone(&self) -> Result<(), StartRefusal> {
         let listed = || self.members().into_iter().flat_map(Members::voters).collect();
         let in_force = match &self.record {
             Some(record) if record.is_static => record.voters.as_ref(),
@@ -224,7 +224,7 @@ impl Stored {
         if is_alone || failpoints::is_active("member-starts-alone") {
             return Ok(());
         }
-        Err(Refusal::Standalone { voters })
+        Err(StartRefusal::Standalone { voters })
     }
 
     /// Checks whether this member may start here, with these members in its `zoo.cfg`. `is_dynamic` is
@@ -232,9 +232,9 @@ impl Stored {
     ///
     /// # Errors
     /// The directory is another member's or a copy, or other members could not use the configuration.
-    pub fn admit_member(&self, me: Sid, configured: &Members, is_dynamic: bool) -> Result<(), Refusal> {
+    pub fn admit_member(&self, me: Sid, configured: &Members, is_dynamic: bool) -> Result<(), StartRefusal> {
         if let Some(record) = self.record.as_ref().filter(|record| record.member != me) {
-            return Err(Refusal::OtherMember { stored: record.member, me });
+            return Err(StartRefusal::OtherMember { stored: record.member, me });
         }
         // A static member connects only to the configured addresses.
         if !is_dynamic {
@@ -244,7 +244,7 @@ impl Stored {
         if let Some(voters) = self.static_voters().filter(|_| resumed.is_none()) {
             let next = self.configurations.last().unwrap_or(configured);
             if next.is_voter(me) && voters.lists().iter().any(|list| list.allows_a_quorum_apart_from(next)) {
-                return Err(Refusal::PendingVoters {
+                return Err(StartRefusal::PendingVoters {
                     in_force: voters.ids().iter().map(|sid| sid.0).collect(),
                 });
             }
@@ -256,10 +256,10 @@ impl Stored {
             {
                 let places: Vec<String> =
                     stored.iter().map(|(_, member)| member.quorum().to_string()).collect();
-                Err(Refusal::Copy { stored: places.join(", ") })
+                Err(StartRefusal::Copy { stored: places.join(", ") })
             }
             stored if configured.is_voter(me) && stored.is_none_or(|stored| stored.wildcard().is_some()) => {
-                configured.wildcard().map_or(Ok(()), |member| Err(Refusal::Wildcard { member }))
+                configured.wildcard().map_or(Ok(()), |member| Err(StartRefusal::Wildcard { member }))
             }
             _ => Ok(()),
         }
@@ -345,7 +345,7 @@ mod tests {
                 assert_eq!(directory.admit_member(Sid(1), configured, true), Ok(()));
             }
             let stored = "d:2888, e:2888, f:2888".to_owned();
-            assert_eq!(directory.admit_member(Sid(1), &other, true), Err(Refusal::Copy { stored }));
+            assert_eq!(directory.admit_member(Sid(1), &other, true), Err(StartRefusal::Copy { stored }));
             assert_eq!(directory.admit_member(Sid(1), &other, false), Ok(()));
         }
     }
@@ -353,7 +353,7 @@ mod tests {
     #[test]
     fn the_directory_of_another_member_is_refused() {
         let directory = stored(Some(record(1, true, members(3, 0))), &[]);
-        let refusal = Refusal::OtherMember { stored: Sid(1), me: Sid(2) };
+        let refusal = StartRefusal::OtherMember { stored: Sid(1), me: Sid(2) };
         assert_eq!(directory.admit_member(Sid(2), &members(3, 0), false), Err(refusal));
     }
 
@@ -388,18 +388,21 @@ mod tests {
         let moved = directory(Voters::of_epoch(at(["0.0.0.0", "e", "f"]), 3));
         assert_eq!(moved.resumed(None), Some(at(["a", "e", "f"]).with_version(Zxid::new(3, 0).0)));
         assert_eq!(moved.admit_member(Sid(1), &at(["d", "e", "f"]), true), Ok(()));
-        assert!(matches!(moved.admit_member(Sid(1), &at(["x", "y", "z"]), true), Err(Refusal::Copy { .. })));
+        assert!(matches!(
+            moved.admit_member(Sid(1), &at(["x", "y", "z"]), true),
+            Err(StartRefusal::Copy { .. })
+        ));
 
         let changing = directory(Voters::of_epoch(members(3, 0), 3).joined_by(&members(7, 0), 3));
         let verdict = changing.admit_member(Sid(1), &members(7, 0), true);
-        assert!(matches!(verdict, Err(Refusal::PendingVoters { .. })), "{verdict:?}");
+        assert!(matches!(verdict, Err(StartRefusal::PendingVoters { .. })), "{verdict:?}");
     }
 
     #[test]
     fn a_wildcard_address_is_refused_where_other_members_would_adopt_it() {
         for wildcard in ["0.0.0.0", "[::]"] {
             let configured = at(["a", wildcard, "c"]);
-            let refusal = Refusal::Wildcard { member: Sid(2) };
+            let refusal = StartRefusal::Wildcard { member: Sid(2) };
             assert_eq!(stored(None, &[]).admit_member(Sid(2), &configured, true), Err(refusal));
             assert_eq!(stored(None, &[]).admit_member(Sid(2), &configured, false), Ok(()));
             assert_eq!(stored(None, &[at(["a", "b", "c"])]).admit_member(Sid(2), &configured, true), Ok(()));

@@ -9,14 +9,14 @@ use super::identity::{self, EnsembleId, Identity, Origin, comments};
 use super::members::{Members, Sid};
 use super::tally::Tally;
 use super::voters::Voters;
-use super::{Member, RESET};
+use super::{LocalMember, RESET};
 
 /// The maximum number of tracked senders. Servers that are not members may send votes, too.
 const MAX_SENDERS: usize = 1024;
 
 /// The state of each connected server, according to its last vote.
 #[derive(Debug, Default)]
-pub(super) struct Screen {
+pub(super) struct VoteFilter {
     senders: BTreeMap<Sid, Sender>,
 }
 
@@ -37,9 +37,9 @@ struct Sender {
     is_reported_as_ahead: bool,
 }
 
-impl Screen {
+impl VoteFilter {
     /// Records a vote. Returns whether its sender and its candidate may belong to this member's ensemble.
-    pub(super) fn admits(&mut self, member: &Member, from: Sid, notification: &Notification) -> bool {
+    pub(super) fn admits(&mut self, member: &LocalMember, from: Sid, notification: &Notification) -> bool {
         if self.senders.len() >= MAX_SENDERS {
             self.senders.retain(|sid, _| member.tally.member(*sid).is_some());
         }
@@ -64,12 +64,12 @@ impl Screen {
     }
 
     /// The voters that this member should adopt from the last vote of an admitted sender.
-    pub(super) fn later_voters(&self, member: &Member, from: Sid, epoch: u32) -> Option<Voters> {
+    pub(super) fn later_voters(&self, member: &LocalMember, from: Sid, epoch: u32) -> Option<Voters> {
         let ours = member.tally.static_voters()?;
         let sender = self.senders.get(&from)?;
         let is_leader = sender.state == Some(MemberState::Leading);
         let Some(theirs) = &sender.voters else {
-            return member.voters_under(sender.configuration.as_ref().filter(|_| is_leader)?, epoch);
+            return member.voters_to_adopt(sender.configuration.as_ref().filter(|_| is_leader)?, epoch);
         };
         // A member without data may have adopted the voters of a foreign disk, and an observer may know only some.
         let is_trusted = (member.record.ensemble.established().is_none() || sender.ensemble.is_some())
@@ -81,7 +81,7 @@ impl Screen {
 
     /// The configuration that a member with `reconfigEnabled=true` should adopt from the last vote of an admitted
     /// sender: the others have disabled it, and have changed the voters since.
-    pub(super) fn later_configuration(&self, member: &Member, from: Sid) -> Option<Members> {
+    pub(super) fn later_configuration(&self, member: &LocalMember, from: Sid) -> Option<Members> {
         let ours = member.tally.active();
         let sender = self.senders.get(&from)?;
         let theirs = sender.voters.as_ref()?.to_dynamic(ours)?;
@@ -92,7 +92,7 @@ impl Screen {
 
     /// The voters of a static leader, if this member has `reconfigEnabled=true` and no configuration yet. It gets none
     /// from that leader, and needs the voters to recognize an outdated one.
-    pub(super) fn voters_to_record(&self, member: &Member, from: Sid) -> Option<Voters> {
+    pub(super) fn voters_to_record(&self, member: &LocalMember, from: Sid) -> Option<Voters> {
         let sender = self.senders.get(&from).filter(|sender| sender.state == Some(MemberState::Leading))?;
         let theirs = sender.voters.as_ref()?;
         let lacks_configuration = !member.tally.is_fixed() && member.tally.active().version == 0;
@@ -100,7 +100,7 @@ impl Screen {
     }
 
     /// Whether the last vote of this sender is from a list that could elect a second leader.
-    pub(super) fn may_split(&mut self, member: &Member, from: Sid) -> bool {
+    pub(super) fn may_split(&mut self, member: &LocalMember, from: Sid) -> bool {
         self.senders.get_mut(&from).is_some_and(|sender| sender.may_split(member.me, &member.tally, from))
     }
 
@@ -118,7 +118,7 @@ impl Screen {
     }
 
     /// Whether one of this member's voters leads or follows in another ensemble.
-    pub(super) fn is_foreign_here(&self, member: &Member) -> bool {
+    pub(super) fn is_foreign_here(&self, member: &LocalMember) -> bool {
         let mut voters = self.senders.iter().filter(|(sid, _)| member.tally.is_voter(**sid));
         voters.any(|(_, sender)| sender.has_leader() && sender.is_foreign_to(member))
     }
@@ -141,7 +141,7 @@ impl Sender {
     }
 
     /// Restored or forked data vote with no existing ensemble. They only join one that has started from the same data.
-    fn is_foreign_to(&self, member: &Member) -> bool {
+    fn is_foreign_to(&self, member: &LocalMember) -> bool {
         let is_foreign = match (member.record.ensemble, self.ensemble) {
             (Identity::Established(ours), Some(theirs)) => ours != theirs,
             (Identity::Established(_), None) => self.origin.is_some(),
@@ -154,7 +154,7 @@ impl Sender {
         is_foreign && !identity::is_ignored()
     }
 
-    fn report_as_foreign(&mut self, member: &Member, from: Sid) {
+    fn report_as_foreign(&mut self, member: &LocalMember, from: Sid) {
         let ours = member.record.ensemble.established();
         let is_late = self.origin.zip(ours).is_some_and(|(origin, ours)| origin.led_to(ours));
         if is_late || std::mem::replace(&mut self.is_reported_as_foreign, true) {

@@ -116,44 +116,44 @@ impl World {
         let mut commands = Vec::new();
         failpoints::activate(one.failpoint);
         act(&mut one.quorum, self.now, &mut commands);
-        commands.into_iter().for_each(|command| self.carry_out(sid, command));
+        commands.into_iter().for_each(|command| self.execute_command(sid, command));
     }
 
-    fn carry_out(&mut self, sid: i64, command: Command) {
+    fn execute_command(&mut self, sid: i64, command: Command) {
         let Some(one) = self.members.get_mut(&sid) else { return };
         let done = match command {
-            Command::Disk(Disk::Persist(entry)) => {
+            Command::Disk(DiskRequest::Persist(entry)) => {
                 one.log.push(Arc::clone(&entry));
                 Done::Logged(entry.zxid())
             }
-            Command::Disk(Disk::Flush) => Done::Flushed,
-            Command::Disk(Disk::SetAcceptedEpoch(epoch)) => Done::AcceptedEpochSet(epoch),
-            Command::Disk(Disk::SetCurrentEpoch(epoch)) => Done::CurrentEpochSet(epoch),
-            Command::Disk(Disk::TruncateLog(zxid)) => Done::LogTruncated(zxid),
-            Command::Disk(Disk::Install(zxid, ..)) => match &mut one.rejected_snapshots {
+            Command::Disk(DiskRequest::Flush) => Done::Flushed,
+            Command::Disk(DiskRequest::SetAcceptedEpoch(epoch)) => Done::AcceptedEpochSet(epoch),
+            Command::Disk(DiskRequest::SetCurrentEpoch(epoch)) => Done::CurrentEpochSet(epoch),
+            Command::Disk(DiskRequest::TruncateLog(zxid)) => Done::LogTruncated(zxid),
+            Command::Disk(DiskRequest::Install(zxid, ..)) => match &mut one.rejected_snapshots {
                 Some(count) => {
                     *count += 1;
                     Done::NotInstalled(zxid)
                 }
                 None => Done::Installed(zxid),
             },
-            Command::Disk(Disk::Record(record)) => {
+            Command::Disk(DiskRequest::Record(record)) => {
                 let record = one.record.insert(*record);
                 Done::Recorded(record.ensemble, record.voters_version())
             }
-            Command::Disk(Disk::SaveMembers(members)) => {
+            Command::Disk(DiskRequest::SaveMembers(members)) => {
                 let version = members.version;
                 one.kept = Some(members);
                 Done::MembersSaved(version)
             }
             Command::Peer(request) => return self.peer(sid, request),
-            Command::Own(Own::Serve(serving)) => return one.serves = Some(serving),
-            Command::Own(Own::Retire) => return one.serves = None,
-            Command::Own(Own::Image(link)) => {
-                self.send(link, |link| Event::Image(link, Incoming(Box::new(std::io::empty()))));
-                return self.act(sid, |quorum, _, commands| quorum.image_sent(link, commands));
+            Command::Local(Local::Serve(serving)) => return one.serves = Some(serving),
+            Command::Local(Local::Retire) => return one.serves = None,
+            Command::Local(Local::Image(link)) => {
+                self.send(link, |link| Event::Snapshot(link, Incoming(Box::new(std::io::empty()))));
+                return self.act(sid, |quorum, _, commands| quorum.snapshot_sent(link, commands));
             }
-            Command::Own(_) => return,
+            Command::Local(_) => return,
         };
         match &mut one.hung {
             Some(waiting) => waiting.push(done),
@@ -161,20 +161,20 @@ impl World {
         }
     }
 
-    fn peer(&mut self, sid: i64, request: Peer) {
+    fn peer(&mut self, sid: i64, request: PeerRequest) {
         match request {
-            Peer::Members(_) => {}
-            Peer::CallForElection(to) => self.call(sid, to, Port::Election),
-            Peer::CallLeader(to) => self.call(sid, to, Port::Quorum),
-            Peer::HangUp(link) => {
+            PeerRequest::Members(_) => {}
+            PeerRequest::ConnectElection(to) => self.call(sid, to, Port::Election),
+            PeerRequest::ConnectLeader(to) => self.call(sid, to, Port::Quorum),
+            PeerRequest::HangUp(link) => {
                 self.send(link, Event::Closed);
                 self.events.push_back((sid, Event::Closed(link)));
             }
-            Peer::Greet(link, greeting) => self.send(link, |link| Event::Greeted(link, greeting)),
-            Peer::Notify(link, vote) => self.send(link, |link| Event::Notified(link, vote)),
-            Peer::Send(link, packet) => self.send(link, |link| Event::Packet(link, packet)),
-            Peer::Find(link, ..) => self.events.push_back((sid, Event::Found(link, None))),
-            Peer::SendImage(..) | Peer::SendLog(..) => {}
+            PeerRequest::Greet(link, greeting) => self.send(link, |link| Event::Greeted(link, greeting)),
+            PeerRequest::Notify(link, vote) => self.send(link, |link| Event::Notified(link, vote)),
+            PeerRequest::Send(link, packet) => self.send(link, |link| Event::Packet(link, packet)),
+            PeerRequest::Find(link, ..) => self.events.push_back((sid, Event::Found(link, None))),
+            PeerRequest::SendSnapshotChunk(..) | PeerRequest::SendLog(..) => {}
         }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use zk_wire::election::{MemberState, Notification};
 
-use super::command::{Command, Own};
+use super::command::{Command, Local};
 use super::identity::{EnsembleId, Identity, Replaces, add_comment, comments};
 use super::members::Members;
 use super::voters::Voters;
@@ -48,12 +48,12 @@ impl Quorum {
         if has_lost {
             self.give_up_rescue(now, from);
         }
-        let is_admitted = self.screen.admits(&self.member, from, &notification);
+        let is_admitted = self.vote_filter.admits(&self.member, from, &notification);
         if is_admitted {
             self.learn_voters(now, from, &notification, commands);
         }
         let is_counted = is_admitted
-            && !self.screen.may_split(&self.member, from)
+            && !self.vote_filter.may_split(&self.member, from)
             && !self.is_for_a_failed_winner(now, &notification);
         let tally = &self.member.tally;
         let asks = notification.state == MemberState::Looking;
@@ -69,7 +69,7 @@ impl Quorum {
             Role::Leading(leading) if leading.is_quorum_overdue(now) => {
                 return Err("no quorum has connected, and a voter is looking for a leader");
             }
-            Role::Learning(learning) => learning.hurry(now),
+            Role::Learning(learning) => learning.end_backoff(now),
             _ => {}
         }
         self.election.notified(now, from, &notification, tally, &mut self.outcomes);
@@ -87,15 +87,15 @@ impl Quorum {
         if self.election.state() != MemberState::Looking {
             return;
         }
-        if let Some(voters) = self.screen.voters_to_record(&self.member, from) {
+        if let Some(voters) = self.vote_filter.voters_to_record(&self.member, from) {
             self.member.record.voters = Some(voters);
         }
-        if let Some(later) = self.screen.later_configuration(&self.member, from) {
+        if let Some(later) = self.vote_filter.later_configuration(&self.member, from) {
             self.member.activate(later, commands);
             return self.vote(now);
         }
         let epoch = u32::try_from(notification.epoch).unwrap_or_default();
-        if let Some(later) = self.screen.later_voters(&self.member, from, epoch)
+        if let Some(later) = self.vote_filter.later_voters(&self.member, from, epoch)
             && self.member.set_voters(later)
         {
             self.vote(now);
@@ -154,7 +154,7 @@ impl Quorum {
             return self.start_election(now, "a member of this ensemble was rescued", commands);
         }
         self.role = Role::Looking(Looking::default());
-        commands.push(Command::Own(Own::Retire));
+        commands.push(Command::Local(Local::Retire));
         self.member.raise_alarm();
     }
 }

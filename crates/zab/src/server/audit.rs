@@ -24,11 +24,11 @@ pub struct Audit {
     user: String,
     ip: String,
     is_multi: bool,
-    operations: Vec<Operation>,
+    operations: Vec<AuditedOperation>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Operation {
+struct AuditedOperation {
     name: &'static str,
     path: String,
     mode: Option<CreateMode>,
@@ -41,16 +41,16 @@ impl Audit {
     pub fn of(request: &Request, session: SessionId, who: &Identities) -> Option<Audit> {
         let operations = match request {
             Request::Create(r) | Request::Create2(r) | Request::CreateContainer(r) => {
-                vec![Operation::create(&r.path, r.mode)]
+                vec![AuditedOperation::create(&r.path, r.mode)]
             }
-            Request::CreateTtl(r) => vec![Operation::create(&r.path, r.mode)],
-            Request::Delete(r) => vec![Operation::new("delete", &r.path)],
-            Request::DeleteContainer(r) => vec![Operation::new("delete", &r.path)],
-            Request::SetData(r) => vec![Operation::new("setData", &r.path)],
+            Request::CreateTtl(r) => vec![AuditedOperation::create(&r.path, r.mode)],
+            Request::Delete(r) => vec![AuditedOperation::new("delete", &r.path)],
+            Request::DeleteContainer(r) => vec![AuditedOperation::new("delete", &r.path)],
+            Request::SetData(r) => vec![AuditedOperation::new("setData", &r.path)],
             Request::SetAcl(r) => {
-                vec![Operation { acl: Some(acl(&r.acl)), ..Operation::new("setAcl", &r.path) }]
+                vec![AuditedOperation { acl: Some(acl(&r.acl)), ..AuditedOperation::new("setAcl", &r.path) }]
             }
-            Request::Multi(ops) => ops.iter().map(Operation::element).collect(),
+            Request::Multi(ops) => ops.iter().map(AuditedOperation::element).collect(),
             _ => return None,
         };
         let ip = who.all().iter().find(|id| id.scheme == "ip").map(|id| id.id.clone());
@@ -70,7 +70,7 @@ impl Audit {
         if failed && self.is_multi {
             return vec![self.line("multiOperation", None, None, None, "failure")];
         }
-        let line = |(index, operation): (usize, &Operation)| {
+        let line = |(index, operation): (usize, &AuditedOperation)| {
             // The name of a sequential znode is known only now.
             let path = match results.get(index) {
                 Some(MultiResult::Create(path) | MultiResult::Create2(path, _)) => path,
@@ -79,7 +79,7 @@ impl Audit {
             let result = if failed { "failure" } else { "success" };
             self.line(operation.name, Some(path), operation.mode, operation.acl.as_deref(), result)
         };
-        let is_change = |(_, operation): &(usize, &Operation)| operation.name != "check";
+        let is_change = |(_, operation): &(usize, &AuditedOperation)| operation.name != "check";
         self.operations.iter().enumerate().filter(is_change).map(line).collect()
     }
 
@@ -168,24 +168,24 @@ fn permissions(perms: i32) -> String {
     letters.iter().filter(|(bit, _)| perms & bit != 0).map(|(_, letter)| letter).collect()
 }
 
-impl Operation {
+impl AuditedOperation {
     fn new(name: &'static str, path: &str) -> Self {
-        Operation { name, path: path.to_owned(), mode: None, acl: None }
+        AuditedOperation { name, path: path.to_owned(), mode: None, acl: None }
     }
 
     fn create(path: &str, mode: CreateMode) -> Self {
-        Operation { mode: Some(mode), ..Operation::new("create", path) }
+        AuditedOperation { mode: Some(mode), ..AuditedOperation::new("create", path) }
     }
 
     fn element(op: &WriteOp) -> Self {
         match op {
             WriteOp::Create(r) | WriteOp::Create2(r) | WriteOp::CreateContainer(r) => {
-                Operation::create(&r.path, r.mode)
+                AuditedOperation::create(&r.path, r.mode)
             }
-            WriteOp::CreateTtl(r) => Operation::create(&r.path, r.mode),
-            WriteOp::Delete(r) => Operation::new("delete", &r.path),
-            WriteOp::SetData(r) => Operation::new("setData", &r.path),
-            WriteOp::Check(r) => Operation::new("check", &r.path),
+            WriteOp::CreateTtl(r) => AuditedOperation::create(&r.path, r.mode),
+            WriteOp::Delete(r) => AuditedOperation::new("delete", &r.path),
+            WriteOp::SetData(r) => AuditedOperation::new("setData", &r.path),
+            WriteOp::Check(r) => AuditedOperation::new("check", &r.path),
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::access::digest_md5::Exchange;
 
 /// The client's end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Peer {
+pub struct ClientEnd {
     /// Its address.
     pub address: SocketAddr,
     /// Whether it uses TLS.
@@ -34,7 +34,7 @@ pub struct Connection {
     /// The connection's stage.
     pub stage: Stage,
     /// The client's end.
-    pub peer: Peer,
+    pub peer: ClientEnd,
     /// The negotiated session timeout in milliseconds; 0 before negotiation.
     pub timeout_ms: i32,
     /// Counters of its messages.
@@ -131,7 +131,7 @@ pub enum Waiting {
 impl Connection {
     /// A new connection, accepted at this time in milliseconds since 1970.
     #[must_use]
-    pub fn new(who: Identities, peer: Peer, established_ms: i64) -> Self {
+    pub fn new(who: Identities, peer: ClientEnd, established_ms: i64) -> Self {
         Connection {
             who,
             sasl: Exchange::New,

@@ -32,7 +32,7 @@ use zk_wire::reply::{PathResponse, ReplyHeader, Response};
 use zk_wire::request::{PING_XID, PathRequest, Request, RequestError, RequestHeader};
 
 use super::audit::Audit;
-use super::connection::{Connection, Peer, Stage, Waiting};
+use super::connection::{ClientEnd, Connection, Stage, Waiting};
 use super::digests::DigestLog;
 use super::framer::Framer;
 use super::lists::ListCache;
@@ -46,7 +46,7 @@ use crate::access::Identities;
 use crate::config::ServerConfig;
 use crate::prep::Prep;
 use crate::quorum::Quorum;
-use crate::quorum::command::{Command, Disk, Peer as PeerCommand, Serving};
+use crate::quorum::command::{Command, DiskRequest, PeerRequest as PeerCommand, Serving};
 use crate::quorum::entry::Entry;
 use crate::quorum::event::{Done, Event};
 use crate::session::Sessions;
@@ -61,7 +61,7 @@ use writes::{Source, Write, is_write, rules};
 #[derive(Debug)]
 pub enum Input {
     /// A client has connected.
-    Opened(ConnectionId, Peer),
+    Opened(ConnectionId, ClientEnd),
     /// The client has proven with TLS that it holds a trusted certificate with this subject (RFC 2253).
     Certified(ConnectionId, String),
     /// A complete client message, without its length prefix.
@@ -98,7 +98,7 @@ pub enum Output {
     /// Append to the log, and report [`Input::Logged`].
     Persist(Arc<Entry>),
     /// Any other disk request, executed after the earlier ones. Its completion is an input.
-    Disk(Disk),
+    Disk(DiskRequest),
     /// For other members.
     Peer(PeerCommand),
     /// Start a snapshot. [`Core::snapshot_part`] returns its znodes.
@@ -155,11 +155,11 @@ pub struct Core {
     throttle: ConnectionThrottle,
     /// Writes to audit after they have been applied.
     audits: BTreeMap<Zxid, Audit>,
-    image_part_bytes: usize,
+    snapshot_chunk_bytes: usize,
 }
 
 /// The chunk size of a snapshot for a learner. One chunk takes about 100 µs.
-const IMAGE_PART_BYTES: usize = 64 << 10;
+const SNAPSHOT_CHUNK_BYTES: usize = 64 << 10;
 
 /// 2^64 divided by the golden ratio: it spreads successive numbers evenly.
 const SPREAD: i64 = 0x9e37_79b9_7f4a_7c15_u64 as i64;
@@ -180,7 +180,7 @@ impl Core {
     pub fn of_ensemble(config: ServerConfig, tree: Tree, quorum: Quorum, now: Now) -> Self {
         let mut core = Self::idle(config, tree, quorum, now);
         core.quorum.start(now.uptime, &mut core.commands);
-        core.carry_out(now);
+        core.execute_commands(now);
         core
     }
 
@@ -230,14 +230,14 @@ impl Core {
             nonces: 0,
             throttle,
             audits: BTreeMap::new(),
-            image_part_bytes: IMAGE_PART_BYTES,
+            snapshot_chunk_bytes: SNAPSHOT_CHUNK_BYTES,
         }
     }
 
     /// Sets the approximate chunk size of snapshots for learners, in bytes.
     #[must_use]
-    pub fn with_image_parts(mut self, bytes: usize) -> Self {
-        self.image_part_bytes = bytes;
+    pub fn with_snapshot_chunks(mut self, bytes: usize) -> Self {
+        self.snapshot_chunk_bytes = bytes;
         self
     }
 
@@ -269,11 +269,11 @@ impl Core {
             }
             Input::Logged(zxid) => {
                 self.quorum.logged(zxid, &mut self.commands);
-                self.carry_out(now);
+                self.execute_commands(now);
             }
             Input::Quorum(event) => {
                 self.quorum.handle(now.uptime, event, &mut self.commands);
-                self.carry_out(now);
+                self.execute_commands(now);
             }
             Input::Rebuilt(done, tree) => self.rebuilt(now, done, *tree),
             Input::Tick => self.tick(now),
@@ -537,7 +537,7 @@ impl Core {
         self.lists.tick(now.uptime);
         if self.quorum.next_timeout() <= now.uptime {
             self.quorum.timeout(now.uptime, &mut self.commands);
-            self.carry_out(now);
+            self.execute_commands(now);
         }
         match self.serving {
             None => {}

@@ -8,7 +8,7 @@ use zk_wire::acl::Acl;
 use zk_wire::digest::Digest;
 use zk_wire::ids::{SessionId, Zxid};
 
-use super::connection::{Connection, Peer, Stage};
+use super::connection::{ClientEnd, Connection, Stage};
 use super::core::Core;
 use super::metric::Metric;
 use super::stats::{ConnectionStats, Quantiles, Stats};
@@ -84,7 +84,7 @@ impl View {
 #[derive(Debug, Clone, Copy)]
 pub struct ConnectionView {
     /// The client's end.
-    pub peer: Peer,
+    pub peer: ClientEnd,
     /// Whether the server still reads from it. It does not after a four-letter word.
     pub is_read: bool,
     /// Requests not yet answered.

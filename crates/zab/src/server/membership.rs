@@ -8,7 +8,7 @@ use zk_wire::ids::Zxid;
 use super::core::Core;
 use crate::config::Pod;
 use crate::quorum::Sid;
-use crate::quorum::members::{Kind, Members};
+use crate::quorum::members::{MemberKind, Members};
 
 /// What a member knows about its ensemble.
 #[derive(Debug, Clone)]
@@ -81,7 +81,7 @@ impl Membership {
         if let Some(own) = self.members.get(self.me) {
             let election = own.election_port;
             let quorum = own.quorum_port;
-            let kind = u8::from(own.kind == Kind::Observer);
+            let kind = u8::from(own.kind == MemberKind::Observer);
             text += &format!("electionPort={election}\nquorumPort={quorum}\npeerType={kind}\n");
         }
         if self.leader.is_some() {

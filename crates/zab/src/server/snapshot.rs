@@ -34,7 +34,7 @@ impl SnapshotHead {
 
 /// The start of a snapshot for a learner: as in a file, without the file header (`LearnerHandler.run`).
 #[must_use]
-pub fn image_head(tree: &Tree) -> Vec<u8> {
+pub fn snapshot_head(tree: &Tree) -> Vec<u8> {
     let head = SnapshotHead::of(tree);
     let mut out = Vec::new();
     write_head(&head.sessions, &head.acls, &mut out);
@@ -66,7 +66,7 @@ impl SnapshotPart {
 
 /// The next chunk of a snapshot for a learner, and whether it is the last one.
 #[must_use]
-pub fn image_part(walk: &mut Walk, tree: &Tree, bytes: usize) -> (Vec<u8>, bool) {
+pub fn snapshot_chunk(walk: &mut Walk, tree: &Tree, bytes: usize) -> (Vec<u8>, bool) {
     let SnapshotPart { mut nodes, end } = SnapshotPart::next(walk, tree, bytes);
     if end.is_some() {
         write_end(&mut nodes);

@@ -24,51 +24,52 @@ use super::error::StorageError;
 
 /// Why files are set aside.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum AsideReason {
     Truncated,
     Replaced,
     Unverified,
     Diverged,
 }
 
-impl Kind {
-    const ALL: [Kind; 4] = [Kind::Truncated, Kind::Replaced, Kind::Unverified, Kind::Diverged];
+impl AsideReason {
+    const ALL: [AsideReason; 4] =
+        [AsideReason::Truncated, AsideReason::Replaced, AsideReason::Unverified, AsideReason::Diverged];
 
     fn name(self) -> &'static str {
         match self {
-            Kind::Truncated => "truncated",
-            Kind::Replaced => "replaced",
-            Kind::Unverified => "unverified",
-            Kind::Diverged => "diverged",
+            AsideReason::Truncated => "truncated",
+            AsideReason::Replaced => "replaced",
+            AsideReason::Unverified => "unverified",
+            AsideReason::Diverged => "diverged",
         }
     }
 
     /// How many sets a synchronization retains.
     fn retained(self) -> usize {
         match self {
-            Kind::Truncated => 10,
-            Kind::Replaced => 2,
-            Kind::Unverified | Kind::Diverged => usize::MAX,
+            AsideReason::Truncated => 10,
+            AsideReason::Replaced => 2,
+            AsideReason::Unverified | AsideReason::Diverged => usize::MAX,
         }
     }
 }
 
 /// One set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Set {
-    kind: Kind,
+pub(super) struct AsideSet {
+    kind: AsideReason,
     number: u64,
     pub(super) zxid: Zxid,
 }
 
-impl Set {
+impl AsideSet {
     /// Creates an empty set for a synchronization, and removes those that are no longer retained.
     pub(super) fn begin(
         files: &Files,
         directories: &Directories,
-        kind: Kind,
+        kind: AsideReason,
         zxid: Zxid,
-    ) -> Result<Set, StorageError> {
+    ) -> Result<AsideSet, StorageError> {
         for set in list(files, directories)? {
             // A crash happened before its first file was moved.
             if set.is_empty(files, directories)? {
@@ -77,39 +78,39 @@ impl Set {
         }
         let same_kind = list(files, directories)?.into_iter().rev().filter(|set| set.kind == kind);
         for set in same_kind.skip(kind.retained() - 1) {
-            info!(dir = %set.beside(&directories.snapshots).display(), "purging");
+            info!(dir = %set.directory_in(&directories.snapshots).display(), "purging");
             set.remove(files, directories)?;
         }
-        Set::create(files, directories, kind, zxid)
+        AsideSet::create(files, directories, kind, zxid)
     }
 
     /// Creates an empty set without applying retention.
     pub(super) fn create(
         files: &Files,
         directories: &Directories,
-        kind: Kind,
+        kind: AsideReason,
         zxid: Zxid,
-    ) -> Result<Set, StorageError> {
-        let number = Set::newest(files, directories)?.map_or(1, |set| set.number.saturating_add(1));
-        let set = Set { kind, number, zxid };
-        files.create_dirs(&set.beside(&directories.snapshots), &mut |_| {})?;
+    ) -> Result<AsideSet, StorageError> {
+        let number = AsideSet::newest(files, directories)?.map_or(1, |set| set.number.saturating_add(1));
+        let set = AsideSet { kind, number, zxid };
+        files.create_dirs(&set.directory_in(&directories.snapshots), &mut |_| {})?;
         Ok(set)
     }
 
     /// The set that was created last.
-    pub(super) fn newest(files: &Files, directories: &Directories) -> Result<Option<Set>, StorageError> {
+    pub(super) fn newest(files: &Files, directories: &Directories) -> Result<Option<AsideSet>, StorageError> {
         Ok(list(files, directories)?.pop())
     }
 
     /// The set's subdirectory in `dir`, one of the server's directories.
-    pub(super) fn beside(self, dir: &Path) -> PathBuf {
+    pub(super) fn directory_in(self, dir: &Path) -> PathBuf {
         dir.join(format!("{}.{}.{:x}", self.kind.name(), self.number, self.zxid.0))
     }
 
     /// Moves a file into the set, durably.
     pub(super) fn take(self, files: &Files, path: &Path) -> Result<(), StorageError> {
         let (Some(dir), Some(name)) = (path.parent(), path.file_name()) else { return Ok(()) };
-        let aside = self.beside(dir);
+        let aside = self.directory_in(dir);
         files.create_dirs(&aside, &mut |_| {})?;
         files.rename(path, &aside.join(name))?;
         files.sync_dir(&aside)?;
@@ -125,23 +126,24 @@ impl Set {
 
     /// Logs where the files are.
     pub(super) fn report(self, directories: &Directories) {
-        let dir = self.beside(&directories.snapshots);
-        let log_dir = self.beside(&directories.logs);
+        let dir = self.directory_in(&directories.snapshots);
+        let log_dir = self.directory_in(&directories.logs);
         let dir = dir.display();
         let log_dir = log_dir.display();
         match self.kind {
-            Kind::Diverged => warn!(
+            AsideReason::Diverged => warn!(
                 %dir, %log_dir,
                 "the old data are set aside, and may have writes that the ensemble lacks: inspect them with `zoobridge server tool`, then delete them"
             ),
-            Kind::Truncated | Kind::Replaced | Kind::Unverified => {
+            AsideReason::Truncated | AsideReason::Replaced | AsideReason::Unverified => {
                 info!(%dir, %log_dir, "the old data are set aside")
             }
         }
     }
 
     fn places(self, files: &Files, directories: &Directories) -> Vec<PathBuf> {
-        let mut places = vec![self.beside(&directories.logs), self.beside(&directories.snapshots)];
+        let mut places =
+            vec![self.directory_in(&directories.logs), self.directory_in(&directories.snapshots)];
         places.dedup();
         places.retain(|place| files.exists(place));
         places
@@ -177,18 +179,18 @@ impl Set {
 pub(super) fn delete_oldest(
     files: &Files,
     directories: &Directories,
-    kinds: &[&[Kind]],
+    kinds: &[&[AsideReason]],
     path: &Path,
 ) -> Result<bool, StorageError> {
     let mut sets = finished(files, directories)?;
     sets.retain(|set| {
-        ![&directories.snapshots, &directories.logs].iter().any(|dir| path.starts_with(set.beside(dir)))
+        ![&directories.snapshots, &directories.logs].iter().any(|dir| path.starts_with(set.directory_in(dir)))
     });
     let oldest = kinds.iter().find_map(|kinds| sets.iter().find(|set| kinds.contains(&set.kind)));
     let Some(set) = oldest else { return Ok(false) };
-    let dir = set.beside(&directories.snapshots);
+    let dir = set.directory_in(&directories.snapshots);
     match set.kind {
-        Kind::Replaced => {
+        AsideReason::Replaced => {
             info!(dir = %dir.display(), "the disk is full: deleting an archive of superseded data")
         }
         _ => {
@@ -201,8 +203,8 @@ pub(super) fn delete_oldest(
 
 /// Deletes all sets whose data are proven to be superseded.
 pub(super) fn purge_superseded(files: &Files, directories: &Directories) -> Result<(), StorageError> {
-    for set in finished(files, directories)?.into_iter().filter(|set| set.kind == Kind::Replaced) {
-        info!(dir = %set.beside(&directories.snapshots).display(), "purging");
+    for set in finished(files, directories)?.into_iter().filter(|set| set.kind == AsideReason::Replaced) {
+        info!(dir = %set.directory_in(&directories.snapshots).display(), "purging");
         set.remove(files, directories)?;
     }
     Ok(())
@@ -210,12 +212,12 @@ pub(super) fn purge_superseded(files: &Files, directories: &Directories) -> Resu
 
 /// The directories that only an operator deletes.
 pub(super) fn diverged(files: &Files, directories: &Directories) -> Result<Vec<PathBuf>, StorageError> {
-    let sets = list(files, directories)?.into_iter().filter(|set| set.kind == Kind::Diverged);
+    let sets = list(files, directories)?.into_iter().filter(|set| set.kind == AsideReason::Diverged);
     Ok(sets.flat_map(|set| set.places(files, directories)).collect())
 }
 
 /// All sets but one that a synchronization is filling, oldest first.
-fn finished(files: &Files, directories: &Directories) -> Result<Vec<Set>, StorageError> {
+fn finished(files: &Files, directories: &Directories) -> Result<Vec<AsideSet>, StorageError> {
     let mut sets = list(files, directories)?;
     if let Some(newest) = sets.last()
         && (newest.is_empty(files, directories)? || directories.find_installed(files)?.is_some())
@@ -226,19 +228,19 @@ fn finished(files: &Files, directories: &Directories) -> Result<Vec<Set>, Storag
 }
 
 /// All sets, oldest first.
-fn list(files: &Files, directories: &Directories) -> Result<Vec<Set>, StorageError> {
+fn list(files: &Files, directories: &Directories) -> Result<Vec<AsideSet>, StorageError> {
     let parse = |name: &String| {
         let (kind, rest) = name.split_once('.')?;
         let (number, zxid) = rest.split_once('.')?;
-        let kind = Kind::ALL.into_iter().find(|known| known.name() == kind)?;
-        Some(Set { kind, number: number.parse().ok()?, zxid: Zxid(i64::from_str_radix(zxid, 16).ok()?) })
+        let kind = AsideReason::ALL.into_iter().find(|known| known.name() == kind)?;
+        Some(AsideSet { kind, number: number.parse().ok()?, zxid: Zxid(i64::from_str_radix(zxid, 16).ok()?) })
     };
     // One of the two volumes may have been lost.
     let mut names = Vec::new();
     for dir in [&directories.snapshots, &directories.logs].into_iter().filter(|dir| files.exists(dir)) {
         names.extend(files.list(dir)?);
     }
-    let mut sets: Vec<Set> = names.iter().filter_map(parse).collect();
+    let mut sets: Vec<AsideSet> = names.iter().filter_map(parse).collect();
     sets.sort_by_key(|set| (set.number, set.zxid));
     sets.dedup();
     Ok(sets)

@@ -40,7 +40,7 @@ impl RestoreTarget<'_> {
         if self.replace && (files.exists(&directories.snapshots) || files.exists(&directories.logs)) {
             Stopped::at(self.data_dir, self.log_dir).reset()?;
         }
-        let _locks = Claim::new(files, &directories)?.keep();
+        let _locks = Claim::new(files, &directories)?.into_locks();
         Notes::default().write(files, &directories.notes())?;
         recovery.write(files, &directories)?;
         // Newest first, and snapshots last: a server refuses to start on an interrupted restore.

@@ -6,7 +6,7 @@ use super::directory::Directories;
 use super::disk::Files;
 use super::error::StorageError;
 
-/// Locked directories. Dropped without [`keep`](Self::keep), it removes what it has created.
+/// Locked directories. Dropped without [`into_locks`](Self::into_locks), it removes what it has created.
 pub(super) struct Claim {
     files: Files,
     /// Newly created directories and lock files, in creation order.
@@ -38,7 +38,7 @@ impl Claim {
     }
 
     /// Keeps the created directories and returns the locks.
-    pub(super) fn keep(mut self) -> Vec<Box<dyn Send>> {
+    pub(super) fn into_locks(mut self) -> Vec<Box<dyn Send>> {
         self.made.clear();
         std::mem::take(&mut self.locks)
     }

@@ -17,7 +17,7 @@ pub(super) struct Continuity {
 
 /// What to do with a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum ReplayStep {
     /// The snapshot already contains it.
     Skip,
     /// It is the next one.
@@ -46,19 +46,19 @@ impl Continuity {
     }
 
     /// Checks the next transaction.
-    pub(super) fn step(&mut self, zxid: Zxid) -> Step {
+    pub(super) fn step(&mut self, zxid: Zxid) -> ReplayStep {
         if self.base.is_some_and(|base| zxid <= base && self.last == base) {
-            return Step::Skip;
+            return ReplayStep::Skip;
         }
         if !self.follows(zxid) {
             return match self.base {
-                None if self.last == Zxid::ZERO => Step::NotTheBeginning,
-                _ => Step::Gap,
+                None if self.last == Zxid::ZERO => ReplayStep::NotTheBeginning,
+                _ => ReplayStep::Gap,
             };
         }
         self.last = zxid;
         self.strict = false;
-        Step::Apply
+        ReplayStep::Apply
     }
 
     fn follows(&self, zxid: Zxid) -> bool {
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn step_classifies_zxids() {
-        use Step::{Apply, Gap, NotTheBeginning, Skip};
+        use ReplayStep::{Apply, Gap, NotTheBeginning, Skip};
         let cases = [
             (Some(zxid(0, 5)), zxid(0, 5), Skip),
             (Some(zxid(0, 5)), zxid(0, 6), Apply),
@@ -109,14 +109,17 @@ mod tests {
     fn trust_empty_accepts_any_first_zxid_but_no_later_gap() {
         let mut order = Continuity::new(None, true);
         let steps = [70, 71, 73].map(|counter| order.step(zxid(3, counter)));
-        assert_eq!(steps, [Step::Apply, Step::Apply, Step::Gap]);
+        assert_eq!(steps, [ReplayStep::Apply, ReplayStep::Apply, ReplayStep::Gap]);
     }
 
     #[test]
     fn a_zxid_may_come_twice_but_never_go_back() {
         let mut order = Continuity::new(Some(zxid(0, 5)), false);
         let steps = [6, 6, 7, 6, 5].map(|counter| order.step(zxid(0, counter)));
-        assert_eq!(steps, [Step::Apply, Step::Apply, Step::Apply, Step::Gap, Step::Gap]);
+        assert_eq!(
+            steps,
+            [ReplayStep::Apply, ReplayStep::Apply, ReplayStep::Apply, ReplayStep::Gap, ReplayStep::Gap]
+        );
         assert_eq!(order.last(), zxid(0, 7));
     }
 
@@ -128,9 +131,9 @@ mod tests {
             order.interrupted();
             order.step(found)
         };
-        assert_eq!(after(zxid(0, 6), zxid(0, 7)), Step::Apply);
-        assert_eq!(after(zxid(0, 6), zxid(0, 6)), Step::Gap);
-        assert_eq!(after(zxid(0, 6), zxid(1, 1)), Step::Gap);
-        assert_eq!(after(zxid(0, 5), zxid(1, 1)), Step::Apply, "the snapshot covers it");
+        assert_eq!(after(zxid(0, 6), zxid(0, 7)), ReplayStep::Apply);
+        assert_eq!(after(zxid(0, 6), zxid(0, 6)), ReplayStep::Gap);
+        assert_eq!(after(zxid(0, 6), zxid(1, 1)), ReplayStep::Gap);
+        assert_eq!(after(zxid(0, 5), zxid(1, 1)), ReplayStep::Apply, "the snapshot covers it");
     }
 }

@@ -304,18 +304,18 @@ impl NamedFile {
     }
 
     /// The file's bytes from `offset` on, as a stream.
-    pub(super) fn stream(&self, offset: u64) -> Stream<'_> {
-        Stream { file: self, offset }
+    pub(super) fn stream(&self, offset: u64) -> SequentialReader<'_> {
+        SequentialReader { file: self, offset }
     }
 }
 
 /// Reads a file sequentially.
-pub(super) struct Stream<'a> {
+pub(super) struct SequentialReader<'a> {
     file: &'a NamedFile,
     offset: u64,
 }
 
-impl io::Read for Stream<'_> {
+impl io::Read for SequentialReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.file.file.read_at(buffer, self.offset)?;
         self.offset += read as u64;

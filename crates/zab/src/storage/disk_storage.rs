@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use zk_wire::ids::Zxid;
 
-use super::aside::Kind;
+use super::aside::AsideReason;
 use super::claim::Claim;
 use super::directory::Directories;
 use super::disk::{Disk, Files};
@@ -109,7 +109,7 @@ impl DiskStorage {
             files,
             directories,
             options,
-            _locks: claim.keep(),
+            _locks: claim.into_locks(),
         };
         Ok((storage, last))
     }
@@ -230,18 +230,18 @@ impl Storage for DiskStorage {
     fn install(
         &mut self,
         zxid: Zxid,
-        image: &mut dyn Read,
+        incoming: &mut dyn Read,
         old: OldData,
         restore: &mut dyn Restore,
     ) -> Result<(), StorageError> {
         let limit = self.options.entry_limit();
-        receive(&self.files, &self.directories, zxid, image, limit, restore)?;
+        receive(&self.files, &self.directories, zxid, incoming, limit, restore)?;
         self.log.forget_newest()?;
         self.log.roll()?;
         let kind = match old {
-            OldData::Behind => Kind::Replaced,
-            OldData::Unverified => Kind::Unverified,
-            OldData::Diverged => Kind::Diverged,
+            OldData::Behind => AsideReason::Replaced,
+            OldData::Unverified => AsideReason::Unverified,
+            OldData::Diverged => AsideReason::Diverged,
         };
         adopt(&self.files, &self.directories, zxid, kind)
     }
@@ -250,12 +250,12 @@ impl Storage for DiskStorage {
         epochs::write_accepted(&self.files, &self.directories, epoch)
     }
 
-    fn enter(&mut self, epoch: u32) -> Result<(), StorageError> {
+    fn set_current_epoch(&mut self, epoch: u32) -> Result<(), StorageError> {
         epochs::write_current(&self.files, &self.directories, epoch)?;
         record::consume_initialize(&self.files, &self.directories)
     }
 
-    fn keep(&mut self, members: &Members) -> Result<(), StorageError> {
+    fn save_members(&mut self, members: &Members) -> Result<(), StorageError> {
         members::write(&self.files, &self.directories, members)
     }
 

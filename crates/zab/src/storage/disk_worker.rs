@@ -1,4 +1,4 @@
-//! Executes a server's disk requests in order ([`crate::quorum::command::Disk`]).
+//! Executes a server's disk requests in order ([`crate::quorum::command::DiskRequest`]).
 //!
 //! Transactions are batched until [`DiskWorker::sync`], or until a request that needs all earlier ones to be durable.
 
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use zk_wire::ids::Zxid;
 
 use super::{Storage, StorageError};
-use crate::quorum::command::Disk;
+use crate::quorum::command::DiskRequest;
 use crate::quorum::event::Done;
 use crate::tree::Tree;
 use crate::tree::restore::Restoring;
@@ -52,8 +52,12 @@ impl DiskWorker {
     ///
     /// # Errors
     /// The disk fails. The server must exit: nothing can be acknowledged any more.
-    pub fn carry_out(&mut self, request: Disk, done: &mut Vec<Completion>) -> Result<usize, StorageError> {
-        if let Disk::Persist(entry) = request {
+    pub fn execute_request(
+        &mut self,
+        request: DiskRequest,
+        done: &mut Vec<Completion>,
+    ) -> Result<usize, StorageError> {
+        if let DiskRequest::Persist(entry) = request {
             self.entry.clear();
             entry.write(&mut self.entry);
             self.storage.append(entry.zxid(), &self.entry)?;
@@ -62,29 +66,30 @@ impl DiskWorker {
         }
         self.sync(done)?;
         done.push(match request {
-            Disk::Persist(_) | Disk::Flush => Done::Flushed.into(),
-            Disk::SetAcceptedEpoch(epoch) => {
+            DiskRequest::Persist(_) | DiskRequest::Flush => Done::Flushed.into(),
+            DiskRequest::SetAcceptedEpoch(epoch) => {
                 self.storage.accept(epoch)?;
                 Done::AcceptedEpochSet(epoch).into()
             }
-            Disk::SetCurrentEpoch(epoch) => {
-                self.storage.enter(epoch)?;
+            DiskRequest::SetCurrentEpoch(epoch) => {
+                self.storage.set_current_epoch(epoch)?;
                 Done::CurrentEpochSet(epoch).into()
             }
-            Disk::SaveMembers(members) => {
-                self.storage.keep(&members)?;
+            DiskRequest::SaveMembers(members) => {
+                self.storage.save_members(&members)?;
                 Done::MembersSaved(members.version).into()
             }
-            Disk::Record(record) => {
+            DiskRequest::Record(record) => {
                 self.storage.record(&record)?;
                 Done::Recorded(record.ensemble, record.voters_version()).into()
             }
-            Disk::TruncateLog(zxid) => {
+            DiskRequest::TruncateLog(zxid) => {
                 self.rebuild(Done::LogTruncated(zxid), |storage, tree| storage.truncate(zxid, tree))?
             }
-            Disk::Install(zxid, mut image, old) => self.rebuild(Done::Installed(zxid), |storage, tree| {
-                storage.install(zxid, &mut image, old, tree)
-            })?,
+            DiskRequest::Install(zxid, mut incoming, old) => self
+                .rebuild(Done::Installed(zxid), |storage, tree| {
+                    storage.install(zxid, &mut incoming, old, tree)
+                })?,
         });
         Ok(0)
     }
@@ -109,7 +114,7 @@ impl DiskWorker {
     /// Makes everything durable that was appended. Returns how long that took, if there was anything.
     ///
     /// # Errors
-    /// As for [`DiskWorker::carry_out`].
+    /// As for [`DiskWorker::execute_request`].
     pub fn sync(&mut self, done: &mut Vec<Completion>) -> Result<Option<Duration>, StorageError> {
         let Some(zxid) = self.last.take() else { return Ok(None) };
         let began = Instant::now();

@@ -10,7 +10,7 @@ use zk_wire::log_record::RecordError;
 use zk_wire::snapshot::SnapshotError;
 
 use crate::quorum::members::MembersError;
-use crate::quorum::record::Refusal;
+use crate::quorum::record::StartRefusal;
 
 /// A file system operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -187,7 +187,7 @@ pub enum StorageError {
     },
     /// The directory does not belong to the configured server.
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Refused(#[from] StartRefusal),
     /// A reset has moved only some files.
     #[error("a reset was interrupted ({} exists): run `zoobridge server tool reset` again", path.display())]
     Resetting {

@@ -19,7 +19,7 @@ use zk_wire::snap_stream::SnapshotCompression;
 use zk_wire::snapshot::SnapshotReader;
 
 use super::Restore;
-use super::aside::{Kind, Set};
+use super::aside::{AsideReason, AsideSet};
 use super::directory::Directories;
 use super::disk::{Files, NamedFile};
 use super::error::{Operation, StorageError};
@@ -30,7 +30,7 @@ pub(super) fn receive(
     files: &Files,
     directories: &Directories,
     zxid: Zxid,
-    image: &mut dyn Read,
+    incoming: &mut dyn Read,
     limit: usize,
     restore: &mut dyn Restore,
 ) -> Result<(), StorageError> {
@@ -41,7 +41,7 @@ pub(super) fn receive(
     let file = files.create(&unfinished)?;
     let header = FileHeader::SNAPSHOT.to_bytes();
     let mut copy = Copy {
-        image: (&header[..]).chain(image),
+        incoming: (&header[..]).chain(incoming),
         seal: None,
         file,
         written: 0,
@@ -65,10 +65,10 @@ pub(super) fn adopt(
     files: &Files,
     directories: &Directories,
     zxid: Zxid,
-    kind: Kind,
+    kind: AsideReason,
 ) -> Result<(), StorageError> {
     if has_data(files, directories)? {
-        Set::begin(files, directories, kind, zxid)?;
+        AsideSet::begin(files, directories, kind, zxid)?;
     }
     files.rename(&directories.unfinished_snapshot(zxid), &directories.installed(zxid))?;
     files.sync_dir(&directories.snapshots)?;
@@ -77,7 +77,7 @@ pub(super) fn adopt(
 
 /// Reads the received data in the snapshot file format, and copies all bytes read to a snapshot file.
 struct Copy<R> {
-    image: R,
+    incoming: R,
     /// The unread part of the seal that follows the received data.
     seal: Option<Vec<u8>>,
     file: NamedFile,
@@ -90,7 +90,7 @@ struct Copy<R> {
 
 impl<R: Read> Read for Copy<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let mut read = if self.seal.is_none() { self.image.read(buffer)? } else { 0 };
+        let mut read = if self.seal.is_none() { self.incoming.read(buffer)? } else { 0 };
         if read == 0 {
             let checksum = i64::from(self.adler.checksum()).to_be_bytes();
             let seal = self.seal.get_or_insert_with(|| [&checksum[..], &[0, 0, 0, 1, b'/']].concat());
@@ -111,13 +111,13 @@ impl<R: Read> Read for Copy<R> {
 /// Completes an [`adopt`] that a crash interrupted, if any.
 pub(super) fn finish(files: &Files, directories: &Directories) -> Result<(), StorageError> {
     let Some((zxid, path)) = directories.find_installed(files)? else { return Ok(()) };
-    let begun = Set::newest(files, directories)?.filter(|set| set.zxid == zxid);
+    let begun = AsideSet::newest(files, directories)?.filter(|set| set.zxid == zxid);
     // The set of a reset has the zxid 0, too, and its own snapshot of the empty tree.
     if begun.is_some() && zxid != Zxid::ZERO || has_data(files, directories)? {
         let set = match begun {
             Some(set) => set,
             // An earlier release started this install.
-            None => Set::begin(files, directories, Kind::Diverged, zxid)?,
+            None => AsideSet::begin(files, directories, AsideReason::Diverged, zxid)?,
         };
         set.take_data(files, directories)?;
         set.report(directories);

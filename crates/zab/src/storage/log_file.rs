@@ -10,10 +10,10 @@ use zk_wire::txn::TxnHeader;
 
 use super::disk::{Files, NamedFile, named};
 use super::error::{Operation, StorageError};
-use super::search::{Found, is_whole, search};
+use super::search::{RangeContent, is_whole, search};
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Record<'a> {
+pub(super) struct LogRecord<'a> {
     /// Where it starts, in bytes.
     pub(super) offset: u64,
     /// Where the next one starts, in bytes.
@@ -48,7 +48,7 @@ pub(super) fn read_log(
     files: &Files,
     path: &Path,
     limit: usize,
-    visit: &mut dyn FnMut(Record<'_>) -> Result<(), StorageError>,
+    visit: &mut dyn FnMut(LogRecord<'_>) -> Result<(), StorageError>,
 ) -> Result<LogEnd, StorageError> {
     let file = files.open_to_read(path)?;
     if !has_header(&file)? {
@@ -63,7 +63,7 @@ pub(super) fn read_log(
         match reader.next_entry() {
             Ok(Some(entry)) => {
                 let zxid = zxid_of(entry).map_err(|source| unknown_txn(path, offset, source))?;
-                visit(Record { offset, end: offset + record_length(entry), zxid, entry })?;
+                visit(LogRecord { offset, end: offset + record_length(entry), zxid, entry })?;
                 empty = false;
                 last = zxid;
             }
@@ -119,9 +119,9 @@ fn log_end(
     reason: Option<RecordError>,
 ) -> Result<LogEnd, StorageError> {
     let torn = match search(file, end, last)? {
-        Found::Zeros => None,
-        Found::Remains => Some(Torn { bytes: file.len()?.saturating_sub(end), reason }),
-        Found::Record { offset: next } => {
+        RangeContent::Zeros => None,
+        RangeContent::Remains => Some(Torn { bytes: file.len()?.saturating_sub(end), reason }),
+        RangeContent::Record { offset: next } => {
             let path = file.path().to_owned();
             return Err(StorageError::Damaged { path, offset: end, next, source: reason });
         }

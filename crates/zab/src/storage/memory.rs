@@ -17,7 +17,7 @@ use super::{Restore, StorageOptions};
 /// A file's content is durable once it was synced, a name once its directory was. [`crash`](Self::crash) discards the
 /// rest. Handles from before the crash return errors from then on.
 #[derive(Debug, Clone, Default)]
-pub struct MemoryDisk(Arc<Mutex<State>>);
+pub struct MemoryDisk(Arc<Mutex<DiskState>>);
 
 impl MemoryDisk {
     /// The data directory of [`storage`](Self::storage).
@@ -112,8 +112,8 @@ impl MemoryDisk {
     pub fn files(&self) -> BTreeMap<PathBuf, Vec<u8>> {
         let state = self.state();
         let files = state.entries.iter().filter_map(|(path, entry)| match entry {
-            Entry::Directory => None,
-            Entry::File(inode) => Some((path.clone(), state.inodes[inode].live.clone())),
+            DirectoryEntry::Directory => None,
+            DirectoryEntry::File(inode) => Some((path.clone(), state.inodes[inode].live.clone())),
         });
         files.collect()
     }
@@ -122,8 +122,8 @@ impl MemoryDisk {
     pub fn put(&self, path: &Path, content: &[u8]) {
         let mut state = self.state();
         for directory in path.ancestors().skip(1) {
-            state.entries.insert(directory.to_owned(), Entry::Directory);
-            state.durable.insert(directory.to_owned(), Entry::Directory);
+            state.entries.insert(directory.to_owned(), DirectoryEntry::Directory);
+            state.durable.insert(directory.to_owned(), DirectoryEntry::Directory);
         }
         let entry = state.new_inode(content);
         state.entries.insert(path.to_owned(), entry);
@@ -137,7 +137,7 @@ impl MemoryDisk {
         Arc::new(Mount { disk: self.clone(), generation })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, DiskState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -152,10 +152,10 @@ pub enum Strike {
 }
 
 #[derive(Debug, Default, Clone)]
-struct State {
-    entries: BTreeMap<PathBuf, Entry>,
+struct DiskState {
+    entries: BTreeMap<PathBuf, DirectoryEntry>,
     /// The entries that survive a crash.
-    durable: BTreeMap<PathBuf, Entry>,
+    durable: BTreeMap<PathBuf, DirectoryEntry>,
     /// Name changes since their directory was last synced.
     unsynced: Vec<NameChange>,
     changes: u64,
@@ -173,16 +173,16 @@ struct State {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Entry {
+enum DirectoryEntry {
     Directory,
     File(u64),
 }
 
 #[derive(Debug, Clone)]
 enum NameChange {
-    Link(PathBuf, Entry),
+    Link(PathBuf, DirectoryEntry),
     Unlink(PathBuf),
-    Rename(PathBuf, PathBuf, Entry),
+    Rename(PathBuf, PathBuf, DirectoryEntry),
 }
 
 impl NameChange {
@@ -226,12 +226,12 @@ struct Inode {
     dirty_from: Option<usize>,
 }
 
-impl State {
-    fn new_inode(&mut self, content: &[u8]) -> Entry {
+impl DiskState {
+    fn new_inode(&mut self, content: &[u8]) -> DirectoryEntry {
         let inode = Inode { live: content.to_vec(), durable: content.to_vec(), dirty_from: None };
         self.next_inode += 1;
         self.inodes.insert(self.next_inode, inode);
-        Entry::File(self.next_inode)
+        DirectoryEntry::File(self.next_inode)
     }
 
     fn crash(&mut self, keep: usize) {
@@ -300,8 +300,8 @@ impl State {
             .entries
             .values()
             .filter_map(|entry| match entry {
-                Entry::Directory => None,
-                Entry::File(inode) => Some(*inode),
+                DirectoryEntry::Directory => None,
+                DirectoryEntry::File(inode) => Some(*inode),
             })
             .collect();
         self.inodes.retain(|inode, _| named.contains(inode));
@@ -342,7 +342,7 @@ impl State {
 
     fn file(&self, path: &Path) -> io::Result<u64> {
         match self.entries.get(path) {
-            Some(Entry::File(inode)) => Ok(*inode),
+            Some(DirectoryEntry::File(inode)) => Ok(*inode),
             _ => Err(io::ErrorKind::NotFound.into()),
         }
     }
@@ -417,7 +417,7 @@ struct Mount {
 
 impl Mount {
     /// The disk, unless it crashed or the operation is to fail.
-    fn state(&self, operation: Operation) -> io::Result<MutexGuard<'_, State>> {
+    fn state(&self, operation: Operation) -> io::Result<MutexGuard<'_, DiskState>> {
         let mut state = self.disk.state();
         if state.generation != self.generation {
             return Err(io::Error::other("the disk crashed"));
@@ -427,7 +427,7 @@ impl Mount {
     }
 
     /// Like [`state`](Self::state), for an operation that changes the disk.
-    fn change(&self, operation: Operation) -> io::Result<MutexGuard<'_, State>> {
+    fn change(&self, operation: Operation) -> io::Result<MutexGuard<'_, DiskState>> {
         let mut state = self.state(operation)?;
         match state.change(operation) {
             None => Ok(state),
@@ -447,8 +447,8 @@ impl Mount {
 impl Disk for Mount {
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.change(Operation::CreateDirectory)?;
-        state.entries.insert(path.to_owned(), Entry::Directory);
-        state.unsynced.push(NameChange::Link(path.to_owned(), Entry::Directory));
+        state.entries.insert(path.to_owned(), DirectoryEntry::Directory);
+        state.unsynced.push(NameChange::Link(path.to_owned(), DirectoryEntry::Directory));
         Ok(())
     }
 
@@ -496,8 +496,8 @@ impl Disk for Mount {
         let mut state = self.change(Operation::Rename)?;
         let inode = state.file(from)?;
         state.entries.remove(from);
-        state.entries.insert(to.to_owned(), Entry::File(inode));
-        state.unsynced.push(NameChange::Rename(from.to_owned(), to.to_owned(), Entry::File(inode)));
+        state.entries.insert(to.to_owned(), DirectoryEntry::File(inode));
+        state.unsynced.push(NameChange::Rename(from.to_owned(), to.to_owned(), DirectoryEntry::File(inode)));
         Ok(())
     }
 

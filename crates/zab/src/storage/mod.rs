@@ -128,7 +128,7 @@ pub trait Storage: Send {
     /// with or without the dropped transactions.
     fn truncate(&mut self, zxid: Zxid, restore: &mut dyn Restore) -> Result<(), StorageError>;
 
-    /// Replaces all data with `image`, a snapshot of another member's tree whose last transaction is `zxid`, and passes
+    /// Replaces all data with `incoming`, a snapshot of another member's tree whose last transaction is `zxid`, and passes
     /// it to `restore`, which must be empty. This is what a learner does on SNAP. The snapshot is read as it arrives; a
     /// read error means that the transfer will not complete. The old data are set aside.
     ///
@@ -138,7 +138,7 @@ pub trait Storage: Send {
     fn install(
         &mut self,
         zxid: Zxid,
-        image: &mut dyn Read,
+        incoming: &mut dyn Read,
         old: OldData,
         restore: &mut dyn Restore,
     ) -> Result<(), StorageError>;
@@ -153,13 +153,13 @@ pub trait Storage: Send {
     ///
     /// # Errors
     /// The server must exit.
-    fn enter(&mut self, epoch: u32) -> Result<(), StorageError>;
+    fn set_current_epoch(&mut self, epoch: u32) -> Result<(), StorageError>;
 
     /// Saves the configuration of the ensemble for the next start, durably.
     ///
     /// # Errors
     /// The server must exit.
-    fn keep(&mut self, members: &Members) -> Result<(), StorageError>;
+    fn save_members(&mut self, members: &Members) -> Result<(), StorageError>;
 
     /// Writes the record of this member, durably.
     ///

@@ -9,7 +9,7 @@ use zk_wire::ids::Zxid;
 use zk_wire::jute::DecodeError;
 use zk_wire::log_record::{FileHeader, RecordReader};
 
-use super::continuity::{Continuity, Step};
+use super::continuity::{Continuity, ReplayStep};
 use super::directory::Directories;
 use super::disk::Files;
 use super::error::StorageError;
@@ -46,7 +46,7 @@ impl Proposals {
             }
             let order = order.get_or_insert_with(|| Continuity::new(common, false));
             bytes += entry.len() as u64;
-            Ok(common.is_some() && order.step(zxid) == Step::Apply && bytes <= length / SNAPSHOT_SHARE)
+            Ok(common.is_some() && order.step(zxid) == ReplayStep::Apply && bytes <= length / SNAPSHOT_SHARE)
         });
         read?;
         let reached = order.map_or(common, |order| Some(order.last()));
@@ -72,7 +72,7 @@ impl Proposals {
             if zxid <= last {
                 return Ok(true);
             }
-            if zxid > until || order.step(zxid) != Step::Apply {
+            if zxid > until || order.step(zxid) != ReplayStep::Apply {
                 return Ok(false);
             }
             last = zxid;
@@ -83,7 +83,7 @@ impl Proposals {
     }
 
     /// Visits entries, starting slightly before `from`, until `visit` returns false.
-    fn visit(&self, from: Zxid, visit: &mut Visit<'_>) -> Result<(), StorageError> {
+    fn visit(&self, from: Zxid, visit: &mut VisitEntry<'_>) -> Result<(), StorageError> {
         let logs = self.directories.logs(&self.files)?;
         for log in from_base(&logs, Some(from)) {
             let file = self.files.open_to_read(&log.path)?;
@@ -105,7 +105,7 @@ impl Proposals {
 }
 
 /// Takes an entry, and returns whether to continue.
-type Visit<'a> = dyn FnMut(Zxid, &[u8]) -> Result<bool, DecodeError> + 'a;
+type VisitEntry<'a> = dyn FnMut(Zxid, &[u8]) -> Result<bool, DecodeError> + 'a;
 
 /// Sending more log than 1/N of a snapshot takes longer than sending the snapshot.
 const SNAPSHOT_SHARE: u64 = 3;

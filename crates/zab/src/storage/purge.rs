@@ -37,7 +37,7 @@ impl Purger {
     /// # Errors
     /// A file cannot be read or removed; what is left is consistent.
     pub fn purge(&self, retention: Retention) -> Result<(), StorageError> {
-        self.keep(retention.snapshots.max(MIN_RETAIN), &|file| self.looks_valid(file))?;
+        self.apply_retention(retention.snapshots.max(MIN_RETAIN), &|file| self.looks_valid(file))?;
         if self.is_full(retention.min_free_bytes)? {
             purge_superseded(&self.files, &self.directories)?;
         }
@@ -48,7 +48,7 @@ impl Purger {
             below_bytes = retention.min_free_bytes,
             "the disk is almost full: only the newest snapshot is kept, with the logs that it needs"
         );
-        self.keep(1, &|file| Ok(check_snapshot(&self.files, file, self.limit)?.is_ok()))
+        self.apply_retention(1, &|file| Ok(check_snapshot(&self.files, file, self.limit)?.is_ok()))
     }
 
     fn is_full(&self, min_free_bytes: u64) -> Result<bool, StorageError> {
@@ -59,7 +59,7 @@ impl Purger {
     }
 
     /// Deletes snapshots first: leftover logs are harmless.
-    fn keep(
+    fn apply_retention(
         &self,
         retain: usize,
         is_valid: &dyn Fn(&ZxidFile) -> Result<bool, StorageError>,

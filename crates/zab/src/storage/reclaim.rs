@@ -5,14 +5,15 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::aside::{self, Kind};
+use super::aside::{self, AsideReason};
 use super::directory::Directories;
 use super::disk::{Disk, DiskFile, Files, Space};
 
 /// The kinds that give way, in this order.
-const FOR_A_WRITE: &[&[Kind]] = &[&[Kind::Replaced], &[Kind::Truncated, Kind::Unverified]];
+const FOR_A_WRITE: &[&[AsideReason]] =
+    &[&[AsideReason::Replaced], &[AsideReason::Truncated, AsideReason::Unverified]];
 /// A log works without preallocation.
-const FOR_PREALLOCATION: &[&[Kind]] = &[&[Kind::Replaced]];
+const FOR_PREALLOCATION: &[&[AsideReason]] = &[&[AsideReason::Replaced]];
 
 /// The disk of a server with these directories.
 #[derive(Debug, Clone)]
@@ -30,7 +31,7 @@ impl Reclaiming {
     fn retrying<T>(
         &self,
         path: &Path,
-        kinds: &[&[Kind]],
+        kinds: &[&[AsideReason]],
         mut operation: impl FnMut() -> io::Result<T>,
     ) -> io::Result<T> {
         let is_full =

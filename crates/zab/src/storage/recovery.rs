@@ -15,12 +15,12 @@ use zk_wire::ids::Zxid;
 use zk_wire::jute::{DecodeError, DecodeErrorKind};
 use zk_wire::snapshot::SnapshotError;
 
-use super::continuity::{Continuity, Step};
+use super::continuity::{Continuity, ReplayStep};
 use super::directory::{Directories, ZxidFile};
 use super::disk::Files;
 use super::error::StorageError;
 use super::log_entry::decode;
-use super::log_file::{LogEnd, Record, Torn, read_log, unknown_txn};
+use super::log_file::{LogEnd, LogRecord, Torn, read_log, unknown_txn};
 use super::snapshot::{check_snapshot, longest_znode, restore_snapshot};
 use super::{Restore, StorageOptions};
 
@@ -175,30 +175,32 @@ impl Replay<'_> {
         if end.torn.is_some() {
             self.order.interrupted();
         }
-        self.repair_tail.note(path, end);
+        self.repair_tail.record_log_end(path, end);
         Ok(())
     }
 }
 
 fn replay_record(
     path: &Path,
-    record: &Record<'_>,
+    record: &LogRecord<'_>,
     limit: usize,
     order: &mut Continuity,
     restore: &mut dyn Restore,
 ) -> Result<(), StorageError> {
     let last = order.last();
     match order.step(record.zxid) {
-        Step::Skip => Ok(()),
-        Step::Apply => {
+        ReplayStep::Skip => Ok(()),
+        ReplayStep::Apply => {
             let txn =
                 decode(record.entry, limit).map_err(|source| unknown_txn(path, record.offset, source))?;
             restore.txn(txn).map_err(|source| StorageError::Restore { path: path.to_owned(), source })
         }
-        Step::Gap => {
+        ReplayStep::Gap => {
             Err(StorageError::Gap { path: path.to_owned(), offset: record.offset, last, found: record.zxid })
         }
-        Step::NotTheBeginning => Err(StorageError::NoSnapshot { path: path.to_owned(), first: record.zxid }),
+        ReplayStep::NotTheBeginning => {
+            Err(StorageError::NoSnapshot { path: path.to_owned(), first: record.zxid })
+        }
     }
 }
 
@@ -219,7 +221,7 @@ impl TailRepair {
         *self = TailRepair::default();
     }
 
-    fn note(&mut self, path: &Path, log: LogEnd) {
+    fn record_log_end(&mut self, path: &Path, log: LogEnd) {
         if !log.empty {
             self.newest = Some(path.to_owned());
         }

@@ -14,7 +14,7 @@ use super::log_entry::decode_with_span;
 
 /// The content of a part of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum RangeContent {
     /// Nothing but zeros, or nothing at all.
     Zeros,
     /// Bytes, but no record.
@@ -30,7 +30,7 @@ pub(super) enum Found {
 ///
 /// Uses a few chunks of memory. Work is bounded too: if bytes were crafted to look like very many records, the search
 /// stops and reports the current candidate as found, which errs on the side of refusing to start.
-pub(super) fn search(file: &NamedFile, from: u64, at_least: Zxid) -> Result<Found, StorageError> {
+pub(super) fn search(file: &NamedFile, from: u64, at_least: Zxid) -> Result<RangeContent, StorageError> {
     let len = file.len()?;
     let mut search = Search {
         file,
@@ -43,13 +43,13 @@ pub(super) fn search(file: &NamedFile, from: u64, at_least: Zxid) -> Result<Foun
     };
     let mut window = vec![0; CHUNK + LOOKAHEAD];
     let zeros = window.clone();
-    let mut found = Found::Zeros;
+    let mut found = RangeContent::Zeros;
     let mut start = from;
     while start < len {
         let filled = file.read_at(&mut window, start)?;
         let bytes = &window[..filled];
         if bytes != &zeros[..filled] {
-            found = Found::Remains;
+            found = RangeContent::Remains;
             if let Some(record) = search.window(bytes, start)? {
                 return Ok(record);
             }
@@ -101,7 +101,7 @@ struct Candidate {
 }
 
 impl Search<'_> {
-    fn window(&mut self, bytes: &[u8], start: u64) -> Result<Option<Found>, StorageError> {
+    fn window(&mut self, bytes: &[u8], start: u64) -> Result<Option<RangeContent>, StorageError> {
         for at in 0..bytes.len().min(CHUNK) {
             if start + (at as u64) < self.passed {
                 continue;
@@ -114,7 +114,7 @@ impl Search<'_> {
             }
             let Candidate { offset, length, .. } = candidate;
             if !self.shares_sync(&candidate)? {
-                return Ok(Some(Found::Record { offset }));
+                return Ok(Some(RangeContent::Record { offset }));
             }
             self.passed = offset + RECORD_OVERHEAD as u64 + length;
         }
@@ -140,13 +140,13 @@ impl Search<'_> {
         let end = start + candidate.length;
         let mut terminator = [0];
         self.file.read_at(&mut terminator, end)?;
-        if !self.spend(CANDIDATE_COST) {
+        if !self.take_from_budget(CANDIDATE_COST) {
             return Ok(true);
         }
         if terminator[0] != END_OF_RECORD {
             return Ok(false);
         }
-        if !self.spend(candidate.length) {
+        if !self.take_from_budget(candidate.length) {
             return Ok(true);
         }
         Ok(self.checksum(start, end)? == candidate.checksum)
@@ -155,7 +155,7 @@ impl Search<'_> {
     /// Whether a record shows that the corrupt part was not yet synced when the record was written.
     fn shares_sync(&mut self, candidate: &Candidate) -> Result<bool, StorageError> {
         let Ok(length) = usize::try_from(candidate.length) else { return Ok(false) };
-        if length > MAX_MARKED || !self.spend(candidate.length) {
+        if length > MAX_MARKED || !self.take_from_budget(candidate.length) {
             return Ok(false);
         }
         let mut entry = vec![0; length];
@@ -170,7 +170,7 @@ impl Search<'_> {
     }
 
     /// Takes `bytes` from the budget. Returns whether it was sufficient.
-    fn spend(&mut self, bytes: u64) -> bool {
+    fn take_from_budget(&mut self, bytes: u64) -> bool {
         let left = self.budget.checked_sub(bytes);
         self.budget = left.unwrap_or(0);
         left.is_some()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use zk_wire::ids::Zxid;
 
-use super::aside::{Kind, Set};
+use super::aside::{AsideReason, AsideSet};
 use super::claim::Claim;
 use super::directory::Directories;
 use super::disk::{Disk, Files};
@@ -57,9 +57,9 @@ impl Stopped {
         let _locks = self.lock()?;
         install::finish(files, directories)?;
         let marker = directories.snapshots.join(RESETTING);
-        let set = match Set::newest(files, directories)?.filter(|_| files.exists(&marker)) {
+        let set = match AsideSet::newest(files, directories)?.filter(|_| files.exists(&marker)) {
             Some(interrupted) => interrupted,
-            None => Set::create(files, directories, Kind::Diverged, Zxid::ZERO)?,
+            None => AsideSet::create(files, directories, AsideReason::Diverged, Zxid::ZERO)?,
         };
         files.replace(&directories.snapshots, RESETTING, "")?;
         set.take_data(files, directories)?;
@@ -72,7 +72,7 @@ impl Stopped {
         Notes { newest_log: None, ..notes }.write(files, &directories.notes())?;
         files.remove(&marker)?;
         files.sync_dir(&directories.snapshots)?;
-        Ok((set.beside(&directories.snapshots), set.beside(&directories.logs)))
+        Ok((set.directory_in(&directories.snapshots), set.directory_in(&directories.logs)))
     }
 
     /// Removes the record and the stored members, and keeps the data. The next start takes the members from `zoo.cfg`,

@@ -39,10 +39,10 @@ pub(super) fn finish(out: &mut dyn Write, name: &str, content: &[u8]) -> io::Res
 }
 
 /// Receives the name and the content of a file.
-type Visit<'v> = &'v mut dyn FnMut(&str, &mut dyn Read) -> io::Result<()>;
+type VisitFile<'v> = &'v mut dyn FnMut(&str, &mut dyn Read) -> io::Result<()>;
 
 /// Passes each regular file to `visit`.
-pub(super) fn read(input: &mut dyn Read, visit: Visit<'_>) -> io::Result<()> {
+pub(super) fn read(input: &mut dyn Read, visit: VisitFile<'_>) -> io::Result<()> {
     let exactly = |input: &mut dyn Read, buffer: &mut [u8]| match input.read_exact(buffer) {
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
             Err(io::Error::other("the input is empty or truncated: check that it was copied completely"))

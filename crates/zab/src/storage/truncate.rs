@@ -5,7 +5,7 @@ use zk_wire::ids::Zxid;
 use zk_wire::log_record::FileHeader;
 
 use super::StorageOptions;
-use super::aside::{Kind, Set};
+use super::aside::{AsideReason, AsideSet};
 use super::directory::{Directories, ZxidFile};
 use super::disk::Files;
 use super::error::StorageError;
@@ -30,7 +30,7 @@ pub(super) fn truncate(
     if !found && !has_snapshot(files, directories, zxid, limit)? {
         return Err(StorageError::NoSuchTxn { zxid });
     }
-    let set = Set::begin(files, directories, Kind::Truncated, zxid)?;
+    let set = AsideSet::begin(files, directories, AsideReason::Truncated, zxid)?;
     let snapshots = directories.snapshots(files)?;
     for file in snapshots.iter().filter(|snapshot| snapshot.zxid > zxid).chain(dropped.iter().rev()) {
         set.take(files, &file.path)?;
@@ -47,9 +47,14 @@ pub(super) fn truncate(
 }
 
 /// Copies the records after the truncation point into a separate log.
-fn copy_tail(files: &Files, directories: &Directories, cut: &Cut<'_>, set: Set) -> Result<(), StorageError> {
+fn copy_tail(
+    files: &Files,
+    directories: &Directories,
+    cut: &Cut<'_>,
+    set: AsideSet,
+) -> Result<(), StorageError> {
     let Some((first, end)) = cut.tail else { return Ok(()) };
-    let aside = Directories { logs: set.beside(&directories.logs), ..directories.clone() };
+    let aside = Directories { logs: set.directory_in(&directories.logs), ..directories.clone() };
     files.create_dirs(&aside.logs, &mut |_| {})?;
     let from = files.open_to_read(&cut.log.path)?;
     let mut to = files.create(&aside.log(first))?;

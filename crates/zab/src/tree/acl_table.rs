@@ -13,13 +13,13 @@ pub const OPEN_ACL: i64 = -1;
 pub struct AclTable {
     /// The ACL of [`OPEN_ACL`].
     open: Arc<[Acl]>,
-    by_key: BTreeMap<i64, Entry>,
+    by_key: BTreeMap<i64, CountedAcl>,
     by_acl: HashMap<Arc<[AclKey]>, i64>,
     last_key: i64,
 }
 
 #[derive(Debug, Clone)]
-struct Entry {
+struct CountedAcl {
     acl: Arc<[Acl]>,
     uses: u64,
 }
@@ -56,7 +56,7 @@ impl AclTable {
     pub fn insert(&mut self, key: i64, acl: Arc<[Acl]>) {
         self.last_key = self.last_key.max(key);
         self.by_acl.insert(names(&acl), key);
-        self.by_key.insert(key, Entry { acl, uses: 0 });
+        self.by_key.insert(key, CountedAcl { acl, uses: 0 });
     }
 
     /// Increments the reference count of a key.

@@ -8,11 +8,11 @@ use super::node_id::NodeId;
 
 /// The numbers of a znode's children. Their order has no meaning.
 #[derive(Debug, Clone)]
-pub struct Children(Set);
+pub struct Children(NumberSet);
 
 /// A list needs less memory for few numbers. For many, a bitmap needs at most two bytes each.
 #[derive(Debug, Clone)]
-enum Set {
+enum NumberSet {
     /// Sorted.
     Few(Vec<NodeId>),
     Many(RoaringBitmap),
@@ -31,29 +31,29 @@ impl Children {
     /// An empty set, without an allocation.
     #[must_use]
     pub const fn new() -> Children {
-        Children(Set::Few(Vec::new()))
+        Children(NumberSet::Few(Vec::new()))
     }
 
     /// The number of children.
     #[must_use]
     pub fn len(&self) -> usize {
         match &self.0 {
-            Set::Few(ids) => ids.len(),
+            NumberSet::Few(ids) => ids.len(),
             // There are fewer than 2^32 znodes.
-            Set::Many(ids) => ids.len() as usize,
+            NumberSet::Many(ids) => ids.len() as usize,
         }
     }
 
     /// Whether there are no children.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        matches!(&self.0, Set::Few(ids) if ids.is_empty())
+        matches!(&self.0, NumberSet::Few(ids) if ids.is_empty())
     }
 
     /// Adds a child.
     pub fn insert(&mut self, child: NodeId) {
         match &mut self.0 {
-            Set::Few(ids) => {
+            NumberSet::Few(ids) => {
                 if let Err(place) = ids.binary_search(&child) {
                     if ids.is_empty() {
                         ids.reserve_exact(1);
@@ -61,10 +61,10 @@ impl Children {
                     ids.insert(place, child);
                 }
                 if ids.len() > FEW {
-                    self.0 = Set::Many(ids.iter().map(|id| id.0).collect());
+                    self.0 = NumberSet::Many(ids.iter().map(|id| id.0).collect());
                 }
             }
-            Set::Many(ids) => {
+            NumberSet::Many(ids) => {
                 ids.insert(child.0);
             }
         }
@@ -73,15 +73,15 @@ impl Children {
     /// Removes a child.
     pub fn remove(&mut self, child: NodeId) {
         match &mut self.0 {
-            Set::Few(ids) => {
+            NumberSet::Few(ids) => {
                 if let Ok(place) = ids.binary_search(&child) {
                     ids.remove(place);
                 }
             }
-            Set::Many(ids) => {
+            NumberSet::Many(ids) => {
                 ids.remove(child.0);
                 if ids.len() <= FEW as u64 / 2 {
-                    self.0 = Set::Few(ids.iter().map(NodeId).collect());
+                    self.0 = NumberSet::Few(ids.iter().map(NodeId).collect());
                 }
             }
         }
@@ -96,8 +96,8 @@ impl Children {
     pub fn behind(&self, after: Option<NodeId>) -> impl Iterator<Item = NodeId> {
         let from = after.map_or(Bound::Unbounded, |id| Bound::Excluded(id.0));
         let (mut few, mut many) = match &self.0 {
-            Set::Few(ids) => (ids[ids.partition_point(|id| Some(*id) <= after)..].iter(), None),
-            Set::Many(ids) => ([].iter(), Some(ids.range((from, Bound::Unbounded)))),
+            NumberSet::Few(ids) => (ids[ids.partition_point(|id| Some(*id) <= after)..].iter(), None),
+            NumberSet::Many(ids) => ([].iter(), Some(ids.range((from, Bound::Unbounded)))),
         };
         std::iter::from_fn(move || match &mut many {
             Some(ids) => ids.next().map(NodeId),

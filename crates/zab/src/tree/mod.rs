@@ -39,7 +39,7 @@ use acl_table::{AclTable, OPEN_ACL};
 use node::{Node, Owner, client_stat};
 use node_id::NodeId;
 use quota::{Excess, Limited, QuotaNode, Quotas, StatsTrack};
-use znodes::{Key, Znodes};
+use znodes::{HashedPath, Znodes};
 
 /// The tree, the sessions and the ACLs: everything that a snapshot holds.
 #[derive(Debug, Clone)]
@@ -64,12 +64,12 @@ pub struct Applied {
     /// One result for a single operation, one per element for a multi.
     pub results: Vec<MultiResult>,
     /// The changes that watches report, in order.
-    pub events: Vec<Event>,
+    pub events: Vec<TreeEvent>,
 }
 
 /// A change that watches may report.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Event {
+pub struct TreeEvent {
     /// The kind of change: created, deleted, data set.
     pub kind: EventType,
     /// The znode. Creation and deletion also change the list of children of its parent.
@@ -133,13 +133,13 @@ impl Tree {
 
     /// The key of a path, for several lookups.
     #[must_use]
-    pub fn key<'a>(&self, path: &'a str) -> Key<'a> {
+    pub fn key<'a>(&self, path: &'a str) -> HashedPath<'a> {
         self.nodes.key(if path.is_empty() { ROOT } else { path })
     }
 
     /// The znode with this key.
     #[must_use]
-    pub fn get_by_key(&self, key: Key<'_>) -> Option<Node<'_>> {
+    pub fn get_by_key(&self, key: HashedPath<'_>) -> Option<Node<'_>> {
         self.nodes.get(key)
     }
 
@@ -327,7 +327,7 @@ impl Tree {
         }
     }
 
-    fn apply_one(&mut self, header: &TxnHeader, txn: &Txn, events: &mut Vec<Event>) -> MultiResult {
+    fn apply_one(&mut self, header: &TxnHeader, txn: &Txn, events: &mut Vec<TreeEvent>) -> MultiResult {
         match txn {
             Txn::Create(t) | Txn::Create2(t) => {
                 let owner = if t.ephemeral { header.session.0 } else { 0 };
@@ -382,7 +382,7 @@ impl Tree {
         acl: &[Acl],
         owner: i64,
         parent_cversion: i32,
-        events: &mut Vec<Event>,
+        events: &mut Vec<TreeEvent>,
     ) -> Stat {
         let Some(parent) = self.parent(path) else {
             return Stat::default();
@@ -434,7 +434,7 @@ impl Tree {
         });
     }
 
-    fn delete(&mut self, zxid: Zxid, path: &str, events: &mut Vec<Event>) {
+    fn delete(&mut self, zxid: Zxid, path: &str, events: &mut Vec<TreeEvent>) {
         let parent = self.parent(path);
         if let Some(parent) = parent {
             self.update_stat(parent, |stat| stat.pzxid = stat.pzxid.max(zxid));
@@ -504,7 +504,7 @@ impl Tree {
         path: &str,
         data: Option<&[u8]>,
         version: i32,
-        events: &mut Vec<Event>,
+        events: &mut Vec<TreeEvent>,
     ) -> Stat {
         let Some(id) = self.find(path) else {
             return Stat::default();
@@ -593,7 +593,7 @@ impl Tree {
     }
 
     /// Deletes the listed ephemeral znodes, and all others that the session still owns.
-    fn close_session(&mut self, header: &TxnHeader, listed: &[String], events: &mut Vec<Event>) {
+    fn close_session(&mut self, header: &TxnHeader, listed: &[String], events: &mut Vec<TreeEvent>) {
         self.sessions.remove(&header.session);
         for path in listed {
             self.delete(header.zxid, path, events);
@@ -615,10 +615,10 @@ impl Tree {
     }
 
     /// An event, with the ACL of the parent if its list of children changes.
-    fn event(&self, kind: EventType, path: &str, acl: i64, parent: Option<NodeId>) -> Event {
+    fn event(&self, kind: EventType, path: &str, acl: i64, parent: Option<NodeId>) -> TreeEvent {
         let parent = parent.and_then(|parent| self.nodes.node(parent));
         let parent_acl = parent.map(|node| self.acl(node.acl()));
-        Event { kind, path: path.into(), acl: self.acl(acl), parent_acl }
+        TreeEvent { kind, path: path.into(), acl: self.acl(acl), parent_acl }
     }
 
     /// Changes a znode, and updates the digest.
@@ -654,7 +654,7 @@ impl Tree {
     /// Adds a znode to its parent, the indices and the digest.
     fn put(
         &mut self,
-        key: Key<'_>,
+        key: HashedPath<'_>,
         data: Option<&[u8]>,
         acl: i64,
         stat: &StatPersisted,

@@ -18,7 +18,7 @@ use super::numbered::Numbered;
 /// strings are moved for one that is removed.
 #[derive(Debug, Clone)]
 pub(super) struct Slab {
-    places: Numbered<Option<Place>>,
+    places: Numbered<Option<SlabPosition>>,
     pages: Numbered<Page>,
     /// The strings of each size, in units. Size zero has none.
     classes: Vec<Class>,
@@ -28,7 +28,7 @@ pub(super) struct Slab {
 
 /// The position of a string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Place {
+struct SlabPosition {
     page: u32,
     /// The number of units before it.
     slot: u16,
@@ -80,9 +80,9 @@ impl Default for Slab {
     }
 }
 
-impl Place {
-    fn short(page: u32, slot: u16, bytes: usize) -> Place {
-        Place { page, slot, length: NonZeroU16::MIN.saturating_add(bytes as u16) }
+impl SlabPosition {
+    fn short(page: u32, slot: u16, bytes: usize) -> SlabPosition {
+        SlabPosition { page, slot, length: NonZeroU16::MIN.saturating_add(bytes as u16) }
     }
 
     fn range(self, page: &Page) -> Range<usize> {
@@ -144,7 +144,7 @@ impl Slab {
         if fits || bytes == old.len() {
             if added != range.len() {
                 page.bytes.copy_within(old.start + range.end..old.end, old.start + range.start + added);
-                self.places[number] = Some(Place::short(place.page, place.slot, bytes));
+                self.places[number] = Some(SlabPosition::short(place.page, place.slot, bytes));
             }
             write(&mut page.bytes[old.start + range.start..], &parts);
             return;
@@ -180,9 +180,9 @@ impl Slab {
         let bytes = |slot: u16| &page.bytes[usize::from(slot) * UNIT..][..usize::from(page.size)];
         let hashes: Vec<(u16, u64)> = page.slots().map(|slot| (slot, hash(bytes(slot)))).collect();
         let number = |(slot, hash)| {
-            let is_there = |place: &Place| (place.page, place.slot) == (spare, slot);
+            let is_present = |place: &SlabPosition| (place.page, place.slot) == (spare, slot);
             let is_it =
-                |number| self.places.get(number).is_some_and(|place| place.as_ref().is_some_and(is_there));
+                |number| self.places.get(number).is_some_and(|place| place.as_ref().is_some_and(is_present));
             find(hash, &is_it).expect("every string has a number")
         };
         let numbers: Vec<u32> = hashes.into_iter().map(number).collect();
@@ -192,12 +192,12 @@ impl Slab {
         }
     }
 
-    fn put(&mut self, parts: &[&[u8]]) -> Place {
+    fn put(&mut self, parts: &[&[u8]]) -> SlabPosition {
         self.spare = None;
         let bytes = parts.iter().map(|part| part.len()).sum();
         let Some(class) = class(bytes) else {
             let page = Page { bytes: parts.concat(), ..Page::default() };
-            return Place { page: self.pages.add(page), slot: 0, length: LONG };
+            return SlabPosition { page: self.pages.add(page), slot: 0, length: LONG };
         };
         self.classes[class].strings += 1;
         let number = match self.classes[class].roomy {
@@ -209,10 +209,10 @@ impl Slab {
         if page.is_full() {
             self.unlink(number);
         }
-        Place::short(number, slot, bytes)
+        SlabPosition::short(number, slot, bytes)
     }
 
-    fn vacate(&mut self, place: Place) {
+    fn vacate(&mut self, place: SlabPosition) {
         if place.length == LONG {
             self.pages.take(place.page);
             return;
@@ -532,6 +532,6 @@ mod tests {
 
     #[test]
     fn place_and_page_structs_are_small() {
-        assert_eq!((size_of::<Option<Place>>(), size_of::<Page>()), (8, 40));
+        assert_eq!((size_of::<Option<SlabPosition>>(), size_of::<Page>()), (8, 40));
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use zk_wire::codes::{EventType, WatcherType};
 use zk_wire::path;
 
-use super::Event;
+use super::TreeEvent;
 
 /// A connection, unique for the life of the process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -167,7 +167,7 @@ impl Watches {
     /// does not, the connection gets no event, and a one-shot watch is still removed.
     pub fn trigger(
         &mut self,
-        event: &Event,
+        event: &TreeEvent,
         mut allowed: impl FnMut(ConnectionId, &[zk_wire::acl::Acl]) -> bool,
     ) -> Vec<Notification> {
         let mut notifications = Vec::new();
@@ -290,8 +290,8 @@ mod tests {
 
     const C: [ConnectionId; 4] = [ConnectionId(0), ConnectionId(1), ConnectionId(2), ConnectionId(3)];
 
-    fn event(kind: EventType, path: &str) -> Event {
-        Event { kind, path: path.into(), acl: Acl::open().into(), parent_acl: Some(Acl::open().into()) }
+    fn event(kind: EventType, path: &str) -> TreeEvent {
+        TreeEvent { kind, path: path.into(), acl: Acl::open().into(), parent_acl: Some(Acl::open().into()) }
     }
 
     fn trigger(watches: &mut Watches, kind: EventType, path: &str) -> Vec<(EventType, String, Vec<u64>)> {

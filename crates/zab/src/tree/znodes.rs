@@ -43,12 +43,12 @@ impl PathHasher {
 
 /// A path with its hash in one tree. It can be looked up several times and is hashed once.
 #[derive(Debug, Clone, Copy)]
-pub struct Key<'a> {
+pub struct HashedPath<'a> {
     path: &'a str,
     hash: u64,
 }
 
-impl<'a> Key<'a> {
+impl<'a> HashedPath<'a> {
     /// The path.
     #[must_use]
     pub fn path(self) -> &'a str {
@@ -98,20 +98,20 @@ impl Znodes {
 
     /// The key of a path.
     #[must_use]
-    pub fn key<'a>(&self, path: &'a str) -> Key<'a> {
-        Key { path, hash: self.hasher.hash(path.as_bytes()) }
+    pub fn key<'a>(&self, path: &'a str) -> HashedPath<'a> {
+        HashedPath { path, hash: self.hasher.hash(path.as_bytes()) }
     }
 
     /// The number of the znode at a path.
     #[must_use]
-    pub fn find(&self, key: Key<'_>) -> Option<NodeId> {
+    pub fn find(&self, key: HashedPath<'_>) -> Option<NodeId> {
         let is_it = |id: &NodeId| path(&self.slab, *id) == key.path.as_bytes();
         self.by_path[table(key.hash)].find(key.hash, is_it).copied()
     }
 
     /// The znode at a path.
     #[must_use]
-    pub fn get(&self, key: Key<'_>) -> Option<Node<'_>> {
+    pub fn get(&self, key: HashedPath<'_>) -> Option<Node<'_>> {
         self.find(key).and_then(|id| self.node(id))
     }
 
@@ -134,7 +134,13 @@ impl Znodes {
     ///
     /// # Panics
     /// There are 2^32 znodes already, which do not fit into any memory.
-    pub fn insert(&mut self, key: Key<'_>, data: Option<&[u8]>, acl: i64, stat: &StatPersisted) -> NodeId {
+    pub fn insert(
+        &mut self,
+        key: HashedPath<'_>,
+        data: Option<&[u8]>,
+        acl: i64,
+        stat: &StatPersisted,
+    ) -> NodeId {
         let numbers = Numbers { acl, stat: *stat, children: None };
         let table = table(key.hash);
         if self.by_path[table].len() == self.by_path[table].capacity() {
@@ -167,7 +173,7 @@ impl Znodes {
     }
 
     /// Removes the znode at a path. Returns its number, and what `see` returned for it.
-    pub fn remove<T>(&mut self, key: Key<'_>, see: impl FnOnce(Node<'_>) -> T) -> Option<(NodeId, T)> {
+    pub fn remove<T>(&mut self, key: HashedPath<'_>, see: impl FnOnce(Node<'_>) -> T) -> Option<(NodeId, T)> {
         let is_it = |id: &NodeId| path(&self.slab, *id) == key.path.as_bytes();
         let (id, _) = self.by_path[table(key.hash)].find_entry(key.hash, is_it).ok()?.remove();
         let node = self.node(id)?;

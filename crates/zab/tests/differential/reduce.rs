@@ -11,7 +11,7 @@ use zk_wire::request::{CreateRequest, Request};
 
 use crate::compare::Comparison;
 use crate::side::Side;
-use crate::steps::{Action, Ask, Step, generate};
+use crate::steps::{Action, ClientMessage, Step, generate};
 
 /// The time limit for the reduction.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
@@ -74,9 +74,14 @@ pub(crate) async fn run(round: &Round, servers: (Side, Side), kinds: &mut Kinds)
     let create = |path: &String| {
         let path = path.clone();
         let acl = Acl::open();
-        Ask::Request(Request::Create(CreateRequest { path, data: None, acl, mode: CreateMode::Persistent }))
+        ClientMessage::Request(Request::Create(CreateRequest {
+            path,
+            data: None,
+            acl,
+            mode: CreateMode::Persistent,
+        }))
     };
-    let begin = Step { client: 0, action: Action::Ask(vec![create(&parent), create(&root)]) };
+    let begin = Step { client: 0, action: Action::Send(vec![create(&parent), create(&root)]) };
     let mut comparison = Comparison::default();
     let mut found = None;
     for (index, step) in std::iter::once(begin).chain(round.steps(&root)).enumerate() {

@@ -72,14 +72,14 @@ impl Shape {
     fn response(&mut self, response: Response) {
         match response {
             Response::Empty => {}
-            Response::Path(r) => self.say(&r.path),
+            Response::Path(r) => self.append_debug(&r.path),
             Response::Create2(r) => {
-                self.say(&r.path);
+                self.append_debug(&r.path);
                 self.stat(&r.stat);
             }
             Response::Stat(r) => self.stat(&r.stat),
             Response::Data(r) => {
-                self.say(&r.data);
+                self.append_debug(&r.data);
                 self.stat(&r.stat);
             }
             Response::Acl(r) => {
@@ -96,29 +96,29 @@ impl Shape {
                     self.result(result);
                 }
             }
-            Response::Number(number) => self.say(&number),
+            Response::Number(number) => self.append_debug(&number),
             Response::WhoAmI(infos) => self.unordered(infos),
-            Response::Token(token) => self.say(&token),
+            Response::Token(token) => self.append_debug(&token),
         }
     }
 
     fn result(&mut self, result: MultiResult) {
         match result {
             MultiResult::Create2(path, stat) => {
-                self.say(&("create2", path));
+                self.append_debug(&("create2", path));
                 self.stat(&stat);
             }
             MultiResult::SetData(stat) => self.stat(&stat),
             MultiResult::GetData(data, stat) => {
-                self.say(&data);
+                self.append_debug(&data);
                 self.stat(&stat);
             }
             MultiResult::GetChildren(children) => self.unordered(children),
-            other => self.say(&other),
+            other => self.append_debug(&other),
         }
     }
 
-    fn say(&mut self, what: &impl std::fmt::Debug) {
+    fn append_debug(&mut self, what: &impl std::fmt::Debug) {
         write!(self.text, " {what:?}").unwrap();
     }
 

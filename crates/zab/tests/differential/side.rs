@@ -14,7 +14,7 @@ use zk_wire::reply::{ReplyHeader, WatcherEvent};
 use zk_wire::request::{AUTH_XID, NOTIFICATION_XID, PING_XID, Request, RequestHeader, SET_WATCHES_XID};
 
 use crate::shape::{Shape, ShapeOf};
-use crate::steps::{Action, Ask, CLIENTS, Greeting, Step};
+use crate::steps::{Action, CLIENTS, ClientMessage, Greeting, Step};
 
 /// The timeout for a response from a server.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -55,9 +55,9 @@ impl Side {
         let mut seen = Seen::new();
         let mut mine = Vec::new();
         match &step.action {
-            Action::Ask(asks) => {
+            Action::Send(asks) => {
                 self.connected(step.client, &mut mine).await;
-                self.ask(step.client, asks, &mut mine).await;
+                self.send_messages(step.client, asks, &mut mine).await;
             }
             Action::Drop => self.clients[step.client].connection = None,
             Action::Resume => {
@@ -70,9 +70,9 @@ impl Side {
             Action::ResumeWrongly => self.resume_wrongly(step.client, &mut mine).await,
             Action::Close { before, behind } => {
                 self.connected(step.client, &mut mine).await;
-                let end = [Ask::Request(Request::CloseSession)];
-                let asks: Vec<Ask> = before.iter().chain(&end).chain(behind).cloned().collect();
-                self.ask(step.client, &asks, &mut mine).await;
+                let end = [ClientMessage::Request(Request::CloseSession)];
+                let asks: Vec<ClientMessage> = before.iter().chain(&end).chain(behind).cloned().collect();
+                self.send_messages(step.client, &asks, &mut mine).await;
                 self.clients[step.client] = Client::default();
             }
             Action::Greet(greeting) => self.greet(greeting, &mut mine).await,
@@ -178,7 +178,7 @@ impl Side {
         Some((stream, response))
     }
 
-    async fn ask(&mut self, index: usize, asks: &[Ask], mine: &mut Vec<Shape>) {
+    async fn send_messages(&mut self, index: usize, asks: &[ClientMessage], mine: &mut Vec<Shape>) {
         let now = self.step;
         let client = &mut self.clients[index];
         let Some(mut connection) = client.connection.take() else {
@@ -226,7 +226,7 @@ impl Client {
         self.seen.iter().rev().find(|&&(step, _)| step <= at).map_or(Zxid::ZERO, |&(_, zxid)| zxid)
     }
 
-    fn saw(&mut self, zxid: Zxid) {
+    fn record_zxid(&mut self, zxid: Zxid) {
         let newest = self.last_zxid().max(zxid);
         match self.seen.last_mut() {
             Some(last) => last.1 = newest,
@@ -236,15 +236,15 @@ impl Client {
 }
 
 impl Connection {
-    fn payload(&mut self, ask: &Ask, zxid_at: impl Fn(usize) -> Zxid) -> (OpCode, i32, Vec<u8>) {
+    fn payload(&mut self, ask: &ClientMessage, zxid_at: impl Fn(usize) -> Zxid) -> (OpCode, i32, Vec<u8>) {
         let mut payload = Vec::new();
         let (op, xid) = match ask {
-            Ask::Request(request) => {
+            ClientMessage::Request(request) => {
                 let xid = if matches!(request, Request::Auth(_)) { AUTH_XID } else { self.next_xid() };
                 request.encode(xid, &mut payload);
                 (request.op(), xid)
             }
-            Ask::SetWatches { steps_ago, request } => {
+            ClientMessage::SetWatches { steps_ago, request } => {
                 let mut request = request.clone();
                 match &mut request {
                     Request::SetWatches(r) => r.relative_zxid = zxid_at(*steps_ago),
@@ -254,7 +254,7 @@ impl Connection {
                 request.encode(SET_WATCHES_XID, &mut payload);
                 (request.op(), SET_WATCHES_XID)
             }
-            Ask::Raw { op, body } => {
+            ClientMessage::Raw { op, body } => {
                 let xid = self.next_xid();
                 RequestHeader { xid, op: *op }.write(&mut payload);
                 payload.extend(body);
@@ -284,7 +284,7 @@ impl Connection {
             };
             let (header, shape) = shape_of(&frame, op);
             if header.zxid > Zxid::ZERO {
-                client.saw(header.zxid);
+                client.record_zxid(header.zxid);
             }
             mine.push(shape);
             if header.xid != NOTIFICATION_XID {

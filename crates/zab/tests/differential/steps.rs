@@ -21,7 +21,7 @@ pub(crate) const CLIENTS: usize = 4;
 #[derive(Debug, Clone)]
 pub(crate) enum Action {
     /// Sends all messages at once. The replies come in the same order.
-    Ask(Vec<Ask>),
+    Send(Vec<ClientMessage>),
     /// Closes the socket, and keeps the session.
     Drop,
     /// Resumes the session on a new connection. The old connection loses the session.
@@ -29,7 +29,7 @@ pub(crate) enum Action {
     /// As [`Action::Resume`] without a connection, but with a wrong password.
     ResumeWrongly,
     /// Ends the session, with requests before and after that. The next request begins another session.
-    Close { before: Vec<Ask>, behind: Vec<Ask> },
+    Close { before: Vec<ClientMessage>, behind: Vec<ClientMessage> },
     /// Sends a connect request on a new connection, and closes the session if it gets one.
     Greet(Greeting),
 }
@@ -47,7 +47,7 @@ pub(crate) struct Greeting {
 
 /// One message.
 #[derive(Debug, Clone)]
-pub(crate) enum Ask {
+pub(crate) enum ClientMessage {
     Request(Request),
     /// setWatches or setWatches2. Its zxid is the newest one that the client had seen this many steps ago, if any.
     SetWatches {
@@ -100,7 +100,7 @@ impl Generator {
             paths.push(format!("/zookeeper/quota{root}/zookeeper_limits"));
             paths.push(format!("/zookeeper/quota{root}/zookeeper_stats"));
         }
-        let ask = |request| Step { client: 0, action: Action::Ask(vec![Ask::Request(request)]) };
+        let ask = |request| Step { client: 0, action: Action::Send(vec![ClientMessage::Request(request)]) };
         let create = |path: String, data: Vec<u8>, mode| {
             ask(Request::Create(CreateRequest { path, data: Some(data.into()), acl: Acl::open(), mode }))
         };
@@ -121,20 +121,21 @@ impl Generator {
     fn step(&mut self) -> Step {
         let client = self.random.below(CLIENTS);
         let action = match self.random.weighted(&[76, 8, 3, 4, 6, 1, 2, 2]) {
-            0 if self.quotas && self.random.one_in(3) => Action::Ask(vec![self.quota()]),
-            0 => Action::Ask(vec![self.ask()]),
-            1 if self.quotas => Action::Ask(vec![self.quota()]),
+            0 if self.quotas && self.random.one_in(3) => Action::Send(vec![self.quota()]),
+            0 => Action::Send(vec![self.next_message()]),
+            1 if self.quotas => Action::Send(vec![self.quota()]),
             1 => {
                 let count = 2 + self.random.below(6);
-                Action::Ask(self.several(count))
+                Action::Send(self.several(count))
             }
-            2 => Action::Ask(vec![self.ask_alone()]),
+            2 => Action::Send(vec![self.next_lone_message()]),
             3 => Action::Drop,
             4 => Action::Resume,
             5 => Action::ResumeWrongly,
             6 => {
                 // On Apache ZooKeeper it depends on timing whether a later write takes a zxid.
-                let behind = (0..self.random.below(2)).map(|_| Ask::Request(Request::Exists(self.read())));
+                let behind =
+                    (0..self.random.below(2)).map(|_| ClientMessage::Request(Request::Exists(self.read())));
                 let behind = behind.collect();
                 Action::Close { before: self.few(), behind }
             }
@@ -144,17 +145,17 @@ impl Generator {
     }
 
     /// Up to two messages; none if there are quotas, which Apache ZooKeeper checks against applied transactions.
-    fn few(&mut self) -> Vec<Ask> {
+    fn few(&mut self) -> Vec<ClientMessage> {
         let count = if self.quotas { 0 } else { self.random.weighted(&[4, 1, 1]) };
         self.several(count)
     }
 
     /// Several messages, sent at once. A setACL is always the last one: until it is applied, Apache ZooKeeper checks
     /// later requests against the old ACL.
-    fn several(&mut self, count: usize) -> Vec<Ask> {
+    fn several(&mut self, count: usize) -> Vec<ClientMessage> {
         let mut asks = Vec::new();
-        while asks.len() < count && !matches!(asks.last(), Some(Ask::Request(Request::SetAcl(_)))) {
-            asks.push(self.ask());
+        while asks.len() < count && !matches!(asks.last(), Some(ClientMessage::Request(Request::SetAcl(_)))) {
+            asks.push(self.next_message());
         }
         asks
     }
@@ -184,7 +185,7 @@ impl Generator {
     }
 
     /// The requests of `setquota` and `listquota` of `zkCli`, in any order.
-    fn quota(&mut self) -> Ask {
+    fn quota(&mut self) -> ClientMessage {
         let about = match self.random.below(4) {
             0 => self.root.rsplit_once('/').map(|(parent, _)| parent.to_owned()).unwrap_or_default(),
             1 => self.root.clone(),
@@ -201,7 +202,7 @@ impl Generator {
             "count=9,bytes=9=;byteHardLimit=500;countHardLimit=9",
             "bytes=5;count=6",
         ])));
-        Ask::Request(match self.random.weighted(&[8, 6, 3, 1]) {
+        ClientMessage::Request(match self.random.weighted(&[8, 6, 3, 1]) {
             0 => {
                 let acl = Acl::open();
                 let mode = CreateMode::Persistent;
@@ -214,7 +215,7 @@ impl Generator {
     }
 
     /// Messages that are answered out of order, or end the connection.
-    fn ask_alone(&mut self) -> Ask {
+    fn next_lone_message(&mut self) -> ClientMessage {
         match self.random.below(6) {
             0..4 => {
                 let (scheme, auth) = self.random.pick(&[
@@ -227,19 +228,19 @@ impl Generator {
                     ("nosuch", "x"),
                 ]);
                 let packet = AuthPacket { kind: 0, scheme: scheme.to_owned(), auth: Some(auth.into()) };
-                Ask::Request(Request::Auth(packet))
+                ClientMessage::Request(Request::Auth(packet))
             }
-            4 => Ask::Raw {
+            4 => ClientMessage::Raw {
                 op: self.random.pick(&[OpCode(0), OpCode(10), OpCode(23), OpCode(999)]),
                 body: Vec::new(),
             },
-            _ => Ask::Request(Request::Check(self.check())),
+            _ => ClientMessage::Request(Request::Check(self.check())),
         }
     }
 
-    fn ask(&mut self) -> Ask {
+    fn next_message(&mut self) -> ClientMessage {
         let weights = [24, 9, 10, 12, 7, 7, 6, 5, 4, 5, 2, 3, 2, 2, 1, 6, 4, 2, 4, 1, 2, 2];
-        Ask::Request(match self.random.weighted(&weights) {
+        ClientMessage::Request(match self.random.weighted(&weights) {
             0 => self.create(),
             1 => Request::Delete(self.delete()),
             2 => Request::SetData(self.set_data()),
@@ -486,7 +487,7 @@ impl Generator {
         (0..self.random.below(3)).map(|_| self.path()).collect()
     }
 
-    fn set_watches(&mut self) -> Ask {
+    fn set_watches(&mut self) -> ClientMessage {
         let steps_ago = self.random.pick(&[0, 0, 1, 5, 20, usize::MAX]);
         let data = self.paths();
         let exist = self.paths();
@@ -506,12 +507,12 @@ impl Generator {
                 persistent_recursive,
             })
         };
-        Ask::SetWatches { steps_ago, request }
+        ClientMessage::SetWatches { steps_ago, request }
     }
 
     /// A body that is too short, too long, or that of another operation.
-    fn raw(&mut self) -> Ask {
-        let Ask::Request(request) = self.well_formed() else { unreachable!("it is one") };
+    fn raw(&mut self) -> ClientMessage {
+        let ClientMessage::Request(request) = self.well_formed() else { unreachable!("it is one") };
         let mut body = Vec::new();
         request.encode(0, &mut body);
         let mut body = body.split_off(8);
@@ -539,11 +540,11 @@ impl Generator {
         if body.starts_with(&(-1_i32).to_bytes()) {
             body.clear();
         }
-        Ask::Raw { op, body }
+        ClientMessage::Raw { op, body }
     }
 
-    fn well_formed(&mut self) -> Ask {
-        Ask::Request(match self.random.below(6) {
+    fn well_formed(&mut self) -> ClientMessage {
+        ClientMessage::Request(match self.random.below(6) {
             0 => self.create(),
             1 => Request::SetData(self.set_data()),
             2 => Request::GetData(self.read()),

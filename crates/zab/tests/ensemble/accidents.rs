@@ -185,7 +185,7 @@ async fn a_members_directory_starts_alone_only_after_a_rescue() {
         let survivor = Survivor::open(&alone).unwrap();
         assert_eq!(survivor.others().iter().count(), 2);
         let last = survivor.last();
-        survivor.go_on_alone(last).unwrap();
+        survivor.continue_alone(last).unwrap();
         let server = Server::start(alone).await.unwrap();
         assert!(member.has("/data").await);
         server.stop().await.unwrap();

@@ -82,25 +82,25 @@ async fn a_member_joins_only_with_the_right_certificate_and_password() {
         member.start();
     }
     ensemble.leader();
-    let [first, second, stranger] = &mut ensemble.members[..] else { panic!("three members") };
-    stranger.kill();
-    authority.certify(stranger, "elsewhere.example");
-    log_in_with(stranger, "guessed");
-    stranger.start();
+    let [first, second, foreign_client] = &mut ensemble.members[..] else { panic!("three members") };
+    foreign_client.kill();
+    authority.certify(foreign_client, "elsewhere.example");
+    log_in_with(foreign_client, "guessed");
+    foreign_client.start();
     // Both sides log the error and how to fix it.
-    wait_for_line(stranger, &["other members will refuse this one", "elsewhere.example"]);
+    wait_for_line(foreign_client, &["other members will refuse this one", "elsewhere.example"]);
     wait_for_line(first, &["rejected a connection", "elsewhere.example", "no server.N has such a host"]);
     // The new certificate takes effect immediately; the password is still wrong.
-    authority.certify(stranger, "127.0.0.1");
+    authority.certify(foreign_client, "127.0.0.1");
     wait_for_line(first, &["the password is wrong"]);
-    wait_for_line(stranger, &["compare QuorumLearner here with QuorumServer there"]);
+    wait_for_line(foreign_client, &["compare QuorumLearner here with QuorumServer there"]);
     // The others serve without it.
     begin(&first.clients.to_string()).await;
     begin(&second.clients.to_string()).await;
-    assert_eq!(stranger.mode(), None);
-    stranger.kill();
-    log_in_with(stranger, "secret");
-    stranger.start();
+    assert_eq!(foreign_client.mode(), None);
+    foreign_client.kill();
+    log_in_with(foreign_client, "secret");
+    foreign_client.start();
     ensemble.leader();
     let session = begin(&ensemble.members[2].clients.to_string()).await;
     session.create("/written", "", Acl::open(), CreateMode::Persistent).await.unwrap();

@@ -33,13 +33,13 @@ fn delete_container(path: &str) -> Request {
     Request::DeleteContainer(PathRequest { path: path.to_owned() })
 }
 
-async fn is_there(client: &mut Client, path: &str) -> bool {
+async fn znode_exists(client: &mut Client, path: &str) -> bool {
     client.call(exists(path, false)).await.is_ok()
 }
 
-pub(crate) async fn goes(client: &mut Client, path: &str) {
+pub(crate) async fn wait_for_deletion(client: &mut Client, path: &str) {
     let began = Instant::now();
-    while is_there(client, path).await {
+    while znode_exists(client, path).await {
         assert!(began.elapsed() < Duration::from_secs(30), "{path} stays");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -56,7 +56,7 @@ async fn a_container_is_deleted_only_after_its_last_child() {
         client.create(&place.path(name), CreateMode::Persistent).await;
     }
     client.call(delete(&place.path("emptied/child"), -1)).await.unwrap();
-    goes(&mut client, &place.path("emptied")).await;
+    wait_for_deletion(&mut client, &place.path("emptied")).await;
     tokio::time::sleep(Duration::from_millis(500)).await;
     assert_eq!(client.names(&place.root).await, ["full", "new"]);
 }
@@ -74,7 +74,7 @@ async fn a_ttl_znode_is_deleted_when_empty_and_unmodified_for_its_ttl() {
     let mut gone = None;
     // Each setData resets its TTL.
     while gone.is_none() || began.elapsed() < Duration::from_secs(5) {
-        if gone.is_none() && !is_there(&mut client, &place.path("alone")).await {
+        if gone.is_none() && !znode_exists(&mut client, &place.path("alone")).await {
             gone = Some(began.elapsed());
         }
         client.call(set(&place.path("set"), b"", -1)).await.unwrap();
@@ -82,10 +82,10 @@ async fn a_ttl_znode_is_deleted_when_empty_and_unmodified_for_its_ttl() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert!(gone >= Some(Duration::from_secs(1)), "it went too early: {gone:?}");
-    goes(&mut client, &place.path("set")).await;
+    wait_for_deletion(&mut client, &place.path("set")).await;
     assert_eq!(client.names(&place.root).await, ["long", "parent"]);
     client.call(delete(&place.path("parent/child"), -1)).await.unwrap();
-    goes(&mut client, &place.path("parent")).await;
+    wait_for_deletion(&mut client, &place.path("parent")).await;
 }
 
 #[tokio::test]
@@ -97,7 +97,7 @@ async fn an_unused_container_is_deleted_if_configured() {
     .await;
     let mut client = place.client().await;
     client.call(container(&place.path("new"))).await.unwrap();
-    goes(&mut client, &place.path("new")).await;
+    wait_for_deletion(&mut client, &place.path("new")).await;
 }
 
 #[tokio::test]
@@ -118,8 +118,8 @@ async fn containers_and_ttl_znodes_are_deleted_after_a_restart() {
     place.restart().await;
     let mut client = place.client().await;
     client.call(delete(&child, -1)).await.unwrap();
-    goes(&mut client, &place.path("ttl")).await;
-    goes(&mut client, &place.path("c")).await;
+    wait_for_deletion(&mut client, &place.path("ttl")).await;
+    wait_for_deletion(&mut client, &place.path("c")).await;
 }
 
 /// The reaper's own request, which clients may send too.
@@ -171,6 +171,6 @@ async fn a_plain_create_in_container_mode_creates_no_container() {
         let child = client.create(&format!("{path}/child"), CreateMode::Persistent).await;
         client.call(delete(&child, -1)).await.unwrap();
     }
-    goes(&mut client, &place.path("b")).await;
+    wait_for_deletion(&mut client, &place.path("b")).await;
     assert_eq!(client.names(&place.root).await, ["a"]);
 }

@@ -74,12 +74,12 @@ impl Storage for SlowSync {
         self.0.accept(epoch)
     }
 
-    fn enter(&mut self, epoch: u32) -> Result<(), StorageError> {
-        self.0.enter(epoch)
+    fn set_current_epoch(&mut self, epoch: u32) -> Result<(), StorageError> {
+        self.0.set_current_epoch(epoch)
     }
 
-    fn keep(&mut self, members: &Members) -> Result<(), StorageError> {
-        self.0.keep(members)
+    fn save_members(&mut self, members: &Members) -> Result<(), StorageError> {
+        self.0.save_members(members)
     }
 
     fn record(&mut self, record: &Record) -> Result<(), StorageError> {
@@ -139,7 +139,7 @@ struct Known {
     /// As of the last reply.
     acknowledged: Znodes,
     /// Including the request in flight, if there is one.
-    asked: Znodes,
+    requested: Znodes,
 }
 
 /// The disk, and the moment at which its power fails.
@@ -183,26 +183,26 @@ async fn session(address: SocketAddr) -> Option<Session> {
 }
 
 /// Sends the request for a write, adapted to which znodes exist, and records the expected state in `known.asked`.
-async fn carry_out(
+async fn send_write(
     session: &Session,
     mutation: Mutation,
     path: impl Fn(usize) -> String,
     value: &str,
     known: &mut Known,
 ) -> bool {
-    let there = |known: &Known, n| known.acknowledged.contains_key(&path(n));
+    let is_present = |known: &Known, n| known.acknowledged.contains_key(&path(n));
     match mutation {
         Mutation::Create(n) | Mutation::Set(n) => {
-            known.asked.insert(path(n), value.to_owned());
+            known.requested.insert(path(n), value.to_owned());
             let data = value.to_owned();
-            if there(known, n) {
+            if is_present(known, n) {
                 session.set(&path(n), data, -1).await.is_ok()
             } else {
                 session.create(&path(n), data, Acl::open(), CreateMode::Persistent).await.is_ok()
             }
         }
-        Mutation::Delete(n) if there(known, n) => {
-            known.asked.remove(&path(n));
+        Mutation::Delete(n) if is_present(known, n) => {
+            known.requested.remove(&path(n));
             session.delete(&path(n), -1).await.is_ok()
         }
         // Deleting a missing znode is refused, and that is a reply too.
@@ -213,7 +213,7 @@ async fn carry_out(
             let op = |n: usize| {
                 let path = path(n);
                 let data = Some(value.to_owned().into());
-                if there(known, n) {
+                if is_present(known, n) {
                     WriteOp::SetData(SetDataRequest { path, data, version: -1 })
                 } else {
                     WriteOp::Create(CreateRequest {
@@ -225,8 +225,8 @@ async fn carry_out(
                 }
             };
             let ops = vec![op(a), op(b)];
-            known.asked.insert(path(a), value.to_owned());
-            known.asked.insert(path(b), value.to_owned());
+            known.requested.insert(path(a), value.to_owned());
+            known.requested.insert(path(b), value.to_owned());
             session.multi(ops).await.is_ok()
         }
     }
@@ -246,11 +246,11 @@ async fn client(
     for (count, mutation) in mutations.iter().cycle().enumerate() {
         let path = |n| format!("/{name}-{n}");
         let value = format!("{}-{count}", session.credentials().id);
-        known.asked.clone_from(&known.acknowledged);
-        if !carry_out(&session, *mutation, path, &value, &mut known).await {
+        known.requested.clone_from(&known.acknowledged);
+        if !send_write(&session, *mutation, path, &value, &mut known).await {
             break;
         }
-        known.acknowledged.clone_from(&known.asked);
+        known.acknowledged.clone_from(&known.requested);
         if !power.reply() {
             break;
         }
@@ -305,12 +305,12 @@ async fn nothing_is_lost(runs: Vec<Run>) {
         for (number, known) in known.iter_mut().enumerate() {
             let found = znodes(&tree, number);
             assert!(
-                found == known.acknowledged || found == known.asked,
+                found == known.acknowledged || found == known.requested,
                 "client {number} was told {:?} and asked for {:?}; found is {found:?}",
                 known.acknowledged,
-                known.asked
+                known.requested
             );
-            *known = Known { acknowledged: found.clone(), asked: found };
+            *known = Known { acknowledged: found.clone(), requested: found };
         }
     }
 }

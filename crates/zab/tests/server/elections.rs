@@ -31,7 +31,7 @@ impl Member {
         // New members would wait for the third one.
         self.election.begin(Duration::ZERO, Zxid::ZERO, 1, &self.tally, &mut outcomes);
         loop {
-            self.carry_out(&mut orders, &mut outcomes);
+            self.execute_orders(&mut orders, &mut outcomes);
             let next = self.election.next_timeout().min(self.links.next_timeout());
             let wait = next.saturating_sub(started.elapsed()).min(Duration::from_secs(1));
             let event = tokio::time::timeout(wait, heard.recv()).await;
@@ -45,7 +45,7 @@ impl Member {
                 }
                 Ok(Some(Heard::Closed(link))) => self.links.closed(now, link),
                 Ok(Some(Heard::Notified(link, notification))) => {
-                    if let Some(from) = self.links.heard(now, link, &mut orders) {
+                    if let Some(from) = self.links.record_message(now, link, &mut orders) {
                         self.election.notified(now, from, &notification, &self.tally, &mut outcomes);
                     }
                 }
@@ -55,7 +55,7 @@ impl Member {
         }
     }
 
-    fn carry_out(&mut self, orders: &mut Vec<Order>, outcomes: &mut Vec<Outcome>) {
+    fn execute_orders(&mut self, orders: &mut Vec<Order>, outcomes: &mut Vec<Outcome>) {
         for order in orders.drain(..) {
             match order {
                 Order::Call(sid) => self.port.call(sid, self.tally.member(sid).unwrap().election()),

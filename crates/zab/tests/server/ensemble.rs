@@ -76,7 +76,7 @@ impl Member {
 
     /// `leader`, `follower`, `observer` or `read-only`, if it serves.
     pub(crate) async fn mode(&self) -> Option<&'static str> {
-        self.server.as_ref()?.reporter().ask(|core| core.view().mode).await?
+        self.server.as_ref()?.reporter().query_core(|core| core.view().mode).await?
     }
 
     pub(crate) async fn word(&self, word: &str) -> String {

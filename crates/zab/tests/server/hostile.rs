@@ -50,9 +50,9 @@ async fn an_invalid_frame_length_closes_the_connection() {
     let place = Place::new("length").await;
     let mut bystander = place.client().await;
     for length in [-1, i32::MIN, 0x0010_0000, i32::MAX, i32::from_be_bytes(*b"GET ")] {
-        let mut stranger = Client::dial(place.address).await;
-        stranger.send_bytes(&length.to_be_bytes()).await;
-        stranger.is_closed().await;
+        let mut foreign_client = Client::dial(place.address).await;
+        foreign_client.send_bytes(&length.to_be_bytes()).await;
+        foreign_client.is_closed().await;
         let mut client = place.client().await;
         client.send_bytes(&length.to_be_bytes()).await;
         client.is_closed().await;
@@ -75,11 +75,11 @@ async fn a_message_of_the_maximum_length_is_served() {
 #[tokio::test]
 async fn a_message_one_byte_over_the_maximum_closes_the_connection() {
     let place = Place::new("longer").await;
-    let mut stranger = Client::dial(place.address).await;
+    let mut foreign_client = Client::dial(place.address).await;
     let mut first = connect_request(10_000, SessionId::NONE, Bytes::from_static(&[0; 16])).to_bytes();
     first.resize(zk_wire::jute::DEFAULT_MAX_BUFFER + 1, 0);
-    stranger.send_frame(&first).await;
-    stranger.is_closed().await;
+    foreign_client.send_frame(&first).await;
+    foreign_client.is_closed().await;
     let mut client = place.client().await;
     let mut ping = payload(-2, OpCode::Ping.0, b"");
     ping.resize(zk_wire::jute::DEFAULT_MAX_BUFFER + 1, 0);

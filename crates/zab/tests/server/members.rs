@@ -61,7 +61,7 @@ async fn members_listen_on_the_ports_that_a_reconfiguration_gives_them() {
         for member in &ensemble.members {
             let reporter = member.server.as_ref().unwrap().reporter();
             eventually("all have the new line", async || {
-                let membership = reporter.ask(|core| core.membership()).await.flatten().unwrap();
+                let membership = reporter.query_core(|core| core.membership()).await.flatten().unwrap();
                 membership.leader.is_some() && membership.members.to_string().contains(&line)
             })
             .await;

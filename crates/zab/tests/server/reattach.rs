@@ -35,8 +35,8 @@ async fn authenticated(place: &Place, user: &str) -> Client {
 
 /// Any client that may read the stat of an ephemeral znode can compute the session's password from `ephemeralOwner`.
 async fn thief(place: &Place, ephemeral: &str) -> (Client, ConnectResponse) {
-    let mut stranger = place.client().await;
-    let owner = stranger.stat(ephemeral).await.ephemeral_owner;
+    let mut foreign_client = place.client().await;
+    let owner = foreign_client.stat(ephemeral).await.ephemeral_owner;
     let mut client = Client::dial(place.address).await;
     let password = Bytes::copy_from_slice(&derived_password(owner));
     let response = client.connect(&connect_request(10_000, owner, password)).await.expect("an answer");
@@ -121,8 +121,8 @@ async fn a_resume_with_pipelined_auth_is_served() {
     let request = connect_request(10_000, holder.session, holder.password.clone());
     second.connect(&request).await.unwrap();
     second.send(&auth("holder")).await;
-    let asked = second.send(&exists(&ephemeral, false)).await;
-    for (op, expected) in [(OpCode::Auth, AUTH_XID), (OpCode::Exists, asked)] {
+    let exists_xid = second.send(&exists(&ephemeral, false)).await;
+    for (op, expected) in [(OpCode::Auth, AUTH_XID), (OpCode::Exists, exists_xid)] {
         match second.message(op).await {
             Message::Reply { xid, result, .. } => assert_eq!((xid, result.is_ok()), (expected, true)),
             other => panic!("{other:?}"),

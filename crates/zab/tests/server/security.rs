@@ -83,7 +83,7 @@ pub(crate) async fn log_in(client: &mut Client, user: &str, password: &str) -> E
 async fn a_sasl_user_is_an_identity_that_acls_can_name() {
     let place = with_rules("sasl", sasl_rules()).await;
     let mut bob = place.client().await;
-    let mut stranger = place.client().await;
+    let mut foreign_client = place.client().await;
     let mut boss = place.client().await;
     assert_eq!(log_in(&mut bob, "bob", "bobsecret").await, ErrorCode::Ok);
     assert_eq!(log_in(&mut boss, "boss", "bosssecret").await, ErrorCode::Ok);
@@ -92,7 +92,7 @@ async fn a_sasl_user_is_an_identity_that_acls_can_name() {
     bob.call(create_for(&mine, "sasl", "bob")).await.unwrap();
     bob.call(create_for(&auth, "auth", "")).await.unwrap();
     for path in [&mine, &auth] {
-        assert_eq!(stranger.call(get(path, false)).await, Err(ErrorCode::NoAuth));
+        assert_eq!(foreign_client.call(get(path, false)).await, Err(ErrorCode::NoAuth));
         assert!(bob.call(get(path, false)).await.is_ok());
         assert!(boss.call(get(path, false)).await.is_ok(), "a super user");
     }

@@ -14,9 +14,9 @@ use crate::wire::{Client, connect_request, create, exists};
 #[tokio::test]
 async fn a_new_session_has_apaches_password_and_a_timeout_within_the_bounds() {
     let place = Place::ours("new", |_| {}).await;
-    for (asked, granted) in [(1, 6_000), (10_000, 10_000), (i32::MAX, 60_000), (-1, 6_000)] {
-        let client = Client::with_session(place.address, asked).await;
-        assert_eq!(client.timeout_ms, granted, "asked for {asked}");
+    for (requested, granted) in [(1, 6_000), (10_000, 10_000), (i32::MAX, 60_000), (-1, 6_000)] {
+        let client = Client::with_session(place.address, requested).await;
+        assert_eq!(client.timeout_ms, granted, "asked for {requested}");
         assert_eq!(client.password, derived_password(client.session).as_slice());
         assert_eq!(client.session.0 >> 56, 1, "the server's id is in front");
     }

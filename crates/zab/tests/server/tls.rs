@@ -223,10 +223,10 @@ async fn a_certificate_may_be_super() {
 #[tokio::test]
 async fn a_client_without_a_trusted_certificate_is_rejected() {
     let secure = Secure::start(ClientAuth::Need, |_| {}).await;
-    let stranger = Authority::new("stranger").client("bob");
+    let untrusted = Authority::new("stranger").client("bob");
     let wrong_purpose = secure.authority.server("bob");
     assert!(secure.refuses(None).await);
-    assert!(secure.refuses(Some(&stranger)).await);
+    assert!(secure.refuses(Some(&untrusted)).await);
     assert!(secure.refuses(Some(&wrong_purpose)).await);
     let mut plain = Client::dial(secure.address()).await;
     plain.send_frame(&[0; 44]).await;
@@ -242,8 +242,8 @@ async fn a_certificate_that_is_only_wanted_may_be_missing_but_not_wrong() {
     assert_eq!(identities(&mut secure.client(None).await).await, ids(&[("ip", "127.0.0.1")]));
     let bob = secure.authority.client("bob");
     assert_eq!(identities(&mut secure.client(Some(&bob)).await).await[1].0, "x509");
-    let stranger = Authority::new("stranger").client("bob");
-    assert!(secure.refuses(Some(&stranger)).await);
+    let untrusted = Authority::new("stranger").client("bob");
+    assert!(secure.refuses(Some(&untrusted)).await);
 }
 
 #[tokio::test]
@@ -254,8 +254,8 @@ async fn no_client_certificate_is_requested_with_client_auth_none() {
         }
     })
     .await;
-    let stranger = Authority::new("stranger").client("bob");
-    for who in [None, Some(&stranger)] {
+    let untrusted = Authority::new("stranger").client("bob");
+    for who in [None, Some(&untrusted)] {
         assert_eq!(identities(&mut secure.client(who).await).await, ids(&[("ip", "127.0.0.1")]));
     }
 }

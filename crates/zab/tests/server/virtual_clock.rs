@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use proptest::prelude::*;
 use zab::ServerConfig;
-use zab::server::connection::Peer;
+use zab::server::connection::ClientEnd;
 use zab::server::core::{Core, Input, Output};
 use zab::server::now::Now;
 use zab::tree::Tree;
@@ -119,7 +119,7 @@ impl World {
     fn greet(&mut self, id: ConnectionId, session_id: SessionId, timeout_ms: i32) {
         self.input(Input::Opened(
             id,
-            Peer { address: std::net::SocketAddr::from(([127, 0, 0, 1], 1)), is_secure: false },
+            ClientEnd { address: std::net::SocketAddr::from(([127, 0, 0, 1], 1)), is_secure: false },
         ));
         let password = Some(Bytes::copy_from_slice(&derived_password(session_id)));
         let body = ConnectRequestBody {
@@ -147,7 +147,7 @@ impl World {
         response.body.session_id
     }
 
-    fn ask(&mut self, id: ConnectionId, request: &Request) -> i32 {
+    fn send_request(&mut self, id: ConnectionId, request: &Request) -> i32 {
         self.xid += 1;
         let xid = if matches!(request, Request::Ping) { PING_XID } else { self.xid };
         let mut frame = Vec::new();
@@ -159,7 +159,7 @@ impl World {
     /// Sends a request, persists its transaction, and returns the error code of the reply.
     fn call(&mut self, id: ConnectionId, request: &Request) -> ErrorCode {
         self.sent.clear();
-        let xid = self.ask(id, request);
+        let xid = self.send_request(id, request);
         self.log();
         let outcomes = self.outcomes(id);
         assert_eq!(outcomes.iter().map(|(xid, _)| *xid).collect::<Vec<_>>(), [xid]);
@@ -182,7 +182,7 @@ impl World {
         self.sent.iter().any(|(to, frame)| *to == id && frame.is_none())
     }
 
-    fn there(&self, path: &str) -> bool {
+    fn znode_exists(&self, path: &str) -> bool {
         self.core.tree().get(path).is_some()
     }
 }
@@ -215,11 +215,11 @@ fn nothing_is_answered_before_it_is_durable() {
     world.log();
     world.attached(A);
     world.connect(B, 10_000);
-    let written = world.ask(A, &create("/a", CreateMode::Persistent));
-    let read = world.ask(A, &exists("/a"));
-    let synced = world.ask(A, &Request::Sync(PathRequest { path: "/".to_owned() }));
-    let others = world.ask(B, &exists("/a"));
-    assert!(!world.there("/a"));
+    let written = world.send_request(A, &create("/a", CreateMode::Persistent));
+    let read = world.send_request(A, &exists("/a"));
+    let synced = world.send_request(A, &Request::Sync(PathRequest { path: "/".to_owned() }));
+    let others = world.send_request(B, &exists("/a"));
+    assert!(!world.znode_exists("/a"));
     assert_eq!(world.outcomes(B), [(others, ErrorCode::NoNode)], "other sessions do not wait");
     assert_eq!(world.outcomes(A), []);
     world.log();
@@ -232,10 +232,10 @@ fn a_sync_waits_for_earlier_proposals_of_other_sessions() {
     let mut world = World::new();
     world.connect(A, 10_000);
     world.connect(B, 10_000);
-    world.ask(A, &create("/a", CreateMode::Persistent));
-    let synced = world.ask(B, &Request::Sync(PathRequest { path: "/a".to_owned() }));
-    let read = world.ask(B, &exists("/a"));
-    world.ask(A, &create("/b", CreateMode::Persistent));
+    world.send_request(A, &create("/a", CreateMode::Persistent));
+    let synced = world.send_request(B, &Request::Sync(PathRequest { path: "/a".to_owned() }));
+    let read = world.send_request(B, &exists("/a"));
+    world.send_request(A, &create("/b", CreateMode::Persistent));
     assert_eq!(world.outcomes(B), []);
     let first = world.in_log[0].header.zxid;
     world.input(Input::Logged(first));
@@ -246,7 +246,7 @@ fn a_sync_waits_for_earlier_proposals_of_other_sessions() {
 fn a_part_of_a_batch_that_is_durable_is_answered() {
     let mut world = World::new();
     world.connect(A, 10_000);
-    let xids = [1, 2, 3].map(|n| world.ask(A, &create(&format!("/{n}"), CreateMode::Persistent)));
+    let xids = [1, 2, 3].map(|n| world.send_request(A, &create(&format!("/{n}"), CreateMode::Persistent)));
     let second = world.in_log[1].header.zxid;
     world.input(Input::Logged(second));
     assert_eq!(world.outcomes(A), [(xids[0], ErrorCode::Ok), (xids[1], ErrorCode::Ok)]);
@@ -262,9 +262,9 @@ fn a_session_expires_at_the_end_of_the_tick_after_its_timeout() {
     world.pass(secs(9));
     world.call(A, &Request::Ping);
     world.pass(secs(10));
-    assert!(world.there("/e") && !world.is_closed(A), "19 s: ten after the ping");
+    assert!(world.znode_exists("/e") && !world.is_closed(A), "19 s: ten after the ping");
     world.pass(secs(1));
-    assert!(!world.there("/e") && world.is_closed(A), "20 s");
+    assert!(!world.znode_exists("/e") && world.is_closed(A), "20 s");
     assert_eq!(world.core.tree().sessions().len(), 0);
 }
 
@@ -275,26 +275,26 @@ fn an_expired_session_takes_no_more_requests() {
     world.call(A, &create("/e", CreateMode::Ephemeral));
     world.now.uptime = secs(12);
     world.input(Input::Tick);
-    world.ask(A, &create("/late", CreateMode::Ephemeral));
+    world.send_request(A, &create("/late", CreateMode::Ephemeral));
     assert!(world.is_closed(A));
     world.greet(B, session, 10_000);
     assert_eq!(world.attached(B), SessionId::NONE, "nor can it be resumed");
     world.log();
-    assert!(!world.there("/e") && !world.there("/late"));
+    assert!(!world.znode_exists("/e") && !world.znode_exists("/late"));
 }
 
 #[test]
 fn in_flight_writes_of_a_moved_session_are_applied_but_not_answered() {
     let mut world = World::new();
     let session = world.connect(A, 10_000);
-    world.ask(A, &create("/a", CreateMode::Persistent));
+    world.send_request(A, &create("/a", CreateMode::Persistent));
     world.greet(B, session, 10_000);
     assert!(world.is_closed(A));
     assert_eq!(world.attached(B), session);
-    world.ask(A, &create("/b", CreateMode::Persistent));
+    world.send_request(A, &create("/b", CreateMode::Persistent));
     world.log();
     assert_eq!(world.frames(A), [] as [Bytes; 0]);
-    assert!(world.there("/a") && !world.there("/b"));
+    assert!(world.znode_exists("/a") && !world.znode_exists("/b"));
     // The end of the old connection does not detach the session from the new one.
     world.input(Input::Closed(A));
     assert_eq!(world.call(B, &exists("/a")), ErrorCode::Ok);
@@ -335,11 +335,11 @@ fn recovered_sessions_get_their_full_timeout_and_orphans_are_deleted_at_once() {
     tree.apply(&orphan);
     let mut world = World::on(tree, |_| {});
     world.log();
-    assert!(world.there("/e") && !world.there("/orphan"));
+    assert!(world.znode_exists("/e") && !world.znode_exists("/orphan"));
     world.pass(secs(9));
-    assert!(world.there("/e"));
+    assert!(world.znode_exists("/e"));
     world.pass(secs(3));
-    assert!(!world.there("/e"));
+    assert!(!world.znode_exists("/e"));
 }
 
 #[test]
@@ -355,9 +355,9 @@ fn an_empty_container_is_deleted_once_it_was_used() {
     }
     world.pass(secs(59));
     world.call(A, &Request::Delete(DeleteRequest { path: "/used/child".to_owned(), version: -1 }));
-    assert!(world.there("/used"));
+    assert!(world.znode_exists("/used"));
     world.pass(secs(2));
-    let left = ["/used", "/unused", "/full", "/persistent"].map(|path| world.there(path));
+    let left = ["/used", "/unused", "/full", "/persistent"].map(|path| world.znode_exists(path));
     assert_eq!(left, [false, true, true, true]);
 }
 
@@ -379,9 +379,9 @@ fn a_ttl_znode_expires_when_empty_and_unmodified() {
     world.pass(secs(30));
     world.call(A, &set("/set"));
     world.pass(secs(31));
-    assert_eq!(["/old", "/set", "/full"].map(|path| world.there(path)), [false, true, true]);
+    assert_eq!(["/old", "/set", "/full"].map(|path| world.znode_exists(path)), [false, true, true]);
     world.pass(secs(60));
-    assert_eq!(["/set", "/full"].map(|path| world.there(path)), [false, true]);
+    assert_eq!(["/set", "/full"].map(|path| world.znode_exists(path)), [false, true]);
 }
 
 /// ZOOKEEPER-4306.
@@ -392,7 +392,7 @@ fn closing_a_session_with_many_ephemerals_is_split_into_bounded_transactions() {
     let parent = format!("/{}", "p".repeat(2_000));
     world.call(A, &create(&parent, CreateMode::Persistent));
     for n in 0..1_000 {
-        world.ask(A, &create(&format!("{parent}/{n}"), CreateMode::Ephemeral));
+        world.send_request(A, &create(&format!("{parent}/{n}"), CreateMode::Ephemeral));
     }
     world.log();
     let before = world.history.len();
@@ -410,7 +410,7 @@ fn a_snapshot_is_due_between_half_of_snap_count_and_all_of_it() {
     let mut world = World::on(Tree::new(), |config| config.snap_count = 100);
     world.connect(A, 600_000);
     for n in 0..1_000 {
-        world.ask(A, &create(&format!("/{n}"), CreateMode::Persistent));
+        world.send_request(A, &create(&format!("/{n}"), CreateMode::Persistent));
         world.log();
     }
     let mut last = 0;
@@ -438,9 +438,9 @@ fn logged_digests_match_the_tree() {
         Request::Delete(DeleteRequest { path: "/a".to_owned(), version: -1 }),
     ];
     for request in &requests {
-        world.ask(A, request);
+        world.send_request(A, request);
     }
-    world.ask(A, &Request::CloseSession);
+    world.send_request(A, &Request::CloseSession);
     world.log();
     let mut tree = Tree::new();
     let mut compared = 0;
@@ -569,16 +569,16 @@ fn a_client_gets_all_answers_as_fast_as_it_reads_and_in_order() {
         acl: Acl::open(),
         mode: CreateMode::Persistent,
     };
-    world.ask(A, &Request::Create(create));
+    world.send_request(A, &Request::Create(create));
     // Half of them come before the write is committed.
     for n in 0..READS {
-        world.ask(A, &get("/a"));
+        world.send_request(A, &get("/a"));
         if n == READS / 2 {
             world.log();
         }
     }
-    world.ask(A, &set("/a"));
-    world.ask(A, &get("/a"));
+    world.send_request(A, &set("/a"));
+    world.send_request(A, &get("/a"));
     let (mut found, mut unread) = read(&mut world);
     assert!(found.len() < READS / 2, "not more than it may: {}", found.len());
     while unread > 0 {

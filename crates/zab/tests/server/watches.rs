@@ -329,8 +329,8 @@ async fn watches_are_checked_and_removed_by_kind() {
     ] {
         client.call(watch.clone()).await.unwrap();
         for kind in kinds {
-            let there = kind == own || kind == Kind::Any;
-            let expected = if there { Ok(Response::Empty) } else { Err(ErrorCode::NoWatcher) };
+            let is_watched = kind == own || kind == Kind::Any;
+            let expected = if is_watched { Ok(Response::Empty) } else { Err(ErrorCode::NoWatcher) };
             assert_eq!(client.call(check(&path, kind)).await, expected, "{own} {kind}");
         }
         assert_eq!(client.call(remove(&path, own)).await, Ok(Response::Empty));

@@ -57,11 +57,11 @@ impl Fake {
     }
 
     /// The next request that is not a ping.
-    pub(crate) async fn asked(&mut self) -> (i32, Request) {
+    pub(crate) async fn next_request(&mut self) -> (i32, Request) {
         loop {
             match self.receive().await {
                 (PING_XID, _) => {}
-                asked => return asked,
+                request => return request,
             }
         }
     }
@@ -81,7 +81,7 @@ impl Fake {
 
     /// Receives one request of this kind and answers it.
     pub(crate) async fn answer(&mut self, op: OpCode, err: ErrorCode, response: &Response) -> Request {
-        let (xid, request) = self.asked().await;
+        let (xid, request) = self.next_request().await;
         assert_eq!(request.op(), op);
         let mut body = Vec::new();
         response.write(&mut body);
@@ -99,9 +99,9 @@ impl Fake {
     /// Answers a getEphemerals with an empty list. Everything that was sent before it has then been handled.
     pub(crate) async fn settle(&mut self, session: &Session) {
         let none = Response::Strings(zk_wire::reply::StringsResponse { strings: Vec::new() });
-        let (asked, _) =
+        let (result, _) =
             tokio::join!(session.ephemerals("/"), self.answer(OpCode::GetEphemerals, ErrorCode::Ok, &none));
-        assert_eq!(asked, Ok(Vec::new()));
+        assert_eq!(result, Ok(Vec::new()));
     }
 }
 

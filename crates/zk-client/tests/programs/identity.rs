@@ -27,9 +27,9 @@ async fn main() -> anyhow::Result<()> {
             "identity SERVER PATH [ca=FILE] [cert=FILE key=FILE] [sasl=USER:PASSWORD] [digest=USER:PASSWORD]"
         );
     };
-    let given =
+    let values =
         args.filter_map(|arg| arg.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned())));
-    let us = Us { server: &server, given: given.collect() };
+    let us = Us { server: &server, values: values.collect() };
     if let Err(error) = run(&us, &path).await {
         // Without the port, so that servers can be compared.
         println!("refused: {}", error.to_string().replace(&server, "SERVER"));
@@ -70,12 +70,12 @@ async fn run(us: &Us<'_>, path: &str) -> anyhow::Result<()> {
 
 struct Us<'a> {
     server: &'a str,
-    given: BTreeMap<String, String>,
+    values: BTreeMap<String, String>,
 }
 
 impl Us<'_> {
     async fn attach(&self, opening: Opening) -> anyhow::Result<(Session, Events)> {
-        let pem = |key: &str| self.given.get(key).map(std::fs::read).transpose();
+        let pem = |key: &str| self.values.get(key).map(std::fs::read).transpose();
         let chain = pem("cert")?;
         let key = pem("key")?;
         let certificate = match (&chain, &key) {
@@ -88,9 +88,9 @@ impl Us<'_> {
         };
         let mut connector = Connector::new(self.server.parse()?, Duration::from_secs(10));
         connector.secure(tls);
-        let digest = self.given.get("digest").cloned();
+        let digest = self.values.get("digest").cloned();
         let auth = digest.map(|secret| Auth { scheme: "digest".to_owned(), secret: secret.into() });
-        let user = self.given.get("sasl").and_then(|user| user.split_once(':'));
+        let user = self.values.get("sasl").and_then(|user| user.split_once(':'));
         let sasl =
             user.map(|(name, password)| SaslUser { name: name.to_owned(), password: password.to_owned() });
         let options = Options { auth: auth.into_iter().collect(), sasl, ..Options::default() };

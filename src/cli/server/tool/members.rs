@@ -17,7 +17,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) fn run(servers: &[String], lines: &mut Lines) -> anyhow::Result<()> {
     let mut digests: BTreeMap<u64, Vec<(&str, String)>> = BTreeMap::new();
     for server in servers {
-        let answer = ask(server).with_context(|| format!("cannot ask {server} for its digests"))?;
+        let answer = query_server(server).with_context(|| format!("cannot ask {server} for its digests"))?;
         let found = parse(&answer).with_context(|| format!("{server} responded to `hash` with: {answer}"))?;
         for (zxid, digest) in found {
             digests.entry(zxid).or_default().push((server, digest));
@@ -43,7 +43,7 @@ pub(super) fn run(servers: &[String], lines: &mut Lines) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn ask(server: &str) -> anyhow::Result<String> {
+fn query_server(server: &str) -> anyhow::Result<String> {
     let address = server.to_socket_addrs()?.next().context("the host name resolves to no address")?;
     let mut stream = TcpStream::connect_timeout(&address, REQUEST_TIMEOUT)?;
     stream.set_read_timeout(Some(REQUEST_TIMEOUT))?;

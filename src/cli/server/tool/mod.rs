@@ -29,7 +29,7 @@ use line::{Format, Lines};
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(subcommand)]
-    what: What,
+    what: ToolCommand,
     /// The output format.
     #[arg(
         short = 'o',
@@ -44,7 +44,7 @@ pub(super) struct Args {
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum What {
+enum ToolCommand {
     /// Prints each record of logs and each item of snapshots.
     #[command(after_help = examples(&["server tool dump /data/version-2/log.1"]))]
     Dump(dump::Args),
@@ -151,23 +151,23 @@ impl Dirs {
 /// Writes the results to standard output.
 pub(super) fn run(Args { what, format }: Args) -> anyhow::Result<()> {
     let mut lines = match &what {
-        What::Backup(args) if args.streams() => Lines::new(format, Box::new(io::stderr())),
+        ToolCommand::Backup(args) if args.streams() => Lines::new(format, Box::new(io::stderr())),
         _ => Lines::new(format, Box::new(io::stdout().lock())),
     };
     let result = match what {
-        What::Dump(args) => dump::run(&args, &mut lines),
-        What::Verify(args) => verify::run(&args, &mut lines),
-        What::Apache(dirs) => apache::run(&dirs, &mut lines),
-        What::Backup(args) => backup::back_up(&args, &mut lines),
-        What::Backups { dir } => retention::list(&dir, &mut lines),
-        What::Restore(args) => backup::restore(&args, &mut lines),
-        What::Tree(args) => past::tree(&args, &mut lines),
-        What::Diff(args) => past::diff(&args, &mut lines),
-        What::History(args) => past::history(&args, &mut lines),
-        What::Rescue(args) => rescue::run(&args, &mut lines),
-        What::Reset(server) => repair::reset(&server, &mut lines),
-        What::Fork(server) => repair::fork(&server, &mut lines),
-        What::Idle => tokio::runtime::Handle::current().block_on(crate::cli::asked_to_stop()),
+        ToolCommand::Dump(args) => dump::run(&args, &mut lines),
+        ToolCommand::Verify(args) => verify::run(&args, &mut lines),
+        ToolCommand::Apache(dirs) => apache::run(&dirs, &mut lines),
+        ToolCommand::Backup(args) => backup::back_up(&args, &mut lines),
+        ToolCommand::Backups { dir } => retention::list(&dir, &mut lines),
+        ToolCommand::Restore(args) => backup::restore(&args, &mut lines),
+        ToolCommand::Tree(args) => past::tree(&args, &mut lines),
+        ToolCommand::Diff(args) => past::diff(&args, &mut lines),
+        ToolCommand::History(args) => past::history(&args, &mut lines),
+        ToolCommand::Rescue(args) => rescue::run(&args, &mut lines),
+        ToolCommand::Reset(server) => repair::reset(&server, &mut lines),
+        ToolCommand::Fork(server) => repair::fork(&server, &mut lines),
+        ToolCommand::Idle => tokio::runtime::Handle::current().block_on(crate::cli::asked_to_stop()),
     };
     // A reader that closes the pipe early, as `head` does, is no error.
     if lines.is_closed() {

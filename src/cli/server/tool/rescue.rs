@@ -42,7 +42,7 @@ pub(super) fn run(args: &RescueArgs, lines: &mut Lines) -> anyhow::Result<()> {
         );
         return print_next_steps(lines, &["run this command on every member that has data", &again]);
     };
-    let members = survivor.go_on_alone(chosen)?;
+    let members = survivor.continue_alone(chosen)?;
     lines.print(&Line::of("alone").with("members", members.to_string()))?;
     let grow = if config.reconfig_enabled {
         "this member is the only voter: add the others with `zoobridge server members --add`"

@@ -18,18 +18,18 @@ use super::{CREATED_BY, CREATOR};
 use crate::cli::tools::observed::{LIST_TIMEOUT, PAGE, refused};
 
 /// The objects of some namespaces.
-pub(super) struct Cluster {
+pub(super) struct ClusterObjects {
     pods: BTreeMap<ServiceKey, Pod>,
     services: BTreeMap<ServiceKey, Service>,
     deployments: BTreeMap<ServiceKey, Deployment>,
 }
 
-impl Cluster {
+impl ClusterObjects {
     /// Lists these namespaces, or all if there are none.
     pub(super) async fn read(client: &Client, namespaces: &[String]) -> anyhow::Result<Self> {
         let (pods, services, deployments) =
             tokio::try_join!(list(client, namespaces), list(client, namespaces), list(client, namespaces))?;
-        Ok(Cluster { pods, services, deployments })
+        Ok(ClusterObjects { pods, services, deployments })
     }
 
     /// The pods that have not finished.

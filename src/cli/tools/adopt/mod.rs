@@ -16,10 +16,10 @@ use zoobridge_core::format::{Format, printable};
 use zoobridge_core::model::{ANNOTATION_PREFIX, ServiceKey};
 use zoobridge_core::publish::Source;
 
-use self::cluster::Cluster;
-use self::patch::{Patch, Target};
-use super::observed::there;
-use super::{Common, ToolResult};
+use self::cluster::ClusterObjects;
+use self::patch::{Patch, PatchSettings};
+use super::observed::read_ensemble;
+use super::{ToolOptions, ToolResult};
 use crate::cli::kubernetes;
 use crate::config::Config;
 
@@ -27,7 +27,7 @@ use crate::config::Config;
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(flatten)]
-    common: Common,
+    common: ToolOptions,
     /// Only the pods in these namespaces. Instances of other pods then match no pod.
     #[arg(value_name = "NAMESPACE", value_parser = kubernetes::namespace)]
     pub(in crate::cli) namespaces: Vec<String>,
@@ -50,7 +50,7 @@ pub(in crate::cli) struct Args {
 
 /// The result.
 #[derive(Debug, Serialize)]
-struct Report {
+struct AdoptReport {
     services: Vec<Manifest>,
     /// The keys to add to `zoobridge.yaml`.
     config: Value,
@@ -78,9 +78,11 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         bail!("the configuration has several ensembles; select one with --ensemble");
     }
     let (client, namespace) = kubernetes().await?;
-    let of = async |config: &Config| -> anyhow::Result<ToolResult<Report>> {
-        let (cluster, (tree, ours, _)) =
-            tokio::try_join!(Cluster::read(&client, &args.namespaces), there(config, &client, &namespace))?;
+    let of = async |config: &Config| -> anyhow::Result<ToolResult<AdoptReport>> {
+        let (cluster, (tree, ours, _)) = tokio::try_join!(
+            ClusterObjects::read(&client, &args.namespaces),
+            read_ensemble(config, &client, &namespace)
+        )?;
         let foreign = tree.znodes.iter().filter(|(path, _)| !tree.is_leaf_of(&ours, path));
         let znodes = foreign.map(|(path, znode)| {
             (path, (znode.data.as_deref().unwrap_or_default(), znode.stat.ephemeral_owner != SessionId::NONE))
@@ -102,7 +104,7 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         let dubbo = roots.0.get(&Format::Dubbo).map_or("", |root| root.as_str());
         let chroot = config.zookeeper.connect.chroot();
         let servers = config.zookeeper.connect.servers().map(|server| server.to_string());
-        let target = Target {
+        let target = PatchSettings {
             servers: servers
                 .map(|server| server.strip_suffix(chroot).unwrap_or(&server).to_owned())
                 .collect(),
@@ -134,7 +136,7 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         .await
 }
 
-impl Report {
+impl AdoptReport {
     fn patches_of(&self, name: &str) -> impl Iterator<Item = &Patch> {
         self.services.iter().flat_map(|service| &service.patches).filter(move |patch| patch.name == name)
     }
@@ -142,10 +144,10 @@ impl Report {
 
 fn report(
     config: &Config,
-    target: &Target<'_>,
-    cluster: &Cluster,
+    target: &PatchSettings<'_>,
+    cluster: &ClusterObjects,
     Adoption { services, rules, notes }: Adoption,
-) -> Report {
+) -> AdoptReport {
     let rules: Vec<_> = rules.iter().map(|(namespace, granted)| rule(config, namespace, granted)).collect();
     let mut keys = json!({"rules": rules});
     if config.export_sources().staging.is_none() && services.values().any(|adopted| adopted.needs_staging) {
@@ -171,7 +173,7 @@ fn report(
         }
         Manifest { manifest: manifest(key, adopted), exists: adopted.exists, patches, notes }
     });
-    Report { services: services.collect(), config: keys, notes: notes.into_iter().collect() }
+    AdoptReport { services: services.collect(), config: keys, notes: notes.into_iter().collect() }
 }
 
 fn rule(
@@ -229,7 +231,7 @@ fn print_patch(Patch { patch, notes, .. }: &Patch) -> io::Result<()> {
     write!(out, "{}", yaml::document(patch))
 }
 
-fn human(Report { services, config, notes }: &Report, only_rules: bool) -> io::Result<()> {
+fn human(AdoptReport { services, config, notes }: &AdoptReport, only_rules: bool) -> io::Result<()> {
     let mut out = io::stdout().lock();
     if only_rules {
         return write!(out, "{}", yaml::document(config));

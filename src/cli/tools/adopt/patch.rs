@@ -9,7 +9,7 @@ use zoobridge_core::adopt::Adopted;
 use zoobridge_core::model::{GATE, ServiceKey};
 
 /// What the patches of all applications have in common.
-pub(super) struct Target<'a> {
+pub(super) struct PatchSettings<'a> {
     /// The servers, as `host:port`.
     pub(super) servers: Vec<String>,
     /// Dubbo's root, with the chroot.
@@ -48,7 +48,7 @@ const DRAIN_SECONDS: &str = "10";
 /// The parameters of a registry's address that the property sets itself.
 const REPLACED: [&str; 5] = ["group", "register", "subscribe", "register-mode", "registry-type"];
 
-impl Target<'_> {
+impl PatchSettings<'_> {
     /// The property with two registries: one for discovery, and one below the staging root. `current` is the name and
     /// the value of the application's own, if they are known.
     pub(super) fn property(&self, current: Option<(&str, &str)>) -> String {

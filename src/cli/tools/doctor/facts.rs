@@ -17,7 +17,7 @@ pub(super) type Known<T> = Result<T, String>;
 
 /// The configuration file.
 #[derive(Debug)]
-pub(super) struct File {
+pub(super) struct FileFacts {
     pub(super) path: PathBuf,
     /// Its validation errors or warnings; empty if it has none.
     pub(super) diagnostics: String,
@@ -27,7 +27,7 @@ pub(super) struct File {
 
 /// The API server.
 #[derive(Debug)]
-pub(super) struct Cluster {
+pub(super) struct ClusterFacts {
     /// As `v1.34.1`.
     pub(super) release: String,
     /// How far this machine's clock is ahead of the API server's, in milliseconds. It reports only whole seconds.
@@ -43,11 +43,11 @@ pub(super) struct Granted {
 
 /// One ensemble, and the bridge's state there.
 #[derive(Debug)]
-pub(super) struct Ensemble {
+pub(super) struct EnsembleFacts {
     pub(super) servers: Vec<Server>,
     /// `None` for a standalone server, or if no server is serving.
     pub(super) voters: Option<Known<Voters>>,
-    pub(super) session: Known<Session>,
+    pub(super) session: Known<SessionFacts>,
     pub(super) published: Known<Published>,
     pub(super) acls: Vec<Directory>,
     pub(super) needs: Needs,
@@ -110,7 +110,7 @@ pub(super) struct Voters {
 
 /// The facts read through a session with the bridge's identity.
 #[derive(Debug)]
-pub(super) struct Session {
+pub(super) struct SessionFacts {
     pub(super) granted: Duration,
     /// The leader replica.
     pub(super) leads: Option<String>,

@@ -30,7 +30,9 @@ use zoobridge_io::zookeeper::{Access, read_failures, read_holds, read_state};
 use super::super::history::last_expiry;
 use super::super::installation::{Installation, children};
 use super::super::observed::{leader_name, session};
-use super::facts::{Cluster, Directory, Ensemble, Granted, Known, Needs, RecordReaders, Server, Session};
+use super::facts::{
+    ClusterFacts, Directory, EnsembleFacts, Granted, Known, Needs, RecordReaders, Server, SessionFacts,
+};
 use super::foreign_pods::foreign_pods;
 use super::publishing::published;
 use super::voters::voters;
@@ -50,12 +52,12 @@ const EXTRA_CONNECTIONS: usize = 3;
 /// A client of the API server, and the namespace of the bridge.
 pub(super) type Kubernetes<'k> = Known<&'k (Client, String)>;
 
-pub(super) async fn within<T>(asked: impl Future<Output = Known<T>>) -> Known<T> {
-    let answered = tokio::time::timeout(REQUEST_TIMEOUT, asked).await;
+pub(super) async fn within<T>(query: impl Future<Output = Known<T>>) -> Known<T> {
+    let answered = tokio::time::timeout(REQUEST_TIMEOUT, query).await;
     answered.unwrap_or_else(|_| Err(format!("no response within {} s", REQUEST_TIMEOUT.as_secs())))
 }
 
-pub(super) async fn cluster(kubernetes: &Kubernetes<'_>) -> Known<Cluster> {
+pub(super) async fn cluster(kubernetes: &Kubernetes<'_>) -> Known<ClusterFacts> {
     let (client, _) = kubernetes.clone()?;
     within(async {
         let request = Request::get("/version").body(Body::empty()).map_err(|error| error.to_string())?;
@@ -67,7 +69,7 @@ pub(super) async fn cluster(kubernetes: &Kubernetes<'_>) -> Known<Cluster> {
         let body = answer.into_body().collect_bytes().await.map_err(|error| said(&error))?;
         let version: Info = serde_json::from_slice(&body)
             .map_err(|_| format!("it does not report its version ({status})"))?;
-        Ok(Cluster { release: version.git_version, ahead_ms })
+        Ok(ClusterFacts { release: version.git_version, ahead_ms })
     })
     .await
 }
@@ -79,7 +81,7 @@ pub(super) async fn permissions(
 ) -> Known<Vec<Granted>> {
     let (client, _) = kubernetes.clone()?;
     within(async {
-        let asked = config.rights(namespace).into_iter().map(|right| async move {
+        let queries = config.rights(namespace).into_iter().map(|right| async move {
             let mut missing = Vec::new();
             for &verb in right.verbs {
                 if !may(client, &right, verb).await.map_err(|error| said(&error))? {
@@ -88,7 +90,7 @@ pub(super) async fn permissions(
             }
             Ok(Granted { right, missing })
         });
-        futures::stream::iter(asked).buffered(REQUESTS).try_collect().await
+        futures::stream::iter(queries).buffered(REQUESTS).try_collect().await
     })
     .await
 }
@@ -118,7 +120,7 @@ pub(super) async fn ensemble(
     config: &Config,
     kubernetes: &Kubernetes<'_>,
     is_full: bool,
-) -> anyhow::Result<Ensemble> {
+) -> anyhow::Result<EnsembleFacts> {
     let (servers, opened) = tokio::join!(servers(config), within(open(config)));
     let servers = servers?;
     let session = opened.as_ref().map(|(session, _)| session).map_err(Clone::clone);
@@ -172,7 +174,7 @@ pub(super) async fn ensemble(
         extra_connections: EXTRA_CONNECTIONS
             + usize::from(config.imports.iter().any(|import| import.ensemble == config.ensemble)),
     };
-    Ok(Ensemble {
+    Ok(EnsembleFacts {
         servers,
         voters,
         session: known,
@@ -187,15 +189,15 @@ pub(super) async fn ensemble(
 
 async fn servers(config: &Config) -> anyhow::Result<Vec<Server>> {
     let ensemble = config.zookeeper.ensemble()?;
-    let asked = config.zookeeper.connect.servers().map(async |server| {
+    let queries = config.zookeeper.connect.servers().map(async |server| {
         let (srvr, conf) =
             tokio::join!(within(ensemble.word(&server, "srvr")), within(ensemble.word(&server, "conf")));
         Server { address: server.to_string(), srvr, conf: conf.ok() }
     });
-    Ok(join_all(asked).await)
+    Ok(join_all(queries).await)
 }
 
-async fn open(config: &Config) -> Known<(zk_client::Session, Session)> {
+async fn open(config: &Config) -> Known<(zk_client::Session, SessionFacts)> {
     let own = config.own().map_err(|error| error.to_string())?;
     let fence = &own.fence;
     let session = session(config).await.map_err(|error| with_causes(error.as_ref()))?;
@@ -215,7 +217,7 @@ async fn open(config: &Config) -> Known<(zk_client::Session, Session)> {
     let postponed = read_state(&session, &own, Some("deletions")).await.map_err(|error| error.to_string())?;
     let awaits_api_server = Postponed::stored(&postponed).reason(None).is_some();
     let misplaced_watches = misplaced_watches(config, &session).await.map_err(|error| error.to_string())?;
-    let facts = Session {
+    let facts = SessionFacts {
         granted,
         leads,
         expired,

@@ -13,8 +13,8 @@ use zoobridge_core::guard::Hold;
 
 use super::super::readable::acl_entry;
 use super::facts::{
-    Cluster, Directory, Ensemble, File, ForeignPods, Granted, Known, Needs, Published, RecordReaders,
-    Refusals, Server, Session, Voters,
+    ClusterFacts, Directory, EnsembleFacts, FileFacts, ForeignPods, Granted, Known, Needs, Published,
+    RecordReaders, Refusals, Server, SessionFacts, Voters,
 };
 
 /// The outcome of a check, from best to worst.
@@ -65,7 +65,7 @@ impl Check {
     }
 }
 
-pub(super) fn file(File { path, diagnostics, is_usable }: &File) -> Check {
+pub(super) fn file(FileFacts { path, diagnostics, is_usable }: &FileFacts) -> Check {
     let check = "configuration";
     if !is_usable {
         Check::new(check, Verdict::Problem, diagnostics)
@@ -78,8 +78,8 @@ pub(super) fn file(File { path, diagnostics, is_usable }: &File) -> Check {
 }
 
 /// The API server and its clock.
-pub(super) fn cluster(cluster: &Known<Cluster>) -> Vec<Check> {
-    let Cluster { release, ahead_ms } = match cluster {
+pub(super) fn cluster(cluster: &Known<ClusterFacts>) -> Vec<Check> {
+    let ClusterFacts { release, ahead_ms } = match cluster {
         Ok(cluster) => cluster,
         Err(why) => {
             let check =
@@ -148,8 +148,8 @@ pub(super) fn permissions(permissions: &Known<Vec<Granted>>) -> Vec<Check> {
 }
 
 /// All checks of one ensemble.
-pub(super) fn ensemble(ensemble: &Ensemble) -> Vec<Check> {
-    let Ensemble { servers, voters: members, session, published, acls, needs, .. } = ensemble;
+pub(super) fn ensemble(ensemble: &EnsembleFacts) -> Vec<Check> {
+    let EnsembleFacts { servers, voters: members, session, published, acls, needs, .. } = ensemble;
     let is_unavailable = session.is_err();
     let mut checks: Vec<_> = servers.iter().map(|one| server(one, is_unavailable)).collect();
     checks.extend(members.iter().flat_map(voters));
@@ -288,7 +288,7 @@ fn foreign_pods(ForeignPods { service, pods }: &ForeignPods) -> Check {
     )
 }
 
-fn leader(Session { leads, .. }: &Session, ensemble: &Ensemble) -> Check {
+fn leader(SessionFacts { leads, .. }: &SessionFacts, ensemble: &EnsembleFacts) -> Check {
     let problem = |found: &str| Check::new("leader", Verdict::Problem, found);
     match leads {
         Some(leads) if ensemble.is_in_other_cluster => {
@@ -351,15 +351,16 @@ fn refusals(check: &str, Refusals { objects, examples: by_reason }: &Refusals) -
     (*objects > 0).then(|| Check::new(check, Verdict::Warning, found).remedy(remedy))
 }
 
-fn timeout(Session { granted, .. }: &Session, needs: &Needs) -> Check {
-    let asked = needs.session_timeout;
+fn timeout(SessionFacts { granted, .. }: &SessionFacts, needs: &Needs) -> Check {
+    let requested = needs.session_timeout;
     let lease = needs.lease_duration;
     let seconds = |time: Duration| time.as_secs_f64();
-    if *granted == asked {
-        return Check::ok("session timeout", format!("{} s", seconds(asked)));
+    if *granted == requested {
+        return Check::ok("session timeout", format!("{} s", seconds(requested)));
     }
-    let found = format!("{} s, which ZooKeeper grants instead of {} s", seconds(*granted), seconds(asked));
-    let bound = if *granted < asked { "maxSessionTimeout" } else { "minSessionTimeout" };
+    let found =
+        format!("{} s, which ZooKeeper grants instead of {} s", seconds(*granted), seconds(requested));
+    let bound = if *granted < requested { "maxSessionTimeout" } else { "minSessionTimeout" };
     let mut remedy = format!("set {bound} of the servers, or zookeeper.sessionTimeout, so that they match");
     // The same rule as in config validation: failover must complete before the sessions expire.
     let is_too_short = lease * 12 / 5 > *granted;
@@ -377,7 +378,7 @@ fn timeout(Session { granted, .. }: &Session, needs: &Needs) -> Check {
 /// The same window as that of the alert ZoobridgeSessionExpired.
 const EXPIRY_WINDOW: Duration = Duration::from_secs(600);
 
-fn expiry(Session { expired, .. }: &Session) -> Check {
+fn expiry(SessionFacts { expired, .. }: &SessionFacts) -> Check {
     let check = "expired sessions";
     match expired.filter(|&ago| ago < EXPIRY_WINDOW) {
         None => Check::ok(check, "none in the last 10 minutes"),

@@ -23,11 +23,11 @@ use super::table::table;
 use super::{exit, meant, terminal};
 use crate::cli::kubernetes;
 use crate::config::{Config, ConfigError};
-use facts::File;
+use facts::FileFacts;
 use judge::{Check, Verdict};
 
 #[derive(Serialize)]
-struct Report {
+struct DoctorReport {
     checks: Vec<Check>,
 }
 
@@ -44,7 +44,7 @@ pub(in crate::cli) async fn run(Args { common: args, full }: Args) -> anyhow::Re
         Err(error) => error.to_string(),
         Ok(()) => String::new(),
     };
-    let file = File { path: path.clone(), diagnostics, is_usable: read.is_ok() };
+    let file = FileFacts { path: path.clone(), diagnostics, is_usable: read.is_ok() };
     let mut checks = vec![judge::file(&file)];
 
     let found = kubernetes().await.map_err(|error| with_causes(error.as_ref()));
@@ -79,7 +79,7 @@ pub(in crate::cli) async fn run(Args { common: args, full }: Args) -> anyhow::Re
     }
     let has_problem = checks.iter().any(|check| check.verdict == Verdict::Problem);
     match args.output {
-        Output::Json => json(&Report { checks })?,
+        Output::Json => json(&DoctorReport { checks })?,
         Output::Human => human(checks)?,
     }
     Ok(exit(has_problem))

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Api;
 use kube::api::ListParams;
-use zab::quorum::members::{Kind, Member, Place};
+use zab::quorum::members::{HostPort, Member, MemberKind};
 use zk_client::ConnectString;
 use zoobridge_io::zookeeper::{Acls, Ensemble, IdentityFiles};
 
@@ -30,9 +30,9 @@ pub(super) async fn voters(
     let Some(members) = lists.map(members).find(|members| !members.is_empty()) else {
         return Some(Err("no server lists the members; add conf to 4lw.commands.whitelist".to_owned()));
     };
-    let voters = members.iter().filter(|member| member.kind == Kind::Participant);
-    let asked = voters.map(async |voter| (&voter.host, srvr(config, servers, voter).await));
-    let (answers, other_pods) = tokio::join!(join_all(asked), other_pods(kubernetes, &members));
+    let voters = members.iter().filter(|member| member.kind == MemberKind::Participant);
+    let queries = voters.map(async |voter| (&voter.host, srvr(config, servers, voter).await));
+    let (answers, other_pods) = tokio::join!(join_all(queries), other_pods(kubernetes, &members));
     let mut voters =
         Voters { all: answers.len(), other_pods: other_pods.unwrap_or_default(), ..Voters::default() };
     for (host, answer) in answers {
@@ -62,14 +62,14 @@ async fn srvr(config: &Config, servers: &[Server], voter: &Member) -> Known<Stri
     let connect_port =
         known.max_by_key(|(host, _)| *host == voter.host).and_then(|(_, port)| port.parse().ok());
     let connect_port = connect_port.unwrap_or(CLIENT_PORT);
-    let address = |client: &Option<Place>| -> Known<ConnectString> {
+    let address = |client: &Option<HostPort>| -> Known<ConnectString> {
         let named = client
             .as_ref()
             .map(|address| &address.host)
             .filter(|host| !["0.0.0.0", "::"].contains(&host.as_str()));
         let host = named.unwrap_or(&voter.host).clone();
         let port = client.as_ref().map_or(connect_port, |address| address.port);
-        Place { host, port }.to_string().parse().map_err(|error| format!("{error}"))
+        HostPort { host, port }.to_string().parse().map_err(|error| format!("{error}"))
     };
     within(async {
         let server = address(&voter.client)?;

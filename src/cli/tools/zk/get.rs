@@ -6,13 +6,13 @@ use zoobridge_core::format::printable;
 
 use super::super::output::{Output, json};
 use super::super::readable::whole;
-use super::{Common, Znode};
+use super::{ZkOptions, ZnodeOutput};
 
 // The command line of `get`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]
-    common: Common,
+    common: ZkOptions,
     /// Print the raw data, for a file or a pipe.
     #[arg(long, conflicts_with = "output")]
     raw: bool,
@@ -32,7 +32,7 @@ pub(super) async fn run(Args { common, raw }: &Args) -> anyhow::Result<()> {
         return Ok(io::stdout().write_all(&data)?);
     }
     if common.output == Output::Json {
-        return json(&Znode::new(path, Some(&data), Some(&stat)));
+        return json(&ZnodeOutput::new(path, Some(&data), Some(&stat)));
     }
     let lines = whole(path, &data);
     let mut out = io::stdout().lock();

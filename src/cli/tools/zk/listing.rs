@@ -17,13 +17,13 @@ use zoobridge_core::model::ZnodePath;
 use super::super::output::{Output, json};
 use super::super::readable;
 use super::super::table::table;
-use super::{Common, Znode};
+use super::{ZkOptions, ZnodeOutput};
 
 // The command line of `ls` and `tree`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]
-    common: Common,
+    common: ZkOptions,
     /// Print only the raw paths, one per line.
     #[arg(long, conflicts_with = "output")]
     raw: bool,
@@ -56,7 +56,7 @@ enum Depth {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Listed {
-    znodes: Vec<Znode>,
+    znodes: Vec<ZnodeOutput>,
     /// How many children of which znode are left out because of the limit.
     left_out: BTreeMap<String, usize>,
 }
@@ -126,7 +126,7 @@ impl Args {
         }
         let cut = parents.iter().filter(|parent| parent.left_out > 0);
         let left_out = cut.map(|parent| (parent.path.to_string(), parent.left_out)).collect();
-        let of = |found: &Found| Znode::new(&found.path, found.data.as_deref(), found.stat.as_ref());
+        let of = |found: &Found| ZnodeOutput::new(&found.path, found.data.as_deref(), found.stat.as_ref());
         json(&Listed { znodes: znodes.iter().map(of).collect(), left_out })
     }
 }

@@ -31,11 +31,11 @@ use crate::config::{Config, ConfigError, connect_string};
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(subcommand)]
-    what: What,
+    what: ZkCommand,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum What {
+enum ZkCommand {
     /// Lists the children of a znode, with a summary of their data.
     #[command(after_help = examples(&["zk ls /services"]))]
     Ls(listing::Args),
@@ -51,15 +51,15 @@ enum What {
     ///
     /// It follows at most 10,000 znodes. After a connection loss it reconnects, and prints what changed meanwhile.
     #[command(after_help = examples(&["zk watch /services/orders"]))]
-    Watch(Common),
+    Watch(ZkOptions),
     /// Shows the creation and modification times, ephemeral owner and ACL of a znode.
     #[command(after_help = examples(&["zk stat /services/orders"]))]
-    Stat(Common),
+    Stat(ZkOptions),
 }
 
 // The options of every `zk` subcommand.
 #[derive(Debug, clap::Args)]
-struct Common {
+struct ZkOptions {
     /// Read these servers instead of those in the configuration file.
     #[arg(long, value_name = "HOST:PORT,…/CHROOT", value_parser = connect_string)]
     server: Option<ConnectString>,
@@ -83,7 +83,7 @@ struct Common {
 /// One znode in JSON output. Its path and data are unchanged.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Znode {
+struct ZnodeOutput {
     path: String,
     /// The URL encoded in its name, as in Dubbo's providers.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -119,11 +119,11 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(in crate::cli) async fn run(Args { what }: Args) -> anyhow::Result<ExitCode> {
     match what {
-        What::Ls(args) => listing::ls(&args).await?,
-        What::Get(args) => get::run(&args).await?,
-        What::Tree(args) => listing::tree(&args).await?,
-        What::Watch(common) => watch::run(&common).await?,
-        What::Stat(common) => stat::run(&common).await?,
+        ZkCommand::Ls(args) => listing::ls(&args).await?,
+        ZkCommand::Get(args) => get::run(&args).await?,
+        ZkCommand::Tree(args) => listing::tree(&args).await?,
+        ZkCommand::Watch(common) => watch::run(&common).await?,
+        ZkCommand::Stat(common) => stat::run(&common).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -134,7 +134,7 @@ fn path(text: &str) -> Result<ZnodePath, String> {
     ZnodePath::new(path).map_err(|error| error.to_string())
 }
 
-impl Common {
+impl ZkOptions {
     fn to(&self) -> anyhow::Result<Ensemble> {
         let direct = |server, digest_file| {
             let files = IdentityFiles { digest_file, ..IdentityFiles::default() };
@@ -198,15 +198,15 @@ async fn open(ensemble: &Ensemble) -> anyhow::Result<(Session, Events)> {
     }
 }
 
-impl Znode {
-    fn new(path: &ZnodePath, data: Option<&[u8]>, stat: Option<&Stat>) -> Znode {
+impl ZnodeOutput {
+    fn new(path: &ZnodePath, data: Option<&[u8]>, stat: Option<&Stat>) -> ZnodeOutput {
         let (text, hex) = match data.map(Data::of) {
             None => (None, None),
             Some(Data::Binary(bytes)) => (None, Some(readable::digits(bytes))),
             Some(Data::Text(text)) => (Some(text.to_owned()), None),
         };
         let url = readable::url(path.name());
-        Znode { path: path.to_string(), url, data: text, data_hex: hex, stat: stat.map(StatJson::of) }
+        ZnodeOutput { path: path.to_string(), url, data: text, data_hex: hex, stat: stat.map(StatJson::of) }
     }
 }
 

@@ -11,17 +11,17 @@ use zk_wire::request::{PathRequest, Request};
 use super::super::output::{Output, json};
 use super::super::readable;
 use super::super::table::lines;
-use super::{Common, StatJson};
+use super::{StatJson, ZkOptions};
 
 #[derive(Serialize)]
-struct Shown {
+struct StatOutput {
     path: String,
     stat: StatJson,
     /// As zkCli writes it: `scheme:id:perms`. `null` if it may not be read.
     acl: Option<Vec<String>>,
 }
 
-pub(super) async fn run(common: &Common) -> anyhow::Result<()> {
+pub(super) async fn run(common: &ZkOptions) -> anyhow::Result<()> {
     let path = &common.path;
     let session = common.connect().await?;
     let found = session.exists(path.as_str()).await.map_err(|error| common.refused(&error, path))?;
@@ -34,7 +34,7 @@ pub(super) async fn run(common: &Common) -> anyhow::Result<()> {
     };
     let _ = session.close().await;
     if common.output == Output::Json {
-        return json(&Shown { path: path.to_string(), stat: StatJson::of(&stat), acl });
+        return json(&StatOutput { path: path.to_string(), stat: StatJson::of(&stat), acl });
     }
     let at = |ms, zxid| format!("{}, zxid {zxid}", Timestamp::from_millisecond(ms).unwrap_or_default());
     let lifetime = match stat.ephemeral_owner {

@@ -25,17 +25,17 @@ use zoobridge_io::kubernetes::api_error::with_causes;
 
 use super::super::output::{Output, json_line};
 use super::super::readable;
-use super::{Common, Znode, open};
+use super::{ZkOptions, ZnodeOutput, open};
 use crate::cli::asked_to_stop;
 
 /// The last known state of each znode: the zxids of its creation and its last data change.
 #[derive(Debug, Default)]
-struct Known(BTreeMap<ZnodePath, (Zxid, Zxid)>);
+struct KnownZnodes(BTreeMap<ZnodePath, (Zxid, Zxid)>);
 
 /// The kind of change to a znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-enum Change {
+enum ChangeKind {
     Created,
     Changed,
     Deleted,
@@ -43,15 +43,15 @@ enum Change {
 
 /// One line of JSON output.
 #[derive(Serialize)]
-struct Line {
+struct ChangeLine {
     time: String,
-    change: Change,
+    change: ChangeKind,
     #[serde(flatten)]
-    znode: Znode,
+    znode: ZnodeOutput,
 }
 
 /// The result of reading a znode.
-struct Read {
+struct ReadZnode {
     path: ZnodePath,
     /// `None` if there is no such znode. The stat and the data are missing if they may not be read.
     found: Option<Option<(Stat, Bytes)>>,
@@ -65,17 +65,17 @@ const READS: usize = 256;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Runs until Ctrl-C.
-pub(super) async fn run(common: &Common) -> anyhow::Result<()> {
+pub(super) async fn run(common: &ZkOptions) -> anyhow::Result<()> {
     tokio::select! {
         ended = watch(common) => ended,
         stopped = asked_to_stop() => stopped,
     }
 }
 
-async fn watch(common: &Common) -> anyhow::Result<()> {
+async fn watch(common: &ZkOptions) -> anyhow::Result<()> {
     let ensemble = common.to()?;
     let (mut session, mut events) = open(&ensemble).await?;
-    let mut known = Known::default();
+    let mut known = KnownZnodes::default();
     let mut is_first = true;
     loop {
         let lost = match follow(common, &session, &mut events, &mut known, &mut is_first).await {
@@ -107,10 +107,10 @@ async fn watch(common: &Common) -> anyhow::Result<()> {
 
 /// Reads all known and new znodes, and then processes watch events until the connection is lost.
 async fn follow(
-    common: &Common,
+    common: &ZkOptions,
     session: &Session,
     events: &mut Events,
-    known: &mut Known,
+    known: &mut KnownZnodes,
     is_first: &mut bool,
 ) -> anyhow::Result<()> {
     let root = &common.path;
@@ -129,7 +129,7 @@ async fn follow(
                             .found
                             .as_ref()
                             .and_then(Option::as_ref)
-                            .filter(|_| change != Change::Deleted);
+                            .filter(|_| change != ChangeKind::Deleted);
                         print_change(common, &path, change, found)?;
                     }
                 }
@@ -160,20 +160,20 @@ async fn follow(
     }
 }
 
-impl Known {
+impl KnownZnodes {
     /// Records a read. Returns the changes since the last read, and the children that must be read.
-    fn compare(&mut self, result: &Read) -> (Vec<(ZnodePath, Change)>, Vec<ZnodePath>) {
+    fn compare(&mut self, result: &ReadZnode) -> (Vec<(ZnodePath, ChangeKind)>, Vec<ZnodePath>) {
         let path = &result.path;
         let Some(found) = &result.found else { return (self.forget(path), Vec::new()) };
         let seen = found.as_ref().map_or((Zxid::ZERO, Zxid::ZERO), |(stat, _)| (stat.czxid, stat.mzxid));
         let mut changes = Vec::new();
         match self.0.get(path) {
-            None => changes.push((path.clone(), Change::Created)),
+            None => changes.push((path.clone(), ChangeKind::Created)),
             Some(last) if *last == seen => {}
-            Some(last) if last.0 == seen.0 => changes.push((path.clone(), Change::Changed)),
+            Some(last) if last.0 == seen.0 => changes.push((path.clone(), ChangeKind::Changed)),
             Some(_) => {
                 changes = self.forget(path);
-                changes.push((path.clone(), Change::Created));
+                changes.push((path.clone(), ChangeKind::Created));
             }
         }
         self.0.insert(path.clone(), seen);
@@ -198,19 +198,23 @@ impl Known {
     }
 
     /// Removes a znode and everything below it; the deepest comes first, as it was deleted.
-    fn forget(&mut self, path: &ZnodePath) -> Vec<(ZnodePath, Change)> {
+    fn forget(&mut self, path: &ZnodePath) -> Vec<(ZnodePath, ChangeKind)> {
         let mut gone: Vec<_> = self.below(path).cloned().collect();
         gone.reverse();
         gone.extend(self.0.contains_key(path).then(|| path.clone()));
         for path in &gone {
             self.0.remove(path);
         }
-        gone.into_iter().map(|path| (path, Change::Deleted)).collect()
+        gone.into_iter().map(|path| (path, ChangeKind::Deleted)).collect()
     }
 }
 
 /// Reads a znode and sets watches. If the root is missing, a watch waits for it.
-async fn read_watched(session: &Session, path: ZnodePath, root: &ZnodePath) -> Result<Read, RequestError> {
+async fn read_watched(
+    session: &Session,
+    path: ZnodePath,
+    root: &ZnodePath,
+) -> Result<ReadZnode, RequestError> {
     let watched = || WatchedRead { path: path.to_string(), watch: true };
     let found = loop {
         match session.request(Request::GetData(watched())).await {
@@ -241,24 +245,24 @@ async fn read_watched(session: &Session, path: ZnodePath, root: &ZnodePath) -> R
             Err(error) => return Err(error),
         }
     }
-    Ok(Read { path, found, children })
+    Ok(ReadZnode { path, found, children })
 }
 
 fn print_change(
-    common: &Common,
+    common: &ZkOptions,
     path: &ZnodePath,
-    change: Change,
+    change: ChangeKind,
     found: Option<&(Stat, Bytes)>,
 ) -> anyhow::Result<()> {
     let time = Timestamp::now();
     if common.output == Output::Json {
-        let znode = Znode::new(path, found.map(|(_, data)| &**data), found.map(|(stat, _)| stat));
-        return json_line(&Line { time: time.to_string(), change, znode });
+        let znode = ZnodeOutput::new(path, found.map(|(_, data)| &**data), found.map(|(stat, _)| stat));
+        return json_line(&ChangeLine { time: time.to_string(), change, znode });
     }
     let word = match change {
-        Change::Created => "created",
-        Change::Changed => "changed",
-        Change::Deleted => "deleted",
+        ChangeKind::Created => "created",
+        ChangeKind::Changed => "changed",
+        ChangeKind::Deleted => "deleted",
     };
     let summary = found.map(|(_, data)| readable::brief(path, data)).unwrap_or_default();
     let line =
@@ -274,19 +278,19 @@ mod tests {
         ZnodePath::new(path).unwrap()
     }
 
-    fn seen(at: &str, czxid: i64, mzxid: i64, children: &[&str]) -> Read {
+    fn seen(at: &str, czxid: i64, mzxid: i64, children: &[&str]) -> ReadZnode {
         let stat = Stat { czxid: Zxid(czxid), mzxid: Zxid(mzxid), ..Stat::default() };
         let children = children.iter().map(|&name| name.to_owned()).collect();
-        Read { path: path(at), found: Some(Some((stat, Bytes::new()))), children }
+        ReadZnode { path: path(at), found: Some(Some((stat, Bytes::new()))), children }
     }
 
-    fn changes(known: &mut Known, result: &Read) -> Vec<String> {
+    fn changes(known: &mut KnownZnodes, result: &ReadZnode) -> Vec<String> {
         known.compare(result).0.iter().map(|(path, change)| format!("{change:?} {path}")).collect()
     }
 
     #[test]
     fn each_change_is_reported_once() {
-        let known = &mut Known::default();
+        let known = &mut KnownZnodes::default();
         assert_eq!(changes(known, &seen("/a", 1, 1, &["b", "b-c"])), ["Created /a"]);
         assert_eq!(changes(known, &seen("/a/b", 2, 2, &["x"])), ["Created /a/b"]);
         assert_eq!(changes(known, &seen("/a/b-c", 3, 3, &[])), ["Created /a/b-c"]);
@@ -300,12 +304,15 @@ mod tests {
         );
         // The parent's child list and the child's event both report the deletion.
         assert_eq!(changes(known, &seen("/a", 1, 1, &["b-c"])), ["Deleted /a/b"]);
-        assert_eq!(changes(known, &Read { path: path("/a/b"), found: None, children: Vec::new() }), [""; 0]);
+        assert_eq!(
+            changes(known, &ReadZnode { path: path("/a/b"), found: None, children: Vec::new() }),
+            [""; 0]
+        );
     }
 
     #[test]
     fn only_new_children_are_read() {
-        let known = &mut Known::default();
+        let known = &mut KnownZnodes::default();
         assert_eq!(known.compare(&seen("/", 0, 0, &["a", "b"])).1, [path("/a"), path("/b")]);
         known.compare(&seen("/a", 1, 1, &[]));
         assert_eq!(known.compare(&seen("/", 0, 0, &["a", "b"])).1, [path("/b")]);

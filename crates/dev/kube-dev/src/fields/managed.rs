@@ -52,7 +52,7 @@ pub(crate) fn claim(kind: &'static Kind, before: &Value, after: &mut Value, writ
     let owner = Owner::of(kind, writer, false);
     let set = owned(kind, writer, &changes.set);
     if !set.is_empty() {
-        managed.give(owner, set, writer.time);
+        managed.assign_fields(owner, set, writer.time);
     }
     managed.store(after);
 }
@@ -72,12 +72,13 @@ pub(crate) fn same_but_for_times(one: &Value, other: &Value) -> bool {
 fn managed_before(before: &Value, after: &Value, writer: &Writer<'_>) -> (Managed, bool) {
     let is_new = before["metadata"]["uid"].is_null();
     let live = Managed::of(before).unwrap_or_default();
-    let given = &after["metadata"]["managedFields"];
-    let reset = given.as_array().is_some_and(|given| given.is_empty() || *given == [json!({})]);
+    let submitted = &after["metadata"]["managedFields"];
+    let reset =
+        submitted.as_array().is_some_and(|submitted| submitted.is_empty() || *submitted == [json!({})]);
     let managed = match Managed::of(after) {
         _ if writer.subresource.is_some() => live,
         _ if reset => Managed::default(),
-        Some(given) if !given.0.is_empty() => given,
+        Some(submitted) if !submitted.0.is_empty() => submitted,
         _ => live,
     };
     let is_tracked = is_new || !managed.0.is_empty();
@@ -131,7 +132,7 @@ impl Managed {
         self.0.retain(|entry| !entry.set.is_empty());
     }
 
-    fn give(&mut self, owner: Owner, set: FieldSet, time: &str) {
+    fn assign_fields(&mut self, owner: Owner, set: FieldSet, time: &str) {
         let before = self.get(&owner).map(|entry| entry.set.clone()).unwrap_or_default();
         self.0.retain(|entry| !entry.owner.is(&owner));
         self.0.push(Entry { owner, time: Some(time.to_owned()), set: before.union(&set) });

@@ -126,10 +126,10 @@ pub(super) fn remove(place: &Place, object: &Value, removed: &FieldSet) -> Value
     }
 }
 
-type Part<'v> = (Element, Place, Option<&'v Value>, Option<&'v Value>);
+type ComparedPart<'v> = (Element, Place, Option<&'v Value>, Option<&'v Value>);
 
 /// The parts of two values, each with its value in both. Empty if the values are owned as a whole, or are empty.
-fn parts<'v>(place: &Place, before: Option<&'v Value>, after: Option<&'v Value>) -> Vec<Part<'v>> {
+fn parts<'v>(place: &Place, before: Option<&'v Value>, after: Option<&'v Value>) -> Vec<ComparedPart<'v>> {
     let Some(value) = after.filter(|after| !after.is_null()).or(before) else { return Vec::new() };
     match place.shape(value) {
         Shape::Whole => Vec::new(),

@@ -50,17 +50,17 @@ fn check(target: &Target, name: &str, config: &Value) -> Result<(), ApiError> {
     if !metadata["managedFields"].is_null() {
         return Err(ApiError::bad_request("metadata.managedFields must be nil"));
     }
-    let given = text(&metadata["name"]);
+    let submitted = text(&metadata["name"]);
     let given_namespace = text(&metadata["namespace"]);
     if !given_namespace.is_empty() && given_namespace != target.namespace {
         return Err(ApiError::other_namespace());
     }
-    if given.is_empty() {
+    if submitted.is_empty() {
         let why = "was undeterminable: name must be provided";
         return Err(ApiError::bad_request(format!("the name of the object ({name} based on URL) {why}")));
     }
-    if given != name {
-        let why = format!("the name of the object ({given}) does not match the name on the URL ({name})");
+    if submitted != name {
+        let why = format!("the name of the object ({submitted}) does not match the name on the URL ({name})");
         return Err(ApiError::bad_request(why));
     }
     Ok(())

@@ -27,8 +27,8 @@ pub(super) fn options(query: &Query, body: &Bytes) -> Result<DeleteOptions, ApiE
 /// The response to a DELETE: the object, if it still exists or if its kind is always returned (`ReturnDeletedObject`
 /// upstream).
 pub(super) fn answer(kind: &Kind, object: &Value) -> Value {
-    let is_there = object["metadata"]["deletionTimestamp"].is_string();
-    if is_there || matches!(kind.plural, "pods" | "services" | "serviceaccounts" | "namespaces") {
+    let is_present = object["metadata"]["deletionTimestamp"].is_string();
+    if is_present || matches!(kind.plural, "pods" | "services" | "serviceaccounts" | "namespaces") {
         return object.clone();
     }
     let mut details = details(kind.plural, kind, object["metadata"]["name"].as_str().unwrap_or_default());

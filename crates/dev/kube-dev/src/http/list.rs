@@ -29,8 +29,8 @@ struct Token {
 
 pub(super) fn list(api: &Api, target: &Target, query: &Query, as_table: bool) -> Result<Response, ApiError> {
     let selector = query.selector(target.kind)?;
-    let given = query.r#continue.as_deref().filter(|token| !token.is_empty());
-    let after = given.map(Token::decode).transpose()?;
+    let continue_token = query.r#continue.as_deref().filter(|token| !token.is_empty());
+    let after = continue_token.map(Token::decode).transpose()?;
     let limit = query.limit.and_then(|limit| usize::try_from(limit).ok()).filter(|&limit| limit > 0);
     let (revision, page, token) = api.read(|store| {
         let revision = after.as_ref().map_or(store.revision(), |after| after.revision);

@@ -121,11 +121,11 @@ fn get(api: &Api, target: &Target, name: &str, as_table: bool) -> Result<Respons
 
 /// The new object of a PUT. A different uid means that the client wants to replace another object.
 fn replace(target: &Target, name: &str, before: &Value, object: Value) -> Result<Value, ApiError> {
-    let given = &object["metadata"]["uid"];
+    let submitted = &object["metadata"]["uid"];
     let uid = &before["metadata"]["uid"];
-    match given.as_str() {
-        Some(given) if !given.is_empty() && uid != given => {
-            Err(ApiError::other_uid(target.kind, name, given, uid))
+    match submitted.as_str() {
+        Some(submitted) if !submitted.is_empty() && uid != submitted => {
+            Err(ApiError::other_uid(target.kind, name, submitted, uid))
         }
         _ => Ok(object),
     }
@@ -200,8 +200,9 @@ fn delete_collection(caller: Caller<'_>, query: &Query, body: &Bytes) -> Result<
 }
 
 fn media_type(headers: &HeaderMap) -> String {
-    let given = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("application/json");
-    given.split(';').next().unwrap_or_default().trim().to_owned()
+    let content_type =
+        headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("application/json");
+    content_type.split(';').next().unwrap_or_default().trim().to_owned()
 }
 
 fn wants_table(headers: &HeaderMap) -> bool {

@@ -30,24 +30,24 @@ pub(super) fn scale(object: &Value) -> Value {
 
 /// The object with the replicas of a Scale. The metadata of the Scale must match the object.
 pub(super) fn rescale(kind: &Kind, before: &Value, scale: &Value) -> Result<Value, ApiError> {
-    let given = types::scale(scale)
+    let submitted = types::scale(scale)
         .map_err(|error| ApiError::bad_request(format!("the body is not a valid Scale: {error}")))?;
     let mut after = before.clone();
     // The store checks these.
-    for (field, given) in [
-        ("name", given.metadata.name),
-        ("namespace", given.metadata.namespace),
-        ("resourceVersion", given.metadata.resource_version),
+    for (field, submitted) in [
+        ("name", submitted.metadata.name),
+        ("namespace", submitted.metadata.namespace),
+        ("resourceVersion", submitted.metadata.resource_version),
     ] {
-        if let Some(given) = given.filter(|given| !given.is_empty()) {
-            after["metadata"][field] = given.into();
+        if let Some(submitted) = submitted.filter(|submitted| !submitted.is_empty()) {
+            after["metadata"][field] = submitted.into();
         }
     }
     let name = before["metadata"]["name"].as_str().unwrap_or_default();
-    if let Some(uid) = given.metadata.uid.filter(|uid| before["metadata"]["uid"] != uid.as_str()) {
+    if let Some(uid) = submitted.metadata.uid.filter(|uid| before["metadata"]["uid"] != uid.as_str()) {
         return Err(ApiError::other_uid(kind, name, &uid, &before["metadata"]["uid"]));
     }
     // Missing replicas mean zero.
-    after["spec"]["replicas"] = given.spec.and_then(|spec| spec.replicas).unwrap_or(0).into();
+    after["spec"]["replicas"] = submitted.spec.and_then(|spec| spec.replicas).unwrap_or(0).into();
     Ok(after)
 }

@@ -92,16 +92,20 @@ async fn a_delete_checks_its_preconditions() {
     let api: Api<ConfigMap> = cluster.api();
     let version = cluster.config("a", &json!({})).await;
     let uid = api.get("a").await.unwrap().uid().unwrap();
-    let given = |uid: &str, version: &str| {
+    let with_preconditions = |uid: &str, version: &str| {
         let part = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
         let preconditions = Preconditions { uid: part(uid), resource_version: part(version) };
         DeleteParams::default().preconditions(preconditions)
     };
     for (uid, version) in [("another", ""), ("", "1"), (&*uid, "1"), ("another", &*version)] {
-        assert_eq!(refusal(api.delete("a", &given(uid, version)).await), conflict(), "{uid} {version}");
+        assert_eq!(
+            refusal(api.delete("a", &with_preconditions(uid, version)).await),
+            conflict(),
+            "{uid} {version}"
+        );
     }
-    api.delete("a", &given(&uid, &version)).await.unwrap();
-    assert_eq!(refusal(api.delete("a", &given(&uid, &version)).await).0, 404);
+    api.delete("a", &with_preconditions(&uid, &version)).await.unwrap();
+    assert_eq!(refusal(api.delete("a", &with_preconditions(&uid, &version)).await).0, 404);
 }
 
 #[tokio::test]

@@ -58,7 +58,7 @@ async fn kubectl_creates_applies_edits_and_deletes() {
         let typed =
             line.replace("<ns>", &t.namespace).replace("MANIFEST", &manifest).replace("CHANGED", &changed);
         let answered = kubectl(&t.kubeconfig, &t.namespace, &typed);
-        t.note(line, &answered);
+        t.record_command(line, &answered);
     }
     t.end().await;
 }

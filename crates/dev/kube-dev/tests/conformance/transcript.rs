@@ -81,8 +81,8 @@ impl Transcript {
             Ok(json) => self.names.json(json).to_string(),
             Err(_) => self.names.text(&body),
         };
-        let asked = format!("{method} {path} {kind}");
-        writeln!(self.text, "{}", asked.trim_end()).unwrap();
+        let command = format!("{method} {path} {kind}");
+        writeln!(self.text, "{}", command.trim_end()).unwrap();
         if !body.is_empty() {
             writeln!(self.text, "{body}").unwrap();
         }
@@ -151,8 +151,8 @@ impl Transcript {
     }
 
     fn write_events(&mut self, path: &str, events: Vec<Value>) {
-        let asked = self.names.text(&path.replace("{ns}", &self.namespace));
-        writeln!(self.text, "WATCH {asked}").unwrap();
+        let command = self.names.text(&path.replace("{ns}", &self.namespace));
+        writeln!(self.text, "WATCH {command}").unwrap();
         for event in events {
             let event = self.names.json(event);
             writeln!(self.text, "{event:#}").unwrap();
@@ -161,10 +161,10 @@ impl Transcript {
     }
 
     /// Records a command and its output.
-    pub(crate) fn note(&mut self, asked: &str, answered: &str) {
-        let asked = self.names.text(asked);
+    pub(crate) fn record_command(&mut self, command: &str, answered: &str) {
+        let command = self.names.text(command);
         let answered = self.names.text(answered);
-        writeln!(self.text, "$ {asked}\n{}\n", answered.trim_end()).unwrap();
+        writeln!(self.text, "$ {command}\n{}\n", answered.trim_end()).unwrap();
     }
 
     /// Compares with the recorded transcript, or records this one.
@@ -201,9 +201,9 @@ fn difference(recorded: &str, found: &str) -> String {
         let left = recorded.get(n).unwrap_or(&"");
         let right = found.get(n).unwrap_or(&"");
         if left != right {
-            let asked: String =
+            let command: String =
                 left.lines().chain(right.lines()).take(2).map(|line| format!("\n  {line}")).collect();
-            _ = writeln!(shown, "{asked}");
+            _ = writeln!(shown, "{command}");
             lines(&left.lines().collect::<Vec<_>>(), &right.lines().collect::<Vec<_>>(), &mut shown);
         }
     }

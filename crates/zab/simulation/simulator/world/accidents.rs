@@ -70,7 +70,7 @@ impl World {
     /// One member restarts with a disk of another ensemble that had the same configuration. Then the leader restarts.
     fn mount_foreign_disk(&mut self, member: usize) -> Result<(), Violation> {
         let mut other = World::new(Rc::clone(&self.configuration), Chance::new(self.chance.number()))?;
-        other.faults.cease();
+        other.faults.stop_faults();
         other.pace = SLOW_PACE;
         other.recover("the other ensemble")?;
         let epoch = if self.chance.below(4) == 0 { 0 } else { self.oracle.last().epoch() + 1 };

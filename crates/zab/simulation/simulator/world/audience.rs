@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use zab::server::connection::Peer;
+use zab::server::connection::ClientEnd;
 use zab::server::core::Input;
 use zab::tree::watches::ConnectionId;
 
@@ -14,7 +14,8 @@ use crate::simulator::oracle::Violation;
 /// After this time without faults, no session may expire.
 const SETTLED: Duration = Duration::from_secs(8);
 
-const PEER: Peer = Peer { address: SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1), is_secure: false };
+const PEER: ClientEnd =
+    ClientEnd { address: SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1), is_secure: false };
 
 impl World {
     /// A client connects, sends its next request, or leaves a member that does not answer.
@@ -59,7 +60,7 @@ impl World {
 
     /// A foreign client tries to close this client's session. The oracle detects it if that succeeds.
     fn send_foreign_close(&mut self, number: usize) {
-        let Some(frames) = self.clients[number].stranger() else { return };
+        let Some(frames) = self.clients[number].foreign_close_messages() else { return };
         let Some(place) = self.any_place() else { return };
         self.counts.add("foreign clients with a session's password");
         self.after(Duration::ZERO, Action::Frame(place, Input::Opened(place.id, PEER)));
@@ -83,11 +84,16 @@ impl World {
     }
 
     /// Delivers a member's message to its client.
-    pub(super) fn hear(&mut self, member: usize, id: ConnectionId, frame: &[u8]) -> Result<(), Violation> {
+    pub(super) fn deliver_to_client(
+        &mut self,
+        member: usize,
+        id: ConnectionId,
+        frame: &[u8],
+    ) -> Result<(), Violation> {
         let Some(number) = self.owner(member, id) else { return Ok(()) };
         let client = &mut self.clients[number];
         let is_first = client.is_connecting();
-        let received = client.hear(self.now, frame, &mut self.oracle);
+        let received = client.handle_frame(self.now, frame, &mut self.oracle);
         let received = received.map_err(|violation| format!("member {member}: {violation}"))?;
         self.counts.add("answers");
         if received == Heard::ReadOnly {
@@ -108,7 +114,7 @@ impl World {
     }
 
     /// A member closes a connection.
-    pub(super) fn hang_up_client(&mut self, member: usize, id: ConnectionId) {
+    pub(super) fn close_client(&mut self, member: usize, id: ConnectionId) {
         if let Some(number) = self.owner(member, id) {
             let place = self.clients[number].place;
             self.clients[number].lost();

@@ -4,7 +4,7 @@ use std::io::{Cursor, Read};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use zab::quorum::command::Peer;
+use zab::quorum::command::PeerRequest;
 use zab::quorum::event::{Event, Incoming, Port};
 use zab::quorum::links::LinkId;
 use zab::server::core::Input;
@@ -27,30 +27,34 @@ const LIMIT: usize = 1 << 20;
 
 impl World {
     /// Executes a member's network command.
-    pub(super) fn peer(&mut self, member: usize, request: Peer) {
+    pub(super) fn peer(&mut self, member: usize, request: PeerRequest) {
         let life = self.members[member].lives;
         let (link, event): (LinkId, Event) = match request {
-            Peer::CallForElection(sid) | Peer::CallLeader(sid) => {
-                let port = if matches!(request, Peer::CallLeader(_)) { Port::Quorum } else { Port::Election };
+            PeerRequest::ConnectElection(sid) | PeerRequest::ConnectLeader(sid) => {
+                let port = if matches!(request, PeerRequest::ConnectLeader(_)) {
+                    Port::Quorum
+                } else {
+                    Port::Election
+                };
                 let Some(to) = self.configuration.index(sid) else { return };
                 let time = self.faults.latency(&mut self.chance);
                 return self.after(time, Action::Dial { from: member, life, to, port });
             }
             // The simulator finds members by id, so it needs no addresses.
-            Peer::Members(_) => return,
-            Peer::HangUp(link) => return self.hang_up(link),
-            Peer::Greet(link, greeting) => (link, Event::Greeted(Network::other(link), greeting)),
-            Peer::Notify(link, vote) => (link, Event::Notified(Network::other(link), vote)),
-            Peer::Find(link, last, durable) => {
+            PeerRequest::Members(_) => return,
+            PeerRequest::HangUp(link) => return self.close_link(link),
+            PeerRequest::Greet(link, greeting) => (link, Event::Greeted(Network::other(link), greeting)),
+            PeerRequest::Notify(link, vote) => (link, Event::Notified(Network::other(link), vote)),
+            PeerRequest::Find(link, last, durable) => {
                 let Some(proposals) = self.proposals(member) else { return };
                 // A failing disk soon stops the member.
                 let found = proposals.find(last, durable).unwrap_or_default();
                 let time = self.faults.latency(&mut self.chance);
                 return self.after(time, Action::Own(member, life, Event::Found(link, found)));
             }
-            Peer::SendLog(link, from, until) => return self.send_log(member, link, from, until),
-            Peer::SendImage(link, part) => return self.send_snapshot(member, link, &part),
-            Peer::Send(link, packet) => {
+            PeerRequest::SendLog(link, from, until) => return self.send_log(member, link, from, until),
+            PeerRequest::SendSnapshotChunk(link, part) => return self.send_snapshot(member, link, &part),
+            PeerRequest::Send(link, packet) => {
                 match packet {
                     Packet::Diff(_) => self.counts.add("synchronisations by DIFF"),
                     Packet::Trunc(_) => self.counts.add("synchronisations by TRUNC"),
@@ -86,9 +90,9 @@ impl World {
             packets.push(Packet::Commit(zxid));
             true
         });
-        packets.into_iter().for_each(|packet| self.peer(member, Peer::Send(link, packet)));
+        packets.into_iter().for_each(|packet| self.peer(member, PeerRequest::Send(link, packet)));
         if read.is_err() {
-            self.hang_up(link);
+            self.close_link(link);
         }
     }
 
@@ -115,13 +119,13 @@ impl World {
                 if is_whole { Box::new(whole) } else { Box::new(whole.chain(Broken)) };
             let to = Network::other(link);
             if self.network.end(link).is_open {
-                self.post(to, Letter::Event(Event::Image(to, Incoming(image))));
+                self.post(to, Letter::Event(Event::Snapshot(to, Incoming(image))));
             }
         }
         // The window between a snapshot and `NEWLEADER` is short, and this bug needs a fault in it.
         if breaks || part.is_last && failpoints::is_active("zookeeper-3642") && self.chance.below(2) == 0 {
             self.counts.add("interrupted snapshot transfers");
-            self.hang_up(link);
+            self.close_link(link);
         }
     }
 
@@ -132,11 +136,11 @@ impl World {
         if self.network.is_blocked(from, member) {
             self.network.hold(to, letter);
         } else {
-            self.carry(to, letter);
+            self.schedule_delivery(to, letter);
         }
     }
 
-    fn carry(&mut self, to: LinkId, letter: Letter) {
+    fn schedule_delivery(&mut self, to: LinkId, letter: Letter) {
         let time = self.now + self.faults.latency(&mut self.chance);
         let end = self.network.end(to);
         end.busy_until = end.busy_until.max(time);
@@ -145,7 +149,7 @@ impl World {
     }
 
     /// One end closes a connection. It is notified immediately, the other end later.
-    fn hang_up(&mut self, link: LinkId) {
+    fn close_link(&mut self, link: LinkId) {
         if self.network.end(link).is_open {
             self.post(Network::other(link), Letter::End);
             self.after(Duration::ZERO, Action::Arrive(link, Letter::End));
@@ -184,9 +188,9 @@ impl World {
             return Ok(());
         }
         let ends = [(from, life), (to, self.members[to].lives)];
-        let [here, there] = self.network.connect(self.now, port, ends);
-        self.carry(there, Letter::Event(Event::Opened(there, port, None)));
-        self.input(from, Input::Quorum(Event::Opened(here, port, Some(self.configuration.ids[to]))))
+        let [local, remote] = self.network.connect(self.now, port, ends);
+        self.schedule_delivery(remote, Letter::Event(Event::Opened(remote, port, None)));
+        self.input(from, Input::Quorum(Event::Opened(local, port, Some(self.configuration.ids[to]))))
     }
 
     /// Closes the connections of a process that has ended. Its peers notice later.
@@ -213,7 +217,7 @@ impl World {
     /// Ends all partitions.
     pub(super) fn heal(&mut self) {
         for (to, letter) in self.network.heal() {
-            self.carry(to, letter);
+            self.schedule_delivery(to, letter);
         }
     }
 

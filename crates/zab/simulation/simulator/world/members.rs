@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zab::quorum::command::{Disk, Serving};
+use zab::quorum::command::{DiskRequest, Serving};
 use zab::quorum::event::{Done, Event};
 use zab::quorum::members::{Members, Sid};
 use zab::server::core::{Input, Output};
@@ -83,14 +83,16 @@ impl World {
         self.bounded_memory(member)?;
         for output in outputs {
             match output {
-                Output::Persist(entry) => self.disk(member, Job::Disk(Disk::Persist(entry))),
+                Output::Persist(entry) => self.disk(member, Job::Disk(DiskRequest::Persist(entry))),
                 Output::Disk(request) => self.disk(member, Job::Disk(request)),
                 Output::Snapshot(head) => self.disk(member, Job::Snapshot(head)),
                 Output::Peer(request) => self.peer(member, request),
-                Output::Reply(id, frame) | Output::Notify(id, frame) => self.hear(member, id, &frame[4..])?,
-                Output::List(id, parts) => self.hear(member, id, &parts.concat()[4..])?,
+                Output::Reply(id, frame) | Output::Notify(id, frame) => {
+                    self.deliver_to_client(member, id, &frame[4..])?
+                }
+                Output::List(id, parts) => self.deliver_to_client(member, id, &parts.concat()[4..])?,
                 Output::Held(_) => {}
-                Output::Close(id) => self.hang_up_client(member, id),
+                Output::Close(id) => self.close_client(member, id),
             }
         }
         let place = &mut self.members[member];

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::listen::Callers;
-use crate::quorum::members::Place;
+use crate::quorum::members::HostPort;
 
 /// The timeout for connecting to one address.
 const CONNECT: Duration = Duration::from_secs(1);
@@ -121,12 +121,12 @@ pub(super) async fn accept<S: Future<Output = ()> + Send + 'static>(
 }
 
 /// Connects to a member. The name is resolved on every attempt.
-pub(super) async fn connect(place: &Place) -> io::Result<TcpStream> {
+pub(super) async fn connect(place: &HostPort) -> io::Result<TcpStream> {
     connect_to(lookup_host((place.host.as_str(), place.port))).await
 }
 
 /// The current addresses of a name; empty if it does not resolve.
-pub(super) async fn addresses_of(place: &Place) -> Vec<IpAddr> {
+pub(super) async fn addresses_of(place: &HostPort) -> Vec<IpAddr> {
     let found = timeout(RESOLVE, lookup_host((place.host.as_str(), place.port))).await;
     found.into_iter().flatten().flatten().map(|address| address.ip().to_canonical()).collect()
 }

@@ -24,7 +24,7 @@ use super::listen::Callers;
 use super::twins::Twins;
 use crate::net::ports::bind;
 use crate::quorum::links::LinkId;
-use crate::quorum::members::{Place, Sid};
+use crate::quorum::members::{HostPort, Sid};
 
 /// An event on the port.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -123,7 +123,7 @@ impl ElectionPort {
     }
 
     /// Connects to a member, unless an attempt is in progress. The name is resolved on every attempt.
-    pub fn call(&mut self, sid: Sid, place: Place) {
+    pub fn call(&mut self, sid: Sid, place: HostPort) {
         let failure = match self.calls.get(&sid) {
             Some(last) if !last.task.is_finished() => return,
             Some(last) => Arc::clone(&last.failure),
@@ -296,12 +296,12 @@ mod tests {
 
     use super::*;
 
-    async fn port(dead_after: Duration) -> (ElectionPort, mpsc::Receiver<Heard>, Place) {
+    async fn port(dead_after: Duration) -> (ElectionPort, mpsc::Receiver<Heard>, HostPort) {
         let socket = bind_patiently((Ipv4Addr::LOCALHOST, 0).into(), 1).await.unwrap();
         let port = socket.local_addr().unwrap().port();
         let (heard, receiver) = mpsc::channel(16);
         let port_of = ElectionPort::open(socket, Arc::default(), heard, Arc::default(), dead_after);
-        (port_of, receiver, Place { host: "localhost".to_owned(), port })
+        (port_of, receiver, HostPort { host: "localhost".to_owned(), port })
     }
 
     async fn next(heard: &mut mpsc::Receiver<Heard>) -> Heard {

@@ -18,7 +18,7 @@ use super::connections::{Caller, Stream, connect, set_up};
 use super::login;
 use crate::config::{ListenOn, PeerSasl, PeerSecurity, PeerTls};
 use crate::net::tls::{HandshakeError, Tls, TlsError, begins_with_handshake};
-use crate::quorum::members::{Members, Place, Sid};
+use crate::quorum::members::{HostPort, Members, Sid};
 
 /// The security rules for connections between members. By default every peer is accepted.
 #[derive(Debug, Default)]
@@ -64,7 +64,7 @@ impl Gate {
     }
 
     /// The configured quorum address of a member.
-    pub(super) fn place_of(&self, sid: Sid) -> Option<Place> {
+    pub(super) fn place_of(&self, sid: Sid) -> Option<HostPort> {
         self.members.read().unwrap_or_else(PoisonError::into_inner).get(sid).map(|member| member.quorum())
     }
 
@@ -77,7 +77,7 @@ impl Gate {
     }
 
     /// Connects to a member. [`Gate::log_in`] comes next.
-    pub(super) async fn call(&self, place: &Place, dead_after: Duration) -> io::Result<Stream> {
+    pub(super) async fn call(&self, place: &HostPort, dead_after: Duration) -> io::Result<Stream> {
         let stream = connect(place).await?;
         set_up(&stream, dead_after)?;
         let Some((_, tls)) = self.tls.as_ref().filter(|(settings, _)| settings.calls) else {

@@ -15,7 +15,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::election_port::bind_patiently;
 use crate::config::ListenOn;
 use crate::net::ports::{bind, bind_eventually};
-use crate::quorum::members::{Member, Members, Place};
+use crate::quorum::members::{HostPort, Member, Members};
 
 /// The timeout for resolving a name.
 const RESOLVE: Duration = Duration::from_secs(2);
@@ -59,7 +59,7 @@ async fn accept_all(sockets: Vec<TcpListener>, callers: mpsc::Sender<Accepted>) 
 #[derive(Debug)]
 pub(super) struct Listeners {
     on: ListenOn,
-    places: Vec<(Place, DropGuard)>,
+    places: Vec<(HostPort, DropGuard)>,
     callers: mpsc::Sender<Accepted>,
 }
 
@@ -85,7 +85,7 @@ pub(super) async fn open(
         attempt = attempt.saturating_add(1);
         tokio::time::sleep(Duration::from_secs(1)).await;
     };
-    let open = async |place: Place| {
+    let open = async |place: HostPort| {
         let mut sockets = Vec::new();
         for ip in &ips {
             let address = SocketAddr::new(*ip, place.port);
@@ -101,7 +101,7 @@ pub(super) async fn open(
 
 impl Listeners {
     /// Listens on exactly these addresses. An address that cannot be bound is retried.
-    pub(super) fn move_to(&mut self, wanted: &[Place], members: &Arc<Members>) {
+    pub(super) fn move_to(&mut self, wanted: &[HostPort], members: &Arc<Members>) {
         self.places.retain(|(place, _)| wanted.contains(place));
         // Another host with the same port waits for the commit: both may mean the same socket.
         for place in wanted {
@@ -126,7 +126,7 @@ impl Listeners {
         }
     }
 
-    fn add(&mut self, place: Place, sockets: impl Future<Output = Vec<TcpListener>> + Send + 'static) {
+    fn add(&mut self, place: HostPort, sockets: impl Future<Output = Vec<TcpListener>> + Send + 'static) {
         let stop = CancellationToken::new();
         let callers = self.callers.clone();
         let accepting = async { accept_all(sockets.await, callers).await };

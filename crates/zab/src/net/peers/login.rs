@@ -13,7 +13,7 @@ use zk_wire::digest_md5::{MEMBERS, Response, respond, same};
 use zk_wire::quorum_auth::{LoginMessage, LoginStatus};
 
 use super::connections::Stream;
-use crate::access::digest_md5::{Exchange, Step};
+use crate::access::digest_md5::{Exchange, SaslStep};
 use crate::access::secret::Secret;
 
 /// Authenticates on an outgoing connection. Bytes after the login stay in `received`.
@@ -74,10 +74,10 @@ pub(super) async fn admit(
     loop {
         let message = receive(stream, received).await?;
         match exchange.step(MEMBERS, &message.token, || fresh.clone(), users) {
-            Ok(Step::Challenge(challenge)) => {
+            Ok(SaslStep::Challenge(challenge)) => {
                 send(stream, LoginStatus::InProgress, challenge.into()).await?;
             }
-            Ok(Step::Proven { token, .. }) => {
+            Ok(SaslStep::Proven { token, .. }) => {
                 send(stream, LoginStatus::Success, token.into()).await?;
                 return Ok(true);
             }

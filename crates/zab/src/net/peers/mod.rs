@@ -21,9 +21,9 @@ use self::gate::Gate;
 use self::listen::Listeners;
 use self::quorum_port::QuorumPort;
 use crate::config::EnsembleConfig;
-use crate::quorum::command::Peer;
+use crate::quorum::command::PeerRequest;
 use crate::quorum::event::{Event, Port};
-use crate::quorum::members::{Member, Members, Place, Sid};
+use crate::quorum::members::{HostPort, Member, Members, Sid};
 use crate::quorum::tally::Tally;
 use crate::storage::Proposals;
 
@@ -112,7 +112,8 @@ impl Peers {
         }
         let Some(active) = tally.active().get(self.me) else { return };
         let lines = [Some(active), tally.pending().and_then(|pending| pending.get(self.me))];
-        let places = |place: fn(&Member) -> Place| lines.into_iter().flatten().map(place).collect::<Vec<_>>();
+        let places =
+            |place: fn(&Member) -> HostPort| lines.into_iter().flatten().map(place).collect::<Vec<_>>();
         self.election_listeners.move_to(&places(Member::election), &self.members);
         self.quorum_listeners.move_to(&places(Member::quorum), &self.members);
         self.own_line.send_if_modified(|line| std::mem::replace(line, active.clone()) != *active);
@@ -132,33 +133,33 @@ impl Peers {
     }
 
     /// Executes a request.
-    pub fn carry_out(&mut self, request: Peer) {
+    pub fn carry_out(&mut self, request: PeerRequest) {
         match request {
-            Peer::Members(members) => {
+            PeerRequest::Members(members) => {
                 self.gate.set_members(Arc::clone(&members));
                 self.members = members;
                 self.has_new_members = true;
             }
-            Peer::CallForElection(sid) => {
+            PeerRequest::ConnectElection(sid) => {
                 if let Some(member) = self.members.get(sid) {
                     self.election.call(sid, member.election());
                 }
             }
-            Peer::CallLeader(sid) => {
+            PeerRequest::ConnectLeader(sid) => {
                 if let Some(member) = self.members.get(sid) {
                     self.quorum.call(sid, member.quorum());
                 }
             }
-            Peer::HangUp(link) => {
+            PeerRequest::HangUp(link) => {
                 self.election.hang_up(link);
                 self.quorum.hang_up(link);
             }
-            Peer::Greet(link, greeting) => self.election.greet(link, &greeting),
-            Peer::Notify(link, notification) => self.election.notify(link, &notification),
-            Peer::Send(link, packet) => self.quorum.send(link, &packet),
-            Peer::SendImage(link, part) => self.quorum.send_image(link, part),
-            Peer::Find(link, last, durable) => self.quorum.find(link, last, durable),
-            Peer::SendLog(link, from, until) => self.quorum.send_log(link, from, until),
+            PeerRequest::Greet(link, greeting) => self.election.greet(link, &greeting),
+            PeerRequest::Notify(link, notification) => self.election.notify(link, &notification),
+            PeerRequest::Send(link, packet) => self.quorum.send(link, &packet),
+            PeerRequest::SendSnapshotChunk(link, part) => self.quorum.send_image(link, part),
+            PeerRequest::Find(link, last, durable) => self.quorum.find(link, last, durable),
+            PeerRequest::SendLog(link, from, until) => self.quorum.send_log(link, from, until),
         }
     }
 

@@ -28,7 +28,7 @@ use super::listen::Callers;
 use super::twins::Twins;
 use crate::quorum::event::{Event, Incoming, Port};
 use crate::quorum::links::LinkId;
-use crate::quorum::members::{Place, Sid};
+use crate::quorum::members::{HostPort, Sid};
 use crate::storage::{Proposals, StorageError};
 
 /// The port of one member. Dropping it closes the port and all its connections.
@@ -121,7 +121,7 @@ impl QuorumPort {
     }
 
     /// Connects to the leader. The name is resolved on every attempt.
-    pub fn call(&self, sid: Sid, place: Place) {
+    pub fn call(&self, sid: Sid, place: HostPort) {
         let shared = Arc::clone(&self.shared);
         tokio::spawn(async move {
             let connected = tokio::select! {
@@ -187,7 +187,7 @@ impl QuorumPort {
 }
 
 impl Shared {
-    async fn call(&self, place: &Place) -> io::Result<(Stream, BytesMut)> {
+    async fn call(&self, place: &HostPort) -> io::Result<(Stream, BytesMut)> {
         let mut stream = self.gate.call(place, self.dead_after).await?;
         let mut received = BytesMut::new();
         self.gate.log_in(&mut stream, &mut received, self.dead_after).await?;
@@ -317,13 +317,13 @@ impl Shared {
                     last = Some(packet);
                     continue;
                 }
-                let is_image = caller.is_none() && matches!(packet, Packet::Snap(_));
+                let is_snapshot = caller.is_none() && matches!(packet, Packet::Snap(_));
                 let _ = self.events.send(Event::Packet(link, packet)).await;
-                if is_image {
+                if is_snapshot {
                     let (parts, coming) = mpsc::channel(PARTS);
                     image = Some((ImageScanner::default(), parts));
                     let incoming = Incoming(Box::new(Parts { coming, part: Bytes::new(), is_over: false }));
-                    let _ = self.events.send(Event::Image(link, incoming)).await;
+                    let _ = self.events.send(Event::Snapshot(link, incoming)).await;
                 }
             }
             received.reserve(if limit == self.limit { READ } else { INTRODUCTION });

@@ -25,7 +25,7 @@ impl Chance {
 }
 
 /// A member with its persistent state.
-struct Node {
+struct SimulatedMember {
     election: Election,
     is_up: bool,
     accepted: u32,
@@ -51,7 +51,7 @@ struct World {
     now: Duration,
     chance: Chance,
     tally: Tally,
-    nodes: BTreeMap<Sid, Node>,
+    nodes: BTreeMap<Sid, SimulatedMember>,
     lines: BTreeMap<(Sid, Sid), Line>,
     epochs: BTreeSet<u32>,
     /// Leaders that found themselves without a quorum.
@@ -71,7 +71,7 @@ impl World {
             tally,
         };
         for sid in world.tally.voters() {
-            let node = Node {
+            let node = SimulatedMember {
                 election: Election::new(sid),
                 is_up: false,
                 accepted: 1,
@@ -108,7 +108,7 @@ impl World {
         self.lines.retain(|(from, to), _| *from != sid && *to != sid);
     }
 
-    fn node(&mut self, sid: Sid) -> &mut Node {
+    fn node(&mut self, sid: Sid) -> &mut SimulatedMember {
         self.nodes.get_mut(&sid).unwrap()
     }
 

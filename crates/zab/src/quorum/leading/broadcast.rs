@@ -6,42 +6,42 @@ use std::sync::Arc;
 use zk_wire::ids::Zxid;
 use zk_wire::quorum::Packet;
 
-use super::learner::Stage;
-use super::{Leading, Member, Phase};
+use super::learner::JoinStage;
+use super::{LeaderPhase, Leading, LocalMember};
 use crate::quorum::Sid;
-use crate::quorum::command::{Command, Disk, Own, Peer};
+use crate::quorum::command::{Command, DiskRequest, Local, PeerRequest};
 use crate::quorum::entry::Entry;
 use crate::quorum::links::LinkId;
 
 impl Leading {
     pub(in crate::quorum) fn propose(
         &mut self,
-        member: &mut Member,
+        member: &mut LocalMember,
         entry: Arc<Entry>,
         commands: &mut Vec<Command>,
     ) {
         member.history.push(Arc::clone(&entry));
-        member.note(&entry);
+        member.record_logged(&entry);
         let followers = self
             .learners
             .iter()
-            .filter(|(_, learner)| learner.stage >= Stage::Synchronising && !learner.observes);
+            .filter(|(_, learner)| learner.stage >= JoinStage::Synchronising && !learner.observes);
         for (link, _) in followers {
             let packet = Packet::Proposal { zxid: entry.zxid(), entry: entry.bytes() };
-            commands.push(Command::Peer(Peer::Send(*link, packet)));
+            commands.push(Command::Peer(PeerRequest::Send(*link, packet)));
         }
-        commands.push(Command::Disk(Disk::Persist(entry)));
+        commands.push(Command::Disk(DiskRequest::Persist(entry)));
     }
 
     /// This member's log has become durable: that is its acknowledgement.
-    pub(in crate::quorum) fn logged(&mut self, member: &mut Member, commands: &mut Vec<Command>) {
+    pub(in crate::quorum) fn logged(&mut self, member: &mut LocalMember, commands: &mut Vec<Command>) {
         self.commit(member, commands);
     }
 
     /// `ACK`: of `NEWLEADER`, or of a proposal.
     pub(super) fn acknowledged(
         &mut self,
-        member: &mut Member,
+        member: &mut LocalMember,
         link: LinkId,
         zxid: Zxid,
         commands: &mut Vec<Command>,
@@ -53,20 +53,20 @@ impl Leading {
             learner.logged = zxid.max(learner.logged);
             return self.commit(member, commands);
         }
-        if learner.stage != Stage::Synchronising || zxid != Zxid::new(epoch, 0) {
+        if learner.stage != JoinStage::Synchronising || zxid != Zxid::new(epoch, 0) {
             return;
         }
-        learner.stage = Stage::Ready;
-        if let Phase::Serving(_) = phase {
+        learner.stage = JoinStage::Ready;
+        if let LeaderPhase::Serving(_) = phase {
             learner.serve(member.history.last());
-            commands.push(Command::Peer(Peer::Send(link, Packet::UpToDate)));
+            commands.push(Command::Peer(PeerRequest::Send(link, Packet::UpToDate)));
             self.agree_on_id(member, commands);
         } else {
             self.establish(member, commands);
         }
     }
 
-    fn commit(&mut self, member: &mut Member, commands: &mut Vec<Command>) {
+    fn commit(&mut self, member: &mut LocalMember, commands: &mut Vec<Command>) {
         if !self.is_serving() {
             return;
         }
@@ -77,11 +77,14 @@ impl Leading {
             let next = member.tally.pending().filter(|next| next.version == entry.zxid().0).cloned();
             let leader = next.as_ref().map(|next| self.successor(member, next));
             for (link, learner) in
-                self.learners.iter().filter(|(_, learner)| learner.stage >= Stage::Synchronising)
+                self.learners.iter().filter(|(_, learner)| learner.stage >= JoinStage::Synchronising)
             {
-                commands.push(Command::Peer(Peer::Send(*link, commit_of(&entry, leader, learner.observes))));
+                commands.push(Command::Peer(PeerRequest::Send(
+                    *link,
+                    commit_of(&entry, leader, learner.observes),
+                )));
             }
-            commands.push(Command::Own(Own::Deliver(entry)));
+            commands.push(Command::Local(Local::Deliver(entry)));
             if let Some(next) = next {
                 self.activate(member, &next, commands);
                 // The quorum may be smaller from now on.
@@ -91,7 +94,7 @@ impl Leading {
     }
 
     /// The last transaction that a quorum has in its logs.
-    fn committed(&self, member: &Member) -> Zxid {
+    fn committed(&self, member: &LocalMember) -> Zxid {
         let durable = member.history.durable();
         let position = |sid: Sid| {
             if sid == member.me {
@@ -110,20 +113,21 @@ impl Leading {
     }
 
     /// Starts a round of pings to the learners.
-    pub(super) fn ask(&mut self, member: &Member, commands: &mut Vec<Command>) {
+    pub(super) fn start_ping_round(&mut self, member: &LocalMember, commands: &mut Vec<Command>) {
         self.round += 1;
         self.is_asked = false;
         let zxid = member.history.last();
-        for (link, learner) in self.learners.iter_mut().filter(|(_, learner)| learner.stage == Stage::Serving)
+        for (link, learner) in
+            self.learners.iter_mut().filter(|(_, learner)| learner.stage == JoinStage::Serving)
         {
-            learner.asked.push_back(self.round);
-            commands.push(Command::Peer(Peer::Send(*link, Packet::Ping { zxid, touched: None })));
+            learner.pinged_rounds.push_back(self.round);
+            commands.push(Command::Peer(PeerRequest::Send(*link, Packet::Ping { zxid, touched: None })));
         }
         self.count_answers(member, commands);
     }
 
     /// The round in which a quorum will have confirmed that this member still leads. It begins after this call.
-    pub(in crate::quorum) fn confirm(&mut self, member: &Member, commands: &mut Vec<Command>) -> u64 {
+    pub(in crate::quorum) fn confirm(&mut self, member: &LocalMember, commands: &mut Vec<Command>) -> u64 {
         if self.is_alone {
             return 0;
         }
@@ -132,12 +136,12 @@ impl Leading {
             // All requests in the meantime share the next round.
             self.is_asked = true
         } else {
-            self.ask(member, commands)
+            self.start_ping_round(member, commands)
         }
         next
     }
 
-    pub(super) fn count_answers(&mut self, member: &Member, commands: &mut Vec<Command>) {
+    pub(super) fn count_answers(&mut self, member: &LocalMember, commands: &mut Vec<Command>) {
         let rounds = self.learners.values().map(|learner| learner.round).chain([self.round]);
         let confirmed = rounds
             .filter(|round| *round > self.confirmed)
@@ -145,9 +149,9 @@ impl Leading {
             .max();
         let Some(confirmed) = confirmed else { return };
         self.confirmed = confirmed;
-        commands.push(Command::Own(Own::Confirmed(confirmed)));
+        commands.push(Command::Local(Local::Confirmed(confirmed)));
         if self.is_asked && self.confirmed == self.round {
-            self.ask(member, commands);
+            self.start_ping_round(member, commands);
         }
     }
 }

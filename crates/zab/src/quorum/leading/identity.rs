@@ -4,10 +4,10 @@
 //! accepted the epoch, and stores a proposal only while it follows this leader. Learners that exchange no ids count for
 //! no quorum here, so an ensemble gets its id when a quorum of its voters can store one.
 
-use super::learner::Stage;
-use super::{Leading, Member};
+use super::learner::JoinStage;
+use super::{Leading, LocalMember};
 use crate::quorum::RESET;
-use crate::quorum::command::{Command, Peer};
+use crate::quorum::command::{Command, PeerRequest};
 use crate::quorum::identity::Identity;
 use crate::quorum::links::LinkId;
 
@@ -15,7 +15,7 @@ impl Leading {
     /// Handles a learner's report of its stored identity.
     pub(super) fn identified(
         &mut self,
-        member: &mut Member,
+        member: &mut LocalMember,
         link: LinkId,
         theirs: Identity,
         commands: &mut Vec<Command>,
@@ -33,7 +33,7 @@ impl Leading {
     }
 
     /// Advances the agreement if possible, and sends the result to the serving learners.
-    pub(in crate::quorum) fn agree_on_id(&mut self, member: &mut Member, commands: &mut Vec<Command>) {
+    pub(in crate::quorum) fn agree_on_id(&mut self, member: &mut LocalMember, commands: &mut Vec<Command>) {
         if !self.is_serving() || self.is_over {
             return;
         }
@@ -48,7 +48,7 @@ impl Leading {
                 if is_stored { Identity::Established(id) } else { own }
             }
             _ if self.is_quorum(member, |learner| {
-                learner.stage == Stage::Serving && learner.identity.is_some()
+                learner.stage == JoinStage::Serving && learner.identity.is_some()
             }) =>
             {
                 let voters = self.learners.values().filter(|learner| learner.votes(&member.tally));
@@ -62,9 +62,9 @@ impl Leading {
         };
         member.adopt(next, commands);
         for (link, learner) in &mut self.learners {
-            if learner.stage == Stage::Serving && learner.identity.is_some() && learner.offered != next {
+            if learner.stage == JoinStage::Serving && learner.identity.is_some() && learner.offered != next {
                 learner.offered = next;
-                commands.push(Command::Peer(Peer::Send(*link, next.packet())));
+                commands.push(Command::Peer(PeerRequest::Send(*link, next.packet())));
             }
         }
     }

@@ -9,13 +9,13 @@ use zk_wire::quorum::LearnerInfo;
 use crate::quorum::identity::{self, Identity};
 use crate::quorum::members::Members;
 use crate::quorum::progress::Progress;
-use crate::quorum::screen::Screen;
+use crate::quorum::screen::VoteFilter;
 use crate::quorum::tally::Tally;
 use crate::quorum::{Sid, Timing, voters};
 
 /// A learner's progress in joining the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stage {
+pub(super) enum JoinStage {
     /// It has connected.
     New,
     /// It has sent `FOLLOWERINFO` or `OBSERVERINFO`.
@@ -25,7 +25,7 @@ pub(super) enum Stage {
     /// The log on disk is being searched for the transactions that it lacks.
     Sought,
     /// It is being sent a snapshot, to be followed by the transactions since then.
-    Imaged,
+    SendingSnapshot,
     /// It is being sent the transactions that it lacks, and new proposals.
     Synchronising,
     /// It has logged everything that was committed when its synchronisation started.
@@ -44,7 +44,7 @@ pub(super) struct Learner {
     pub(super) accepted: u32,
     /// Whether it has accepted this leader's epoch for the first time.
     pub(super) has_promised: bool,
-    pub(super) stage: Stage,
+    pub(super) stage: JoinStage,
     /// Its last zxid when it connected, or the last zxid before its snapshot.
     pub(super) last: Zxid,
     /// The last proposal that it has in its log.
@@ -52,7 +52,7 @@ pub(super) struct Learner {
     /// When data was last received from it.
     pub(super) last_received: Duration,
     /// The ping rounds that it has not answered yet.
-    pub(super) asked: VecDeque<u64>,
+    pub(super) pinged_rounds: VecDeque<u64>,
     /// The last round that it has answered.
     pub(super) round: u64,
     /// Whether it exchanges the ensemble id.
@@ -80,11 +80,11 @@ impl Learner {
             observes: false,
             accepted: 0,
             has_promised: false,
-            stage: Stage::New,
+            stage: JoinStage::New,
             last: Zxid::ZERO,
             logged: Zxid::ZERO,
             last_received: now,
-            asked: VecDeque::new(),
+            pinged_rounds: VecDeque::new(),
             round: 0,
             exchanges_ids: false,
             identity: None,
@@ -109,44 +109,46 @@ impl Learner {
         self.accepted = info.accepted_epoch;
         self.exchanges_ids = info.protocol >= identity::PROTOCOL;
         self.stores_voters = info.protocol >= voters::PROTOCOL;
-        self.stage = Stage::Introduced;
+        self.stage = JoinStage::Introduced;
     }
 
     /// Whether its `zoo.cfg` has the quorums of this list.
-    pub(super) fn is_configured_with(&self, list: &Members, screen: &Screen) -> bool {
-        self.sid.and_then(|sid| screen.configuration(sid)).is_some_and(|own| own.has_the_quorums_of(list))
+    pub(super) fn is_configured_with(&self, list: &Members, vote_filter: &VoteFilter) -> bool {
+        self.sid
+            .and_then(|sid| vote_filter.configuration(sid))
+            .is_some_and(|own| own.has_the_quorums_of(list))
     }
 
     /// Whether it serves, and has this transaction.
     pub(super) fn has_logged(&self, zxid: Zxid) -> bool {
-        self.stage == Stage::Serving && self.logged.max(self.synchronised) >= zxid
+        self.stage == JoinStage::Serving && self.logged.max(self.synchronised) >= zxid
     }
 
     /// It serves clients from now on. `last` is the last proposal.
     pub(super) fn serve(&mut self, last: Zxid) {
-        self.stage = Stage::Serving;
+        self.stage = JoinStage::Serving;
         self.synchronised = last;
     }
 
     /// Whether it has left a proposal or a ping unanswered for longer than `limit`. An observer sends no `ACK`, but
     /// receives each ping after the transactions that were committed earlier.
     pub(super) fn lags(&mut self, now: Duration, last: Zxid, limit: Duration) -> bool {
-        let asked = self.asked.back().copied().unwrap_or(0);
+        let last_round = self.pinged_rounds.back().copied().unwrap_or(0);
         let logged = if self.observes { last } else { self.logged.max(self.synchronised) };
-        self.stage == Stage::Serving
+        self.stage == JoinStage::Serving
             && (self.acknowledgements.is_late(now, logged, last, limit)
-                || self.answers.is_late(now, self.round, asked, limit))
+                || self.answers.is_late(now, self.round, last_round, limit))
     }
 
     /// Records its reply to the oldest ping.
     pub(super) fn answered(&mut self) {
-        if let Some(round) = self.asked.pop_front() {
+        if let Some(round) = self.pinged_rounds.pop_front() {
             self.round = round;
         }
     }
 
     /// Its read timeout. It sends nothing while it reads a snapshot.
     pub(super) fn timeout(&self, timing: &Timing) -> Duration {
-        if self.stage == Stage::Serving { timing.sync_limit } else { timing.init_limit }
+        if self.stage == JoinStage::Serving { timing.sync_limit } else { timing.init_limit }
     }
 }

@@ -24,21 +24,21 @@ use std::time::Duration;
 use zk_wire::ids::Zxid;
 use zk_wire::quorum::{ACCEPTED_BEFORE, LearnerInfo, PROTOCOL, Packet};
 
-use super::command::{Command, Disk, Own, Peer, Serving};
+use super::command::{Command, DiskRequest, Local, PeerRequest, Serving};
 use super::entry::Entry;
 use super::history::Plan;
-use super::identity::{Identity, note, noted};
+use super::identity::{Identity, noted, packet_with};
 use super::learning::LEADER_CONNECT_TIMEOUT;
 use super::links::LinkId;
 use super::progress::Progress;
 use super::terms::{Term, Terms};
 use super::voters::StoredVersion;
-use super::{Learners, Left, Member, Sid};
-use learner::{Learner, Stage};
+use super::{Learners, Left, LocalMember, Sid};
+use learner::{JoinStage, Learner};
 
 /// The phase of a term, with its epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
+enum LeaderPhase {
     Gathering,
     Promising(u32),
     Discovering(u32),
@@ -49,7 +49,7 @@ enum Phase {
 /// A leader.
 #[derive(Debug)]
 pub(super) struct Leading {
-    phase: Phase,
+    phase: LeaderPhase,
     learners: BTreeMap<LinkId, Learner>,
     /// Whether this is a standalone server.
     is_alone: bool,
@@ -83,7 +83,7 @@ impl Leading {
     /// A standalone server.
     pub(super) fn alone() -> Self {
         Leading {
-            phase: Phase::Serving(0),
+            phase: LeaderPhase::Serving(0),
             learners: BTreeMap::new(),
             is_alone: true,
             connected_by: Duration::MAX,
@@ -102,9 +102,9 @@ impl Leading {
     }
 
     /// An elected member, whose log is durable.
-    pub(super) fn new(now: Duration, member: &mut Member, commands: &mut Vec<Command>) -> Self {
+    pub(super) fn new(now: Duration, member: &mut LocalMember, commands: &mut Vec<Command>) -> Self {
         let mut leading = Leading {
-            phase: Phase::Gathering,
+            phase: LeaderPhase::Gathering,
             is_alone: false,
             connected_by: now + LEADER_CONNECT_TIMEOUT,
             gives_up_at: now + member.timing.init_limit,
@@ -116,23 +116,23 @@ impl Leading {
     }
 
     pub(super) fn is_serving(&self) -> bool {
-        matches!(self.phase, Phase::Serving(_))
+        matches!(self.phase, LeaderPhase::Serving(_))
     }
 
     /// Whether a quorum should have connected by now, and has not.
     pub(super) fn is_quorum_overdue(&self, now: Duration) -> bool {
-        self.phase == Phase::Gathering && now >= self.connected_by
+        self.phase == LeaderPhase::Gathering && now >= self.connected_by
     }
 
-    pub(super) fn learners(&self, member: &Member) -> Option<Learners> {
+    pub(super) fn learners(&self, member: &LocalMember) -> Option<Learners> {
         let serving = |observes: bool| {
             let is_such =
-                |learner: &&Learner| learner.stage == Stage::Serving && learner.observes == observes;
+                |learner: &&Learner| learner.stage == JoinStage::Serving && learner.observes == observes;
             self.learners.values().filter(is_such).count() as u64
         };
         let connected = self.learners.len() as u64;
         let followers =
-            self.learners.values().filter(|learner| learner.stage == Stage::Serving && !learner.observes);
+            self.learners.values().filter(|learner| learner.stage == JoinStage::Serving && !learner.observes);
         let non_voting = followers.filter(|learner| !learner.votes(&member.tally)).count() as u64;
         (!self.is_alone).then(|| Learners {
             connected,
@@ -143,33 +143,33 @@ impl Leading {
     }
 
     pub(super) fn synced(&self, observes: bool) -> Vec<Sid> {
-        let serving = self.learners.values().filter(|learner| learner.stage == Stage::Serving);
+        let serving = self.learners.values().filter(|learner| learner.stage == JoinStage::Serving);
         serving.filter(|learner| learner.observes == observes).filter_map(|learner| learner.sid).collect()
     }
 
     /// The epoch of this term; 0 before it is known.
     pub(super) fn epoch(&self) -> u32 {
         match self.phase {
-            Phase::Gathering => 0,
-            Phase::Promising(epoch)
-            | Phase::Discovering(epoch)
-            | Phase::Synchronising { epoch, .. }
-            | Phase::Serving(epoch) => epoch,
+            LeaderPhase::Gathering => 0,
+            LeaderPhase::Promising(epoch)
+            | LeaderPhase::Discovering(epoch)
+            | LeaderPhase::Synchronising { epoch, .. }
+            | LeaderPhase::Serving(epoch) => epoch,
         }
     }
 
     /// The maximum transaction size that all members accept, in bytes.
-    pub(super) fn longest(&self, member: &Member) -> usize {
+    pub(super) fn longest(&self, member: &LocalMember) -> usize {
         let counts = |(sid, longest): (&Sid, &usize)| member.tally.member(*sid).map(|_| *longest);
         self.longest.iter().filter_map(counts).min().unwrap_or(usize::MAX)
     }
 
     /// Records the maximum transaction size that a member reports.
-    fn limit(&mut self, member: &Member, sid: Sid, longest: Option<u32>) {
+    fn limit(&mut self, member: &LocalMember, sid: Sid, longest: Option<u32>) {
         let Some(longest) = longest.map(|longest| longest as usize) else { return };
         // A member may connect before the configuration has it.
-        let is_there = |sid: &Sid| self.learners.values().any(|learner| learner.sid == Some(*sid));
-        self.longest.retain(|sid, _| member.tally.member(*sid).is_some() || is_there(sid));
+        let is_present = |sid: &Sid| self.learners.values().any(|learner| learner.sid == Some(*sid));
+        self.longest.retain(|sid, _| member.tally.member(*sid).is_some() || is_present(sid));
         let before = self.longest.insert(sid, longest);
         if longest < member.timing.max_entry && before != Some(longest) {
             tracing::warn!(
@@ -188,23 +188,23 @@ impl Leading {
     /// Discards the acknowledgements of this connection: the learner may later be told to truncate its log.
     pub(super) fn closed(&mut self, link: LinkId, commands: &mut Vec<Command>) {
         if self.learners.remove(&link).is_some() {
-            commands.push(Command::Own(Own::Lost(link)));
+            commands.push(Command::Local(Local::Lost(link)));
         }
     }
 
-    pub(super) fn hang_up(&self, commands: &mut Vec<Command>) {
-        commands.extend(self.learners.keys().map(|link| Command::Peer(Peer::HangUp(*link))));
+    pub(super) fn close_links(&self, commands: &mut Vec<Command>) {
+        commands.extend(self.learners.keys().map(|link| Command::Peer(PeerRequest::HangUp(*link))));
     }
 
     pub(super) fn drop_learner(&mut self, link: LinkId, commands: &mut Vec<Command>) {
-        commands.push(Command::Peer(Peer::HangUp(link)));
+        commands.push(Command::Peer(PeerRequest::HangUp(link)));
         self.closed(link, commands);
     }
 
     pub(super) fn packet(
         &mut self,
         now: Duration,
-        member: &mut Member,
+        member: &mut LocalMember,
         link: LinkId,
         packet: Packet,
         commands: &mut Vec<Command>,
@@ -220,23 +220,23 @@ impl Leading {
             return Ok(());
         }
         match packet {
-            Packet::LearnerInfo(info) if learner.stage == Stage::New => {
+            Packet::LearnerInfo(info) if learner.stage == JoinStage::New => {
                 return self.introduced(member, link, info, commands);
             }
-            Packet::AckEpoch { last, epoch } if learner.stage == Stage::Introduced => {
+            Packet::AckEpoch { last, epoch } if learner.stage == JoinStage::Introduced => {
                 return self.positioned(member, link, last, epoch, commands);
             }
             Packet::Ack(zxid) => self.acknowledged(member, link, zxid, commands),
             Packet::Ping { touched, .. } => {
                 learner.answered();
-                commands.push(Command::Own(Own::Touched(touched.unwrap_or_default())));
+                commands.push(Command::Local(Local::Touched(touched.unwrap_or_default())));
                 self.count_answers(member, commands);
             }
             Packet::Request(request) if self.is_serving() => {
-                commands.push(Command::Own(Own::Request(link, request)));
+                commands.push(Command::Local(Local::Request(link, request)));
             }
             Packet::Revalidate(session, timeout_ms) if self.is_serving() => {
-                commands.push(Command::Own(Own::Revalidate(link, session, timeout_ms)));
+                commands.push(Command::Local(Local::Revalidate(link, session, timeout_ms)));
             }
             unexpected => {
                 tracing::warn!(
@@ -253,7 +253,7 @@ impl Leading {
     /// `FOLLOWERINFO`, `OBSERVERINFO`.
     fn introduced(
         &mut self,
-        member: &Member,
+        member: &LocalMember,
         link: LinkId,
         info: LearnerInfo,
         commands: &mut Vec<Command>,
@@ -282,40 +282,40 @@ impl Leading {
         let Some(learner) = self.learners.get_mut(&link) else { return Ok(()) };
         learner.introduce(&info);
         match self.phase {
-            Phase::Gathering => self.gather(member, commands),
+            LeaderPhase::Gathering => self.gather(member, commands),
             _ if learner.votes(&member.tally) && info.accepted_epoch > self.epoch() => {
                 // It would reject this leader forever. The next epoch must be above the one that it has accepted.
-                commands.push(Command::Disk(Disk::SetAcceptedEpoch(info.accepted_epoch)));
+                commands.push(Command::Disk(DiskRequest::SetAcceptedEpoch(info.accepted_epoch)));
                 return Err("a voter has accepted a later epoch");
             }
-            Phase::Promising(_) => {}
+            LeaderPhase::Promising(_) => {}
             _ => self.send_epoch(member, link, commands),
         }
         Ok(())
     }
 
     /// Chooses the new epoch once a quorum has connected.
-    fn gather(&mut self, member: &Member, commands: &mut Vec<Command>) {
-        if self.is_quorum(member, |learner| learner.stage >= Stage::Introduced) {
+    fn gather(&mut self, member: &LocalMember, commands: &mut Vec<Command>) {
+        if self.is_quorum(member, |learner| learner.stage >= JoinStage::Introduced) {
             let voters = self.learners.values().filter(|learner| learner.votes(&member.tally));
             let accepted = voters.map(|learner| learner.accepted);
             let epoch =
                 accepted.chain([member.epochs.accepted, member.epochs.current]).max().unwrap_or(0) + 1;
-            self.phase = Phase::Promising(epoch);
-            commands.push(Command::Disk(Disk::SetAcceptedEpoch(epoch)));
+            self.phase = LeaderPhase::Promising(epoch);
+            commands.push(Command::Disk(DiskRequest::SetAcceptedEpoch(epoch)));
         }
     }
 
     /// `acceptedEpoch` is durable.
-    pub(super) fn accepted(&mut self, member: &mut Member, epoch: u32, commands: &mut Vec<Command>) {
-        if self.phase != Phase::Promising(epoch) {
+    pub(super) fn accepted(&mut self, member: &mut LocalMember, epoch: u32, commands: &mut Vec<Command>) {
+        if self.phase != LeaderPhase::Promising(epoch) {
             return;
         }
-        self.phase = Phase::Discovering(epoch);
+        self.phase = LeaderPhase::Discovering(epoch);
         let term = Term { epoch, inherited: member.history.last(), nonce: member.unused_id.0 };
         self.terms = member.record.terms.with(term);
         member.tally.establish(Zxid::new(epoch, 0).0);
-        let introduced = self.learners.iter().filter(|(_, learner)| learner.stage == Stage::Introduced);
+        let introduced = self.learners.iter().filter(|(_, learner)| learner.stage == JoinStage::Introduced);
         for link in introduced.map(|(link, _)| *link).collect::<Vec<_>>() {
             self.send_epoch(member, link, commands);
         }
@@ -323,40 +323,40 @@ impl Leading {
     }
 
     /// A learner gets the voters before it accepts the epoch, to compare them, and before any data, to store them.
-    fn send_voters(&self, member: &Member, link: LinkId, commands: &mut Vec<Command>) {
+    fn send_voters(&self, member: &LocalMember, link: LinkId, commands: &mut Vec<Command>) {
         if self.learners.get(&link).is_some_and(|learner| learner.stores_voters)
             && let Some(voters) = member.tally.static_voters()
         {
-            commands.push(Command::Peer(Peer::Send(link, note(voters))));
+            commands.push(Command::Peer(PeerRequest::Send(link, packet_with(voters))));
         }
     }
 
-    fn send_epoch(&self, member: &Member, link: LinkId, commands: &mut Vec<Command>) {
+    fn send_epoch(&self, member: &LocalMember, link: LinkId, commands: &mut Vec<Command>) {
         if self.learners.get(&link).is_some_and(|learner| learner.exchanges_ids) {
-            commands.push(Command::Peer(Peer::Send(link, member.record.ensemble.packet())));
-            commands.push(Command::Peer(Peer::Send(link, note(&self.terms))));
+            commands.push(Command::Peer(PeerRequest::Send(link, member.record.ensemble.packet())));
+            commands.push(Command::Peer(PeerRequest::Send(link, packet_with(&self.terms))));
         }
         self.send_voters(member, link, commands);
         let longest = Some(u32::try_from(member.timing.max_entry).unwrap_or(u32::MAX));
         let info = Packet::LeaderInfo { epoch: self.epoch(), protocol: PROTOCOL, longest };
-        commands.push(Command::Peer(Peer::Send(link, info)));
+        commands.push(Command::Peer(PeerRequest::Send(link, info)));
     }
 
     /// `ACKEPOCH`.
     fn positioned(
         &mut self,
-        member: &mut Member,
+        member: &mut LocalMember,
         link: LinkId,
         last: Zxid,
         epoch: i32,
         commands: &mut Vec<Command>,
     ) -> Result<(), Left> {
         let Some(learner) = self.learners.get_mut(&link) else { return Ok(()) };
-        learner.stage = Stage::Positioned;
+        learner.stage = JoinStage::Positioned;
         learner.last = last;
         learner.has_promised = epoch != ACCEPTED_BEFORE;
         match self.phase {
-            Phase::Discovering(_) => {
+            LeaderPhase::Discovering(_) => {
                 let own = (i64::from(member.epochs.current), member.history.last());
                 if learner.votes(&member.tally) && learner.has_promised && (i64::from(epoch), last) > own {
                     return Err("a follower has later transactions");
@@ -364,7 +364,7 @@ impl Leading {
                 self.discover(member, commands);
             }
             // It has not been sent an epoch yet.
-            Phase::Gathering | Phase::Promising(_) => self.drop_learner(link, commands),
+            LeaderPhase::Gathering | LeaderPhase::Promising(_) => self.drop_learner(link, commands),
             _ => self.synchronise(member, link, commands),
         }
         Ok(())
@@ -372,41 +372,41 @@ impl Leading {
 
     /// Ends discovery once a quorum has accepted the epoch. No earlier leader can commit anything then, and this log
     /// has all transactions that were ever committed, and maybe more.
-    fn discover(&mut self, member: &mut Member, commands: &mut Vec<Command>) {
-        let Phase::Discovering(epoch) = self.phase else { return };
-        if !self.is_quorum(member, |learner| learner.stage >= Stage::Positioned && learner.has_promised) {
+    fn discover(&mut self, member: &mut LocalMember, commands: &mut Vec<Command>) {
+        let LeaderPhase::Discovering(epoch) = self.phase else { return };
+        if !self.is_quorum(member, |learner| learner.stage >= JoinStage::Positioned && learner.has_promised) {
             return;
         }
         while let Some(entry) = member.history.next_up_to(Zxid::MAX) {
-            commands.push(Command::Own(Own::Deliver(entry)));
+            commands.push(Command::Local(Local::Deliver(entry)));
         }
-        self.phase = Phase::Synchronising { epoch, is_entered: false };
+        self.phase = LeaderPhase::Synchronising { epoch, is_entered: false };
         if let Some(first) = member.tally.static_voters().filter(|voters| !voters.is_from_a_leader()) {
             member.set_voters(first.renewed(epoch));
         }
         member.begin_epoch(epoch, commands);
-        commands.push(Command::Disk(Disk::SetCurrentEpoch(epoch)));
-        let positioned = self.learners.iter().filter(|(_, learner)| learner.stage == Stage::Positioned);
+        commands.push(Command::Disk(DiskRequest::SetCurrentEpoch(epoch)));
+        let positioned = self.learners.iter().filter(|(_, learner)| learner.stage == JoinStage::Positioned);
         for link in positioned.map(|(link, _)| *link).collect::<Vec<_>>() {
             self.synchronise(member, link, commands);
         }
     }
 
     /// Sends a learner the transactions that it lacks.
-    fn synchronise(&mut self, member: &Member, link: LinkId, commands: &mut Vec<Command>) {
+    fn synchronise(&mut self, member: &LocalMember, link: LinkId, commands: &mut Vec<Command>) {
         self.send_voters(member, link, commands);
         let Some(learner) = self.learners.get_mut(&link) else { return };
         let last = learner.last;
         let history = &member.history;
         match history.plan(last) {
             // This is how a learner requests a snapshot. It must drop its data, even if this leader has none.
-            _ if last == Zxid::ZERO && !learner.has_promised => self.send_image(member, link, commands),
+            _ if last == Zxid::ZERO && !learner.has_promised => self.send_snapshot(member, link, commands),
             Plan::Diff(from) => self.join(member, link, Packet::Diff(history.delivered()), from, commands),
             Plan::Trunc(to) => self.join(member, link, Packet::Trunc(to), to, commands),
-            Plan::Older if last == Zxid::ZERO => self.send_image(member, link, commands),
+            Plan::Older if last == Zxid::ZERO => self.send_snapshot(member, link, commands),
             Plan::Older => {
-                learner.stage = Stage::Sought;
-                commands.push(Command::Peer(Peer::Find(link, last, history.durable())));
+                learner.stage = JoinStage::Sought;
+                commands.push(Command::Peer(PeerRequest::Find(link, last, history.durable())));
             }
         }
     }
@@ -414,12 +414,13 @@ impl Leading {
     /// Handles the result of searching the log on disk for a learner's missing transactions.
     pub(super) fn found(
         &mut self,
-        member: &Member,
+        member: &LocalMember,
         link: LinkId,
         common: Option<Zxid>,
         commands: &mut Vec<Command>,
     ) {
-        let Some(learner) = self.learners.get(&link).filter(|learner| learner.stage == Stage::Sought) else {
+        let Some(learner) = self.learners.get(&link).filter(|learner| learner.stage == JoinStage::Sought)
+        else {
             return;
         };
         let delivered = member.history.delivered();
@@ -429,62 +430,71 @@ impl Leading {
                 self.join(member, link, Packet::Diff(delivered), common, commands);
             }
             Some(common) => self.join(member, link, Packet::Trunc(common), common, commands),
-            None => self.send_image(member, link, commands),
+            None => self.send_snapshot(member, link, commands),
         }
     }
 
-    fn send_image(&mut self, member: &Member, link: LinkId, commands: &mut Vec<Command>) {
+    fn send_snapshot(&mut self, member: &LocalMember, link: LinkId, commands: &mut Vec<Command>) {
         let Some(learner) = self.learners.get_mut(&link) else { return };
         let delivered = member.history.delivered();
         tracing::info!(learner = ?learner.sid, last = %learner.last, %delivered, "sending a learner a snapshot");
-        learner.stage = Stage::Imaged;
+        learner.stage = JoinStage::SendingSnapshot;
         learner.last = delivered;
-        commands.push(Command::Peer(Peer::Send(link, Packet::Snap(delivered))));
-        commands.push(Command::Own(Own::Image(link)));
+        commands.push(Command::Peer(PeerRequest::Send(link, Packet::Snap(delivered))));
+        commands.push(Command::Local(Local::Image(link)));
     }
 
     /// A chunk of a snapshot or of the log has been sent to a learner.
     pub(super) fn sent(&mut self, now: Duration, link: LinkId, commands: &mut Vec<Command>) {
         let Some(learner) = self.learners.get_mut(&link) else { return };
         learner.last_received = now;
-        if learner.stage == Stage::Imaged {
-            commands.push(Command::Own(Own::NextPart(link)));
+        if learner.stage == JoinStage::SendingSnapshot {
+            commands.push(Command::Local(Local::NextPart(link)));
         }
     }
 
     /// The whole snapshot is queued for a learner. It is fuzzy: it may include parts of later transactions.
-    pub(in crate::quorum) fn image_sent(
+    pub(in crate::quorum) fn snapshot_sent(
         &mut self,
-        member: &Member,
+        member: &LocalMember,
         link: LinkId,
         commands: &mut Vec<Command>,
     ) {
-        if let Some(learner) = self.learners.get(&link).filter(|learner| learner.stage == Stage::Imaged) {
+        if let Some(learner) =
+            self.learners.get(&link).filter(|learner| learner.stage == JoinStage::SendingSnapshot)
+        {
             self.follow(member, link, learner.last, commands);
         }
     }
 
-    fn join(&mut self, member: &Member, link: LinkId, how: Packet, from: Zxid, commands: &mut Vec<Command>) {
+    fn join(
+        &mut self,
+        member: &LocalMember,
+        link: LinkId,
+        how: Packet,
+        from: Zxid,
+        commands: &mut Vec<Command>,
+    ) {
         let learner = self.learners.get(&link).map(|learner| (learner.sid, learner.last));
         tracing::info!(?learner, ?how, "sending a learner the transactions that it lacks");
-        commands.push(Command::Peer(Peer::Send(link, how)));
+        commands.push(Command::Peer(PeerRequest::Send(link, how)));
         self.follow(member, link, from, commands);
     }
 
     /// Sends a learner everything after `from`. From then on it receives new proposals.
-    fn follow(&mut self, member: &Member, link: LinkId, mut from: Zxid, commands: &mut Vec<Command>) {
+    fn follow(&mut self, member: &LocalMember, link: LinkId, mut from: Zxid, commands: &mut Vec<Command>) {
         let epoch = self.epoch();
         let Some(learner) = self.learners.get_mut(&link) else { return };
-        learner.stage = Stage::Synchronising;
+        learner.stage = JoinStage::Synchronising;
         let history = &member.history;
         let delivered = member.history.delivered();
         if from < history.base() {
             let until = delivered.min(history.durable());
             tracing::info!(learner = ?learner.sid, %from, %until, "sending a learner transactions from the log on disk");
-            commands.push(Command::Peer(Peer::SendLog(link, from, until)));
+            commands.push(Command::Peer(PeerRequest::SendLog(link, from, until)));
             from = until;
         }
-        let mut send = |packet| commands.push(Command::Peer(Peer::Send(link, packet)));
+        let mut send = |packet| commands.push(Command::Peer(PeerRequest::Send(link, packet)));
         let proposal = |entry: &Arc<Entry>| Packet::Proposal { zxid: entry.zxid(), entry: entry.bytes() };
         for entry in history.behind(from).take_while(|entry| entry.zxid() <= delivered) {
             send(proposal(entry));
@@ -504,8 +514,8 @@ impl Leading {
     }
 
     /// `currentEpoch` is durable.
-    pub(super) fn entered(&mut self, member: &mut Member, entered: u32, commands: &mut Vec<Command>) {
-        if let Phase::Synchronising { epoch, is_entered } = &mut self.phase
+    pub(super) fn entered(&mut self, member: &mut LocalMember, entered: u32, commands: &mut Vec<Command>) {
+        if let LeaderPhase::Synchronising { epoch, is_entered } = &mut self.phase
             && *epoch == entered
         {
             *is_entered = true;
@@ -514,18 +524,18 @@ impl Leading {
     }
 
     /// Starts serving once a quorum has the initial history of this term.
-    fn establish(&mut self, member: &mut Member, commands: &mut Vec<Command>) {
-        let Phase::Synchronising { epoch, is_entered: true } = self.phase else { return };
-        if !self.is_quorum(member, |learner| learner.stage == Stage::Ready) {
+    fn establish(&mut self, member: &mut LocalMember, commands: &mut Vec<Command>) {
+        let LeaderPhase::Synchronising { epoch, is_entered: true } = self.phase else { return };
+        if !self.is_quorum(member, |learner| learner.stage == JoinStage::Ready) {
             return;
         }
         tracing::info!(epoch, last = %member.history.last(), "leading");
-        self.phase = Phase::Serving(epoch);
+        self.phase = LeaderPhase::Serving(epoch);
         member.record.terms = self.terms.clone();
         for (link, learner) in &mut self.learners {
-            if learner.stage == Stage::Ready {
+            if learner.stage == JoinStage::Ready {
                 learner.serve(member.history.last());
-                commands.push(Command::Peer(Peer::Send(*link, Packet::UpToDate)));
+                commands.push(Command::Peer(PeerRequest::Send(*link, Packet::UpToDate)));
             }
         }
         // This also commits a reconfiguration that an earlier leader left unfinished.
@@ -533,14 +543,14 @@ impl Leading {
             self.activate(member, &pending, commands);
         }
         if !self.is_over {
-            commands.push(Command::Own(Own::Serve(Serving::Leader)));
+            commands.push(Command::Local(Local::Serve(Serving::Leader)));
         }
         self.agree_on_id(member, commands);
         member.save(commands);
     }
 
     /// Whether this member and the voting learners that satisfy `is_such` form a quorum.
-    fn is_quorum(&self, member: &Member, is_such: impl Fn(&Learner) -> bool) -> bool {
+    fn is_quorum(&self, member: &LocalMember, is_such: impl Fn(&Learner) -> bool) -> bool {
         member.tally.is_quorum(|sid| {
             sid == member.me
                 || self
@@ -560,7 +570,7 @@ impl Leading {
     pub(super) fn timeout(
         &mut self,
         now: Duration,
-        member: &Member,
+        member: &LocalMember,
         commands: &mut Vec<Command>,
     ) -> Result<(), Left> {
         if self.is_over {
@@ -587,18 +597,18 @@ impl Leading {
         }
         member.check_log(now, &mut self.log)?;
         self.drop_lagging(now, member, commands);
-        if !self.is_quorum(member, |learner| learner.stage >= Stage::Introduced) {
+        if !self.is_quorum(member, |learner| learner.stage >= JoinStage::Introduced) {
             return Err("lost the quorum of followers");
         }
         if member.history.last() > Zxid::new(self.epoch(), LAST_COUNTER) {
             return Err("the zxid counter of this epoch is exhausted");
         }
-        self.ask(member, commands);
+        self.start_ping_round(member, commands);
         Ok(())
     }
 
     /// A learner that answers pings may still have a disk that hangs, or a link that is slower than the writes.
-    fn drop_lagging(&mut self, now: Duration, member: &Member, commands: &mut Vec<Command>) {
+    fn drop_lagging(&mut self, now: Duration, member: &LocalMember, commands: &mut Vec<Command>) {
         if failpoints::is_active("hung-disk-serves") {
             return;
         }

@@ -6,8 +6,8 @@ use zk_wire::codes::ErrorCode;
 use zk_wire::ids::Zxid;
 use zk_wire::request::ReconfigRequest;
 
-use super::learner::Stage;
-use super::{Leading, Member};
+use super::learner::JoinStage;
+use super::{Leading, LocalMember};
 use crate::quorum::Sid;
 use crate::quorum::command::Command;
 use crate::quorum::members::Members;
@@ -17,7 +17,7 @@ impl Leading {
     /// The configuration that a client requests.
     pub(in crate::quorum) fn reconfigured(
         &self,
-        member: &Member,
+        member: &LocalMember,
         request: &ReconfigRequest,
         version: Zxid,
         min_voters: usize,
@@ -39,7 +39,7 @@ impl Leading {
         }
         // Observers send no `ACK`, so they would block the reconfiguration transaction itself.
         let is_ready =
-            |sid| sid == member.me || self.follower(sid).is_some_and(|stage| stage == Stage::Serving);
+            |sid| sid == member.me || self.follower(sid).is_some_and(|stage| stage == JoinStage::Serving);
         if members.is_quorum(is_ready) {
             Ok(members)
         } else {
@@ -48,14 +48,14 @@ impl Leading {
         }
     }
 
-    fn follower(&self, sid: Sid) -> Option<Stage> {
+    fn follower(&self, sid: Sid) -> Option<JoinStage> {
         let mut followers = self.learners.values().filter(|learner| !learner.observes);
         followers.find(|learner| learner.sid == Some(sid)).map(|learner| learner.stage)
     }
 
     /// The designated leader of the new configuration: this member, if it is still a voter with the same quorum
     /// address, or else the voter with the highest logged zxid.
-    pub(super) fn successor(&self, member: &Member, next: &Members) -> Sid {
+    pub(super) fn successor(&self, member: &LocalMember, next: &Members) -> Sid {
         let place = |members: &Members| members.get(member.me).map(|member| member.quorum());
         if next.may_lead(member.me) && place(next) == place(member.tally.active()) {
             return member.me;
@@ -67,7 +67,12 @@ impl Leading {
     }
 
     /// Activates a configuration. This may end this member's leadership.
-    pub(super) fn activate(&mut self, member: &mut Member, next: &Arc<Members>, commands: &mut Vec<Command>) {
+    pub(super) fn activate(
+        &mut self,
+        member: &mut LocalMember,
+        next: &Arc<Members>,
+        commands: &mut Vec<Command>,
+    ) {
         let leader = self.successor(member, next);
         member.activate(Members::clone(next), commands);
         if leader != member.me {

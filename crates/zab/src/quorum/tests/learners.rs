@@ -86,7 +86,8 @@ fn already_committed_proposals_are_acknowledged_too() {
     assert!(handle(&mut quorum, Event::Packet(LinkId(2), Packet::Commit(end))).contains("Deliver"));
     let mut commands = Vec::new();
     quorum.logged(end, &mut commands);
-    let acknowledged = entries.map(|entry| Command::Peer(Peer::Send(LinkId(2), Packet::Ack(entry.zxid()))));
+    let acknowledged =
+        entries.map(|entry| Command::Peer(PeerRequest::Send(LinkId(2), Packet::Ack(entry.zxid()))));
     assert_eq!(format!("{commands:?}"), format!("{acknowledged:?}"));
 }
 
@@ -108,7 +109,7 @@ fn lead(count: u32) -> Quorum {
     handle(&mut quorum, Event::Packet(LinkId(2), Packet::AckEpoch { last: Zxid::new(1, 7), epoch: 1 }));
     handle(&mut quorum, Event::Done(Done::CurrentEpochSet(2)));
     let served = handle(&mut quorum, Event::Packet(LinkId(2), Packet::Ack(Zxid::new(2, 0))));
-    assert!(served.contains(&format!("{:?}", Own::Serve(Serving::Leader))), "{served}");
+    assert!(served.contains(&format!("{:?}", Local::Serve(Serving::Leader))), "{served}");
     let mut commands = Vec::new();
     for counter in 1..=count {
         let entry = entry(counter);
@@ -142,13 +143,13 @@ fn learner_older_than_the_history_syncs_from_the_log_on_disk() {
     let link = LinkId(3);
     let from = Zxid::new(1, 7);
     let end = Zxid::new(2, 9);
-    let find = format!("{:?}", [Command::Peer(Peer::Find(link, from, end))]);
+    let find = format!("{:?}", [Command::Peer(PeerRequest::Find(link, from, end))]);
     for (common, expected) in [(from, Packet::Diff(end)), (Zxid::new(1, 6), Packet::Trunc(Zxid::new(1, 6)))] {
         let mut quorum = lead(9);
         assert_eq!(join(&mut quorum, link, 3, from), find);
         let issued = handle(&mut quorum, Event::Found(link, Some(common)));
-        let log = Command::Peer(Peer::SendLog(link, common, end));
-        let expected = format!("[{:?}, {log:?}, ", Command::Peer(Peer::Send(link, expected)));
+        let log = Command::Peer(PeerRequest::SendLog(link, common, end));
+        let expected = format!("[{:?}, {log:?}, ", Command::Peer(PeerRequest::Send(link, expected)));
         assert!(issued.starts_with(&expected) && issued.contains("NewLeader"), "{issued}");
     }
 }
@@ -169,7 +170,7 @@ fn proposals_during_a_snapshot_are_sent_after_it() {
     assert!(!format!("{commands:?}").contains("Send(LinkId(3)"), "{commands:?}");
     assert!(handle(&mut quorum, Event::Sent(link)).contains("NextPart"));
     commands.clear();
-    quorum.image_sent(link, &mut commands);
+    quorum.snapshot_sent(link, &mut commands);
     let issued = format!("{commands:?}");
     assert!(issued.contains("Proposal") && issued.contains("NewLeader"), "{issued}");
     assert_eq!(quorum.history().delivered(), end);
@@ -193,7 +194,7 @@ fn newleader_is_sent_after_commits_and_before_outstanding_proposals() {
 fn member_that_requests_a_snapshot_refuses_a_diff() {
     let mut quorum = member(Zxid::new(1, 1), 0);
     let link = LinkId(1);
-    quorum.member.needs_image = true;
+    quorum.member.needs_snapshot = true;
     quorum.role = Role::Learning(Learning::new(NOW, &quorum.member, Sid(3), &mut Vec::new()));
     handle(&mut quorum, Event::Opened(link, Port::Quorum, Some(Sid(3))));
     handle(
@@ -224,7 +225,7 @@ fn replaced_data_may_diverge_unless_the_leader_has_the_same_ensemble_id() {
         for packet in theirs.map(Identity::packet).into_iter().chain([info, Packet::Snap(image)]) {
             handle(&mut quorum, Event::Packet(link, packet));
         }
-        let issued = handle(&mut quorum, Event::Image(link, Incoming(Box::new(std::io::empty()))));
+        let issued = handle(&mut quorum, Event::Snapshot(link, Incoming(Box::new(std::io::empty()))));
         assert!(issued.contains(expected), "{theirs:?} {image}: {issued}");
     }
 }

@@ -10,7 +10,7 @@ use zk_wire::reply::{ReplyHeader, Response};
 use zk_wire::request::{AuthPacket, SaslToken};
 
 use super::Core;
-use crate::access::digest_md5::Step;
+use crate::access::digest_md5::SaslStep;
 use crate::access::{Refusal, digest_md5};
 use crate::tree::watches::ConnectionId;
 
@@ -76,10 +76,10 @@ impl Core {
         let step = connection.sasl.step(CLIENTS, token.token.as_deref().unwrap_or_default(), nonce, users);
         self.nonces += 1;
         match step {
-            Ok(Step::Challenge(challenge)) => {
+            Ok(SaslStep::Challenge(challenge)) => {
                 self.answer_identity(id, xid, ErrorCode::Ok, &token_response(Some(challenge)));
             }
-            Ok(Step::Proven { user, token }) => {
+            Ok(SaslStep::Proven { user, token }) => {
                 connection.who.prove_sasl(&user);
                 tracing::debug!(connection = id.0, user, "authenticated with SASL");
                 self.answer_identity(id, xid, ErrorCode::Ok, &token_response(Some(token)));
@@ -92,7 +92,7 @@ impl Core {
         &mut self,
         id: ConnectionId,
         xid: i32,
-        refusal: digest_md5::Refusal,
+        refusal: digest_md5::SaslRefusal,
         stays: bool,
         required: bool,
     ) {

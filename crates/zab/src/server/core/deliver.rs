@@ -9,7 +9,7 @@ use zk_wire::txn::{LoggedTxn, SetDataTxn, Txn};
 use super::{Core, Now, Output};
 use crate::quorum::command::Serving;
 use crate::server::audit;
-use crate::tree::Event;
+use crate::tree::TreeEvent;
 use crate::tree::watches::ConnectionId;
 
 impl Core {
@@ -29,7 +29,7 @@ impl Core {
             self.digest_mismatches += 1;
             tracing::error!(%zxid, "the digest of the tree differs from the leader's; the data may be corrupt");
             self.quorum.differs(now.uptime, &mut self.commands);
-            self.carry_out(now);
+            self.execute_commands(now);
         }
         for event in &applied.events {
             self.notify(zxid, event);
@@ -70,7 +70,7 @@ impl Core {
         }
     }
 
-    pub(super) fn notify(&mut self, zxid: Zxid, event: &Event) {
+    pub(super) fn notify(&mut self, zxid: Zxid, event: &TreeEvent) {
         let connections = &self.connections;
         let may_read = |id: ConnectionId, acl: &[zk_wire::acl::Acl]| {
             connections.get(&id).is_some_and(|c| c.who.may(zk_wire::acl::perms::READ, acl))

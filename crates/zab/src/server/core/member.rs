@@ -21,13 +21,13 @@ use super::writes::{Source, Write, is_write, rules};
 use super::{Core, Now, Output, millis};
 use crate::access::Identities;
 use crate::prep::Prep;
-use crate::quorum::command::{Own, Peer, Serving};
+use crate::quorum::command::{Local, PeerRequest, Serving};
 use crate::quorum::event::{Done, Event};
 use crate::quorum::links::LinkId;
 use crate::server::audit::Audit;
 use crate::server::connection::{Stage, Waiting};
 use crate::server::reaper::Reaper;
-use crate::server::snapshot::{image_head, image_part};
+use crate::server::snapshot::{snapshot_chunk, snapshot_head};
 use crate::session::Ended;
 use crate::tree::Tree;
 use crate::tree::walk::Walk;
@@ -51,7 +51,7 @@ pub(super) struct Pending {
     /// The last round in which a quorum has confirmed that this member leads.
     pub(super) confirmed: u64,
     /// The progress of the snapshots for learners.
-    images: HashMap<LinkId, Walk>,
+    snapshots: HashMap<LinkId, Walk>,
 }
 
 impl Pending {
@@ -74,7 +74,7 @@ pub(super) enum SyncFor {
 }
 
 /// The maximum number of snapshot chunks queued for a connection.
-const IMAGE_PARTS: usize = 4;
+const SNAPSHOT_CHUNKS: usize = 4;
 
 /// A forwarded request.
 #[derive(Debug)]
@@ -94,24 +94,24 @@ const FORWARDED_HEAD: usize = 16;
 const NOT_ANSWERED: u64 = u64::MAX;
 
 impl Core {
-    pub(super) fn own(&mut self, now: Now, command: Own) {
+    pub(super) fn own(&mut self, now: Now, command: Local) {
         match command {
-            Own::Deliver(entry) => self.deliver(now, &entry),
-            Own::Serve(serving) => self.serve(now, serving),
-            Own::Retire => self.retire(),
-            Own::Image(link) => {
-                self.pending.images.insert(link, Walk::default());
-                let head = image_head(&self.tree);
-                self.outputs.push(Output::Peer(Peer::SendImage(link, head.into())));
-                (1..IMAGE_PARTS).for_each(|_| self.send_part(link));
+            Local::Deliver(entry) => self.deliver(now, &entry),
+            Local::Serve(serving) => self.serve(now, serving),
+            Local::Retire => self.retire(),
+            Local::Image(link) => {
+                self.pending.snapshots.insert(link, Walk::default());
+                let head = snapshot_head(&self.tree);
+                self.outputs.push(Output::Peer(PeerRequest::SendSnapshotChunk(link, head.into())));
+                (1..SNAPSHOT_CHUNKS).for_each(|_| self.send_part(link));
             }
-            Own::NextPart(link) => self.send_part(link),
-            Own::Lost(link) => {
-                self.pending.images.remove(&link);
+            Local::NextPart(link) => self.send_part(link),
+            Local::Lost(link) => {
+                self.pending.snapshots.remove(&link);
                 self.pending.of_learners.retain(|(of, _, _)| *of != link);
             }
-            Own::Request(link, request) => self.requested(now, link, &request),
-            Own::Revalidate(link, session, timeout_ms) => {
+            Local::Request(link, request) => self.requested(now, link, &request),
+            Local::Revalidate(link, session, timeout_ms) => {
                 // A local session cannot move: the learner would treat it as a global one.
                 let stays = self.sessions.is_local(session) && !failpoints::is_active("local-session-moves");
                 let moved = if stays {
@@ -124,31 +124,31 @@ impl Core {
                     self.drop_connection(previous);
                 }
             }
-            Own::Touched(sessions) => {
+            Local::Touched(sessions) => {
                 for (session, _) in sessions {
                     self.sessions.touch(now.uptime, session);
                 }
             }
-            Own::Confirmed(round) => {
+            Local::Confirmed(round) => {
                 self.pending.confirmed = round;
                 self.answer_syncs();
             }
-            Own::Synced => self.synced(now),
-            Own::Revalidated(session, is_alive) => self.revalidated(now, session, is_alive),
+            Local::Synced => self.synced(now),
+            Local::Revalidated(session, is_alive) => self.revalidated(now, session, is_alive),
         }
         if !self.commands.is_empty() {
-            self.carry_out(now);
+            self.execute_commands(now);
         }
     }
 
     /// Sends a learner the next chunk of its snapshot, if any is left. Clients are served between the chunks.
     fn send_part(&mut self, link: LinkId) {
-        let Some(walk) = self.pending.images.get_mut(&link) else { return };
-        let (part, is_last) = image_part(walk, &self.tree, self.image_part_bytes);
-        self.outputs.push(Output::Peer(Peer::SendImage(link, part.into())));
+        let Some(walk) = self.pending.snapshots.get_mut(&link) else { return };
+        let (part, is_last) = snapshot_chunk(walk, &self.tree, self.snapshot_chunk_bytes);
+        self.outputs.push(Output::Peer(PeerRequest::SendSnapshotChunk(link, part.into())));
         if is_last {
-            self.pending.images.remove(&link);
-            self.quorum.image_sent(link, &mut self.commands);
+            self.pending.snapshots.remove(&link);
+            self.quorum.snapshot_sent(link, &mut self.commands);
         }
     }
 
@@ -213,7 +213,7 @@ impl Core {
         self.lists = Default::default();
         self.digests = Default::default();
         self.quorum.handle(now.uptime, Event::Done(done), &mut self.commands);
-        self.carry_out(now);
+        self.execute_commands(now);
     }
 
     /// Sends a request to the leader.
@@ -343,7 +343,7 @@ impl Core {
         self.wait(id, Waiting::Sync { xid, zxid: until.0, round: until.1, path });
         self.syncing.push_back(id);
         if !self.commands.is_empty() {
-            self.carry_out(now);
+            self.execute_commands(now);
         }
         self.answer_waiting(id);
     }

@@ -40,7 +40,7 @@ impl Core {
         } else if self.config.sessions.reattach == Reattach::Identity {
             self.set_stage(id, Stage::Revalidating(wanted));
             self.forward_sync(id, session, 0, "/", SyncFor::Identities);
-            self.carry_out(now);
+            self.execute_commands(now);
         } else {
             self.claim(now, id, wanted);
         }
@@ -108,7 +108,7 @@ impl Core {
         self.set_stage(id, Stage::Revalidating(wanted));
         self.pending.resuming.push_back((wanted.session, id));
         self.quorum.revalidate(wanted.session, wanted.timeout_ms, &mut self.commands);
-        self.carry_out(now);
+        self.execute_commands(now);
     }
 
     /// Handles the leader's reply to `REVALIDATE`.

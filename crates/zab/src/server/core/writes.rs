@@ -10,8 +10,8 @@ use zk_wire::txn::Txn;
 use super::{Core, Now, Output};
 use crate::access::Identities;
 use crate::config::{Reattach, ServerConfig};
-use crate::prep::{RequestContext, Rules};
-use crate::quorum::command::{Command, Disk, Own, Serving};
+use crate::prep::{RequestContext, WriteRules};
+use crate::quorum::command::{Command, DiskRequest, Local, Serving};
 use crate::quorum::entry::Entry;
 use crate::server::audit::Audit;
 use crate::server::connection::Waiting;
@@ -80,7 +80,7 @@ impl Core {
             Some(Serving::Leader) => {}
             Some(Serving::Follower | Serving::Observer) => {
                 self.forward(from, session, cxid, &write, may_own);
-                return self.carry_out(now);
+                return self.execute_commands(now);
             }
             None | Some(Serving::ReadOnly) => return,
         }
@@ -96,18 +96,18 @@ impl Core {
         {
             self.audits.insert(zxid, audit);
         }
-        let asked = RequestContext { session, cxid, zxid, time_ms: now.wall_ms, who, may_own };
+        let context = RequestContext { session, cxid, zxid, time_ms: now.wall_ms, who, may_own };
         self.prep.limit(self.quorum.longest());
         let txn = match write {
             Write::Request(Request::Reconfig(request)) => {
                 let min_voters = self.config.ensemble.as_ref().map_or(1, |ensemble| ensemble.min_voters);
                 let members = self.quorum.reconfigured(&request, min_voters);
-                self.prep.reconfigure(&self.tree, asked, members.map(|members| members.to_string()))
+                self.prep.reconfigure(&self.tree, context, members.map(|members| members.to_string()))
             }
-            Write::Request(request) => self.prep.write(&self.tree, asked, request),
-            Write::Refused(_, code) => self.prep.refuse(asked, code),
-            Write::Begin { timeout_ms } => self.prep.create_session(asked, timeout_ms),
-            Write::End => self.prep.close_session(&self.tree, asked),
+            Write::Request(request) => self.prep.write(&self.tree, context, request),
+            Write::Refused(_, code) => self.prep.refuse(context, code),
+            Write::Begin { timeout_ms } => self.prep.create_session(context, timeout_ms),
+            Write::End => self.prep.close_session(&self.tree, context),
         };
         for (about, excess) in self.prep.take_excesses() {
             self.namespaces.exceeded(&about, excess, now.uptime);
@@ -119,7 +119,7 @@ impl Core {
             self.origins.push_back((zxid, id));
         }
         self.quorum.propose(Entry::new(txn), &mut self.commands);
-        self.carry_out(now);
+        self.execute_commands(now);
     }
 
     /// Answers a request that cannot be decoded. A multi uses a zxid even then, as in Apache ZooKeeper.
@@ -138,7 +138,7 @@ impl Core {
         }
     }
 
-    pub(super) fn carry_out(&mut self, now: Now) {
+    pub(super) fn execute_commands(&mut self, now: Now) {
         let mut commands = std::mem::take(&mut self.commands);
         let mut left = commands.drain(..);
         while let Some(command) = left.next() {
@@ -148,7 +148,7 @@ impl Core {
                 self.tree.prefetch(next.iter().filter_map(delivered));
             }
             match command {
-                Command::Disk(Disk::Persist(entry)) => {
+                Command::Disk(DiskRequest::Persist(entry)) => {
                     self.stats.proposed += 1;
                     // The server's own requests have cxid 0.
                     if self.config.sessions.reattach == Reattach::Identity && entry.header.cxid != 0 {
@@ -163,7 +163,7 @@ impl Core {
                 }
                 Command::Disk(request) => self.outputs.push(Output::Disk(request)),
                 Command::Peer(request) => self.outputs.push(Output::Peer(request)),
-                Command::Own(command) => self.own(now, command),
+                Command::Local(command) => self.own(now, command),
             }
         }
         drop(left);
@@ -217,13 +217,13 @@ impl Core {
 
 fn delivered(command: &Command) -> Option<&Txn> {
     match command {
-        Command::Own(Own::Deliver(entry)) => Some(&entry.txn),
+        Command::Local(Local::Deliver(entry)) => Some(&entry.txn),
         _ => None,
     }
 }
 
-pub(super) fn rules(config: &ServerConfig) -> Rules {
-    Rules {
+pub(super) fn rules(config: &ServerConfig) -> WriteRules {
+    WriteRules {
         extended_types: config.extended_types,
         enforce_quota: config.enforce_quota,
         reconfig_enabled: config.reconfig_enabled,

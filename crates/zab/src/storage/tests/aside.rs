@@ -6,7 +6,7 @@ use zk_wire::ids::Zxid;
 
 use super::place::{Found, log, snapshot};
 use crate::quorum::command::OldData::{self, Behind, Diverged, Unverified};
-use crate::server::snapshot::{image_head, image_part};
+use crate::server::snapshot::{snapshot_chunk, snapshot_head};
 use crate::storage::{
     Archive, DiskStorage, MemoryDisk, Retention, Stopped, Storage, StorageError, StorageOptions, Strike,
 };
@@ -33,13 +33,14 @@ fn ten() -> MemoryDisk {
     log(&mut storage, 1..=6);
     snapshot(&mut storage, 6).unwrap();
     log(&mut storage, 7..=10);
-    storage.enter(1).unwrap();
+    storage.set_current_epoch(1).unwrap();
     disk
 }
 
 fn install(storage: &mut DiskStorage, zxid: i64, old: OldData) -> Result<(), StorageError> {
     let tree = Restoring::default().finish().0;
-    let image = [image_head(&tree), image_part(&mut Walk::default(), &tree, usize::MAX >> 48).0].concat();
+    let image =
+        [snapshot_head(&tree), snapshot_chunk(&mut Walk::default(), &tree, usize::MAX >> 48).0].concat();
     let mut received = image[..].into();
     let items = zk_wire::image::ImageScanner::default().take(&mut received, 1 << 20).unwrap().items;
     storage.install(Zxid(zxid), &mut &items[..], old, &mut Restoring::default())
@@ -215,7 +216,7 @@ fn the_first_synchronization_consumes_the_file_initialize() {
     drop(open(&disk).unwrap());
     let (mut storage, _) = open(&disk).unwrap();
     assert!(storage.is_initializing());
-    storage.enter(1).unwrap();
+    storage.set_current_epoch(1).unwrap();
     disk.crash();
     assert!(!open(&disk).unwrap().0.is_initializing());
 }

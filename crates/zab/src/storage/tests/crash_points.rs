@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 
 use proptest::prelude::*;
 
-use super::place::{Found, Place, SMALL, append, keep, snapshot};
+use super::place::{Found, Place, SMALL, append, retaining, snapshot};
 use crate::storage::{MemoryDisk, Operation, Storage, StorageOptions, Strike};
 
 /// A storage operation of a server.
@@ -32,33 +32,33 @@ fn steps(length: usize) -> impl Strategy<Value = Vec<Step>> {
 
 /// The progress reported to clients: synced ≤ appended.
 #[derive(Debug, Default, Clone, Copy)]
-struct Told {
+struct Reported {
     synced: i64,
     appended: i64,
 }
 
 /// Checks that all synced transactions are present, without gaps, and none that was never appended.
-fn check(found: &Found, told: Told) -> i64 {
+fn check(found: &Found, reported: Reported) -> i64 {
     let base = found.snapshot.map_or(0, |(zxid, _)| zxid.0);
     let last = found.txns.last().copied().unwrap_or(base);
     assert_eq!(found.txns, (base + 1..=last).collect::<Vec<_>>());
-    assert!((told.synced..=told.appended).contains(&last), "{last} of {told:?}");
+    assert!((reported.synced..=reported.appended).contains(&last), "{last} of {reported:?}");
     last
 }
 
 /// Runs the steps until one fails fatally.
-fn run(place: &Place, steps: &[Step], options: StorageOptions, told: &mut Told) {
+fn run(place: &Place, steps: &[Step], options: StorageOptions, reported: &mut Reported) {
     let Ok((mut storage, _)) = place.try_open(options) else { return };
     for step in steps {
         let failed = match step {
             Step::Append(count) => (0..*count).any(|_| {
-                told.appended += 1;
-                try_append(storage.as_mut(), told.appended).is_err()
+                reported.appended += 1;
+                try_append(storage.as_mut(), reported.appended).is_err()
             }),
             Step::Sync => {
                 let synced = storage.sync();
                 if synced.is_ok() {
-                    told.synced = told.appended;
+                    reported.synced = reported.appended;
                 }
                 synced.is_err()
             }
@@ -67,20 +67,20 @@ fn run(place: &Place, steps: &[Step], options: StorageOptions, told: &mut Told) 
             Step::Snapshot => {
                 let rolled = storage.roll();
                 if rolled.is_ok() {
-                    told.synced = told.appended;
-                    let _ = snapshot(storage.as_mut(), told.synced);
+                    reported.synced = reported.appended;
+                    let _ = snapshot(storage.as_mut(), reported.synced);
                 }
                 rolled.is_err()
             }
             Step::Purge => {
-                let _ = storage.purger().purge(keep(3));
+                let _ = storage.purger().purge(retaining(3));
                 false
             }
             Step::Reopen => {
                 if storage.sync().is_err() {
                     return;
                 }
-                told.synced = told.appended;
+                reported.synced = reported.appended;
                 drop(storage);
                 match place.try_open(options) {
                     Ok((again, _)) => storage = again,
@@ -106,9 +106,9 @@ type Hits = BTreeMap<String, u64>;
 /// Interrupts a history at each of its operations.
 fn everywhere(steps: &[Step], options: StorageOptions, seed: u64, hits: &mut Hits) {
     let whole = MemoryDisk::new();
-    let mut told = Told::default();
-    run(&Place::Memory(whole.clone()), steps, options, &mut told);
-    check(&Place::Memory(whole.clone()).try_open(options).unwrap().1, told);
+    let mut reported = Reported::default();
+    run(&Place::Memory(whole.clone()), steps, options, &mut reported);
+    check(&Place::Memory(whole.clone()).try_open(options).unwrap().1, reported);
     for at in 0..whole.changes() {
         for how in [
             Strike::Crash(seed ^ at),
@@ -119,21 +119,27 @@ fn everywhere(steps: &[Step], options: StorageOptions, seed: u64, hits: &mut Hit
             let disk = MemoryDisk::new();
             let place = Place::Memory(disk.clone());
             disk.strike(at, how);
-            let mut told = Told::default();
-            run(&place, steps, options, &mut told);
+            let mut reported = Reported::default();
+            run(&place, steps, options, &mut reported);
             let Some(struck) = disk.struck() else { continue };
             *hits.entry(struck.to_string()).or_default() += 1;
             // A failed sync leaves the contents undefined, and then the power may fail too.
             if matches!(how, Strike::Error(_)) && (seed ^ at).is_multiple_of(2) {
                 disk.crash_at_random(seed ^ at);
             }
-            recover_everywhere(&disk, options, told, seed, hits);
+            recover_everywhere(&disk, options, reported, seed, hits);
         }
     }
 }
 
 /// Interrupts the recovery too, once, at each of its operations; then it must succeed, and accept appends.
-fn recover_everywhere(disk: &MemoryDisk, options: StorageOptions, told: Told, seed: u64, hits: &mut Hits) {
+fn recover_everywhere(
+    disk: &MemoryDisk,
+    options: StorageOptions,
+    reported: Reported,
+    seed: u64,
+    hits: &mut Hits,
+) {
     for at in 0.. {
         let copy = disk.copy();
         copy.strike(at, Strike::Crash(seed.rotate_left(7) ^ at));
@@ -143,13 +149,13 @@ fn recover_everywhere(disk: &MemoryDisk, options: StorageOptions, told: Told, se
         drop(interrupted);
         copy.strike(u64::MAX, Strike::Error(ErrorKind::Other));
         let (mut storage, found) = place.try_open(options).unwrap();
-        let last = check(&found, told);
+        let last = check(&found, reported);
         append(storage.as_mut(), last + 1..=last + 2);
         storage.sync().unwrap();
         drop(storage);
         copy.crash();
         assert_eq!(
-            check(&place.try_open(options).unwrap().1, Told { synced: last + 2, appended: last + 2 }),
+            check(&place.try_open(options).unwrap().1, Reported { synced: last + 2, appended: last + 2 }),
             last + 2
         );
         match struck {
@@ -218,15 +224,15 @@ fn a_disk_that_fills_up_at_any_byte_loses_nothing() {
         let disk = MemoryDisk::new();
         disk.set_capacity(Some(capacity));
         let place = Place::Memory(disk.clone());
-        let mut told = Told::default();
+        let mut reported = Reported::default();
         let steps = [Step::Append(1), Step::Sync, Step::Append(2), Step::Sync].repeat(4);
-        run(&place, &steps, SMALL, &mut told);
-        refused += u64::from(told.synced < 12);
+        run(&place, &steps, SMALL, &mut reported);
+        refused += u64::from(reported.synced < 12);
         disk.set_capacity(None);
         if capacity % 2 == 1 {
             disk.crash_at_random(capacity);
         }
-        check(&place.open().1, told);
+        check(&place.open().1, reported);
     }
     assert!((100..600).contains(&refused), "{refused}");
 }

@@ -225,7 +225,7 @@ pub(super) fn snapshot(storage: &mut dyn Storage, zxid: i64) -> Result<(), Stora
 }
 
 /// A retention without a free space limit.
-pub(super) fn keep(snapshots: usize) -> Retention {
+pub(super) fn retaining(snapshots: usize) -> Retention {
     Retention { snapshots, min_free_bytes: 0 }
 }
 

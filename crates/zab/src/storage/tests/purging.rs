@@ -1,6 +1,6 @@
 //! Purging: which files are deleted, and which never are.
 
-use super::place::{Place, keep, log, snapshot};
+use super::place::{Place, log, retaining, snapshot};
 use crate::storage::Retention;
 
 /// A snapshot after every second transaction.
@@ -19,7 +19,7 @@ fn with_snapshots(place: &Place, count: i64) -> Box<dyn crate::storage::Storage>
 fn the_newest_snapshots_stay_with_the_logs_that_the_oldest_of_them_needs() {
     for place in Place::each() {
         let storage = with_snapshots(&place, 6);
-        storage.purger().purge(keep(3)).unwrap();
+        storage.purger().purge(retaining(3)).unwrap();
         drop(storage);
         // A log that starts before the oldest snapshot's zxid may continue after it.
         let expected = ["log.5", "log.7", "log.9", "log.b", "snapshot.6", "snapshot.8", "snapshot.a"];
@@ -34,7 +34,7 @@ fn the_newest_snapshots_stay_with_the_logs_that_the_oldest_of_them_needs() {
 fn fewer_than_three_are_never_retained() {
     for retain in 0..3 {
         let place = Place::Memory(Default::default());
-        with_snapshots(&place, 6).purger().purge(keep(retain)).unwrap();
+        with_snapshots(&place, 6).purger().purge(retaining(retain)).unwrap();
         assert_eq!(place.names().iter().filter(|name| name.starts_with("snapshot")).count(), 3);
     }
 }
@@ -50,7 +50,7 @@ fn with_too_few_valid_snapshots_nothing_is_deleted() {
         place.put(name, &content[..content.len() - 3]);
     }
     let before = place.names();
-    place.open().0.purger().purge(keep(3)).unwrap();
+    place.open().0.purger().purge(retaining(3)).unwrap();
     assert_eq!(place.names(), before);
 }
 
@@ -60,7 +60,7 @@ fn an_incomplete_snapshot_does_not_count_towards_retention() {
     drop(with_snapshots(&place, 6));
     let content = place.files().remove("snapshot.a").unwrap();
     place.put("snapshot.a", &content[..content.len() - 3]);
-    place.open().0.purger().purge(keep(3)).unwrap();
+    place.open().0.purger().purge(retaining(3)).unwrap();
     let snapshots: Vec<_> = place.names().into_iter().filter(|name| name.starts_with("snapshot")).collect();
     assert_eq!(snapshots, ["snapshot.4", "snapshot.6", "snapshot.8", "snapshot.a"]);
 }
@@ -108,6 +108,6 @@ fn large_files_are_deleted_in_steps_unless_a_backup_reads_them() {
         File::from(rustix::fs::open(place.path(name), OFlags::PATH, Mode::empty()).unwrap())
     });
     let _backup = File::open(place.path("snapshot.2")).unwrap();
-    storage.purger().purge(keep(3)).unwrap();
+    storage.purger().purge(retaining(3)).unwrap();
     assert_eq!(watchers.map(|file| file.metadata().unwrap().len() < LARGE), [true, true, false]);
 }

@@ -6,7 +6,7 @@ use zk_wire::digest::{Digest, TxnDigest};
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::StatPersisted;
 
-use super::place::{Found, Place, SMALL, keep, log, snapshot};
+use super::place::{Found, Place, SMALL, log, retaining, snapshot};
 use crate::storage::{Operation, SnapshotCompression, StorageError, StorageOptions};
 
 #[test]
@@ -141,7 +141,7 @@ fn compressed_snapshots_are_recovered_and_corruption_is_detected_at_any_byte() {
                 snapshot(storage.as_mut(), n).unwrap();
                 log(storage.as_mut(), [n + 1]);
             }
-            storage.purger().purge(keep(3)).unwrap();
+            storage.purger().purge(retaining(3)).unwrap();
             let name = format!("snapshot.2{}", compression.extension());
             drop(storage);
             // The compression configured for new snapshots does not matter.

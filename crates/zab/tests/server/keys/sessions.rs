@@ -7,7 +7,7 @@ use zk_wire::multi::{MultiResult, MultiResults, WriteOp};
 use zk_wire::reply::Response;
 use zk_wire::request::Request;
 
-use crate::aging::{container, goes, ttl};
+use crate::aging::{container, ttl, wait_for_deletion};
 use crate::ensemble::{Ensemble, Member};
 use crate::quotas::set_quota;
 use crate::security::auth;
@@ -49,7 +49,7 @@ pub(super) async fn upgraded_sessions_move_and_take_their_znodes_along(ensemble:
     // The client asks for a short timeout, and dies.
     client.timeout_ms = 1;
     drop(client.resume(member.address).await);
-    goes(&mut member.client().await, &path).await;
+    wait_for_deletion(&mut member.client().await, &path).await;
 }
 
 /// Returns the owner of a session with two identities and an ephemeral znode.
@@ -68,24 +68,28 @@ async fn owner(member: &Member) -> (Client, String) {
 
 pub(super) async fn only_the_owner_resumes_a_session(ensemble: &Ensemble, member: &Member) {
     let (mut owner, path) = owner(member).await;
-    for there in &ensemble.members {
+    for other_member in &ensemble.members {
         for known in [None, Some("one:pw"), Some("two:pw")] {
-            let (mut stranger, _) = owner.resume(there.address).await;
+            let (mut foreign_client, _) = owner.resume(other_member.address).await;
             if let Some(user) = known {
-                stranger.call(auth("digest", user)).await.unwrap();
+                foreign_client.call(auth("digest", user)).await.unwrap();
             }
             assert_eq!(
-                stranger.call(Request::CloseSession).await,
+                foreign_client.call(Request::CloseSession).await,
                 Err(ErrorCode::AuthFailed),
                 "at {}",
-                there.id
+                other_member.id
             );
-            assert!(owner.call(set(&path, b"", -1)).await.is_ok(), "the session has moved to {}", there.id);
+            assert!(
+                owner.call(set(&path, b"", -1)).await.is_ok(),
+                "the session has moved to {}",
+                other_member.id
+            );
         }
     }
-    for there in &ensemble.members {
+    for other_member in &ensemble.members {
         // The requests of an abandoned connection must not be applied after later ones.
-        let (mut abandoned, _) = owner.resume(there.address).await;
+        let (mut abandoned, _) = owner.resume(other_member.address).await;
         owner.call(set(&path, b"later", -1)).await.unwrap();
         for user in ["one:pw", "two:pw"] {
             abandoned.call(auth("digest", user)).await.unwrap();
@@ -97,9 +101,9 @@ pub(super) async fn only_the_owner_resumes_a_session(ensemble: &Ensemble, member
         }
         owner.is_served().await;
     }
-    for there in &ensemble.members {
+    for other_member in &ensemble.members {
         // Real clients send all of this without waiting.
-        let mut next = Client::dial(there.address).await;
+        let mut next = Client::dial(other_member.address).await;
         next.send_frame(&connect_request(60_000, owner.session, owner.password.clone()).to_bytes()).await;
         for request in [auth("digest", "one:pw"), auth("digest", "two:pw"), set(&path, b"", -1)] {
             next.send(&request).await;
@@ -109,7 +113,7 @@ pub(super) async fn only_the_owner_resumes_a_session(ensemble: &Ensemble, member
             assert!(
                 matches!(next.message(op).await, Message::Reply { result: Ok(_), .. }),
                 "at {}",
-                there.id
+                other_member.id
             );
         }
     }
@@ -120,8 +124,8 @@ pub(super) async fn only_the_owner_resumes_an_upgraded_session(ensemble: &Ensemb
 }
 
 pub(super) async fn timeouts_are_negotiated(_: &Ensemble, member: &Member) {
-    for (asked, granted) in [(1, 30_000), (35_000, 35_000), (99_000, 40_000)] {
-        assert_eq!(Client::with_session(member.address, asked).await.timeout_ms, granted);
+    for (requested, granted) in [(1, 30_000), (35_000, 35_000), (99_000, 40_000)] {
+        assert_eq!(Client::with_session(member.address, requested).await.timeout_ms, granted);
     }
 }
 
@@ -130,7 +134,7 @@ pub(super) async fn containers_and_ttl_znodes_are_deleted(_: &Ensemble, member: 
     let path = member.path("a");
     for request in [container(&path), ttl(&path, 1)] {
         client.call(request).await.unwrap();
-        goes(&mut client, &path).await;
+        wait_for_deletion(&mut client, &path).await;
     }
 }
 
@@ -146,7 +150,7 @@ pub(super) async fn quotas_are_enforced(_: &Ensemble, member: &Member) {
 pub(super) async fn one_znode_is_deleted_in_a_minute(ensemble: &mut Ensemble, at: usize) {
     let mut client = ensemble.members[at].client().await;
     client.call(ttl("/first", 1)).await.unwrap();
-    goes(&mut client, "/first").await;
+    wait_for_deletion(&mut client, "/first").await;
     client.call(ttl("/second", 1)).await.unwrap();
     tokio::time::sleep(std::time::Duration::from_millis(500)).await;
     client.stat("/second").await;

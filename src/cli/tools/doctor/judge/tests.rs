@@ -9,14 +9,14 @@ use crate::config::Permission;
 
 const SRVR: &str = "Zookeeper version: 3.8.4-9316c2a7a97e, built on 2024-02-12\nLatency min/avg/max: 0/0/0\nMode: follower\n";
 
-fn healthy() -> Ensemble {
+fn healthy() -> EnsembleFacts {
     let conf = |limit| Some(format!("clientPort=2181\nmaxClientCnxns={limit}\n"));
     let server =
         |address: &str| Server { address: address.to_owned(), srvr: Ok(SRVR.to_owned()), conf: conf(60) };
-    Ensemble {
+    EnsembleFacts {
         servers: vec![server("zk-0:2181"), server("zk-1:2181")],
         voters: Some(Ok(Voters { all: 3, ..Voters::default() })),
-        session: Ok(Session {
+        session: Ok(SessionFacts {
             granted: Duration::from_secs(30),
             leads: Some("bridge-0".to_owned()),
             expired: None,
@@ -77,7 +77,7 @@ fn healthy_ensemble_passes_all_checks() {
 
 #[test]
 fn each_fault_has_its_check() {
-    type Fault = fn(&mut Ensemble);
+    type Fault = fn(&mut EnsembleFacts);
     let cases: [(Fault, &str); 19] = [
         (
             |facts| facts.servers[1].srvr = Err("Connection refused".to_owned()),
@@ -103,7 +103,7 @@ fn each_fault_has_its_check() {
         ),
         (
             |facts| {
-                facts.session = Ok(Session {
+                facts.session = Ok(SessionFacts {
                     granted: Duration::from_secs(30),
                     leads: None,
                     expired: None,
@@ -245,8 +245,9 @@ fn missing_rbac_permission_is_reported_with_its_rule() {
 
 #[test]
 fn cluster_version_and_clock_skew_are_checked() {
-    let findings =
-        |release: &str, ahead_ms| failed(&cluster(&Ok(Cluster { release: release.to_owned(), ahead_ms })));
+    let findings = |release: &str, ahead_ms| {
+        failed(&cluster(&Ok(ClusterFacts { release: release.to_owned(), ahead_ms })))
+    };
     for release in ["v1.27.0", "v1.34.1+k3s1", "v1.33.0+kube-dev", "v2.0", "?"] {
         assert_eq!(findings(release, Some(900)), [""; 0], "{release}");
     }
