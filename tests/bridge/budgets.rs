@@ -109,9 +109,11 @@ async fn one_namespace_leaves_session_capacity_for_the_others() {
     let client = &sides.client;
     let eye = session(sides.zookeeper()).await;
     let bridge = start(&sides, &CredentialStore::memory(), "sessions: {limit: 1}").await;
-    let interfaces = Vec::from_iter((0..100).map(|number| format!("a.Api{number}"))).join(" ");
+    // 2,500 paths of about 410 bytes exceed the session. Long names fill it with fewer znodes, which saves CPU time.
+    let suffix = "x".repeat(55);
+    let interfaces = Vec::from_iter((0..10).map(|number| format!("a.Api{number}{suffix}"))).join(" ");
     service(client, "big", &[("dubbo", &interfaces)]).await;
-    slice(client, "big", &Vec::from_iter(1..=100)).await;
+    slice(client, "big", &Vec::from_iter(1..=250)).await;
     event(client, "big", "OverBudget", "of its namespace").await;
     eventually(async || bridge.status().pending == 0 && bridge.status().znodes > 2_000).await;
 
