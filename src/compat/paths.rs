@@ -24,9 +24,10 @@ pub mod bindings {
 
     pub mod plan {
         pub use zoobridge_core::bindings::{
-            Agreed, Binding, Change, Digest, Fate, Form, Hasher, Lost, MAX_VALUE, Object, ObjectWrite, Plan,
-            ROOT, Reason, Refusals, Revision, Side, Subject, Terms, Wins, Written, Znode, ZnodeWrite, Znodes,
-            is_for_everybody, new_znode, plan, values,
+            Agreed, Binding, BindingPlan as Plan, BindingReason as Reason, Change, Digest, Form, Hasher,
+            KeyOutcome as Fate, Lost, MAX_VALUE, Object, ObjectWrite, ROOT, RefusedWrites as Refusals,
+            Revision, Side, Subject, Terms, Wins, Written, Znode, ZnodeWrite, Znodes, is_for_everybody,
+            new_znode, plan, values,
         };
     }
 }
@@ -59,9 +60,9 @@ pub mod eye {
 
 pub mod format {
     pub use zoobridge_core::format::{
-        Asking, BadAnnotation, BadValue, Claim, Drain, DubboError, Format, GroupFormat,
-        HARMLESS_DUBBO_PARAMETERS, Instance, Leaf, MAX_NAME_BYTES, MAX_RECORD_BYTES, NoIpv6, Overrides,
-        Registered, Target, Unreadable,
+        BadAnnotation, BadValue, Drain, DubboError, Format, FormatRequest as Asking, GroupFormat,
+        HARMLESS_DUBBO_PARAMETERS, Instance, Leaf, MAX_NAME_BYTES, MAX_RECORD_BYTES, NameClaim as Claim,
+        NoIpv6, Overrides, Registered, Target, Unreadable,
     };
 }
 
@@ -86,11 +87,12 @@ pub mod model {
     pub use zoobridge_core::model::{
         ANNOTATION_PREFIX, AddressKind, ChosenPort, Cidr, CidrError, Conditions, Endpoint, Endpoints,
         EnsembleName, EnsembleNameError, Families, Family, FamilyPolicy, Fingerprint, GATE, GatedPod, Hints,
-        Holds, Host, HostError, HostName, Ignored, Kind, Known, Lease, MAX_LABEL, MemberSource, Members,
-        Node, Nodes, Origin, Placement, PodId, Point, PortChoice, Protocol, Readiness, ReadyError, Said,
-        Selection, Service, ServiceKey, ServicePort, ServiceType, SharedZnode as Companion, Slice,
-        SliceEndpoint, SlicePort, Texts, Topology, ViewName, Writer, ZnodePath, is_blank, is_label,
-        is_label_value, is_qualified_name, is_subdomain, nearest, ready_hosts, trimmed,
+        Host, HostError, HostName, Ignored, Kind, Known, Lease, MAX_LABEL, MemberSource, Members, Node,
+        Nodes, Origin, Placement, PodId, Point, PortChoice, Protocol, Readiness, ReadyError,
+        RequiredContent as Holds, Said, Selection, Service, ServiceKey, ServicePort, ServiceType,
+        SharedZnode as Companion, Slice, SliceEndpoint, SlicePort, Texts, Topology, ViewName, Writer,
+        ZnodePath, is_blank, is_label, is_label_value, is_qualified_name, is_subdomain, nearest, ready_hosts,
+        trimmed,
     };
 
     pub mod address {
@@ -102,7 +104,9 @@ pub mod model {
     }
 
     pub mod companion {
-        pub use zoobridge_core::model::shared_znode::{Holds, SharedZnode as Companion, without};
+        pub use zoobridge_core::model::shared_znode::{
+            RequiredContent as Holds, SharedZnode as Companion, without,
+        };
     }
 
     pub mod endpoint {
@@ -219,11 +223,12 @@ pub mod observe {
 pub mod plan {
     pub use zoobridge_core::groups::{Group, Groups, GroupsContext as GroupsGiven, Signs, causes_of_members};
     pub use zoobridge_core::publish::{
-        Asked, Because, Beside, Cause, Changes, Desired, Draining, Drains, Evidence, Explained, Fate,
-        FilledAs, FirstReady, Held, InvalidOption as BadWish, InvalidRuleAnnotation as RuleMistake, Kept,
-        MAX_VIEWS as MOST_VIEWS, Op, Others, PlanContext as Given, Publication, PublishOptions as Wishes,
-        Reason, Refusal, Refused, Roots, Step, Steps, WarmUp, WhyNot, annotations, causes, desired, diff,
-        explain, publications, steps,
+        Because, Cause, Changes, Desired, DirectoryState as Beside, Draining, Drains,
+        EndpointOutcome as Fate, Evidence, Explained, FilledAs, FirstReady, Held, InvalidOption as BadWish,
+        InvalidRuleAnnotation as RuleMistake, Kept, MAX_VIEWS as MOST_VIEWS, Op, Others,
+        PlanContext as Given, Publication, PublishOptions as Wishes, Reason, Refusal, Refused,
+        Requested as Asked, Roots, Step, Steps, WarmUp, WhyNot, annotations, causes, desired, diff, explain,
+        publications, steps,
     };
     pub use zoobridge_core::rules::{
         BindingGrant, Completed, Direction, Grant, Mode, NamePattern, Pattern, PatternError, Policy,
@@ -232,7 +237,9 @@ pub mod plan {
 }
 
 pub mod removal {
-    pub use zoobridge_controllers::uninstall::{Kept, Leftovers, RemovalError, Remover, What};
+    pub use zoobridge_controllers::uninstall::{
+        LeftoverReason as Kept, Leftovers, RemovalError, Remover, What,
+    };
 }
 
 pub mod reverse {
@@ -244,17 +251,21 @@ pub mod reverse {
 
     pub mod plan {
         pub use zoobridge_core::import::{
-            Backend, Backends, Change, Claim, Claims, Denied, Directory, EndpointsThere, Finding, Import,
-            Inadmissible, Instance, Leaf, Members, NameTemplate, NameTemplateError, OurService, Pace, Place,
-            Plan, PlanContext as Around, PortError, PortRange, Ports, Reason, Refused, Registry, Resolved,
-            SLICE_ENDPOINTS, ServicePorts, ServiceThere, ServiceWanted, SliceThere, SliceWanted, Source,
-            State, Version, Znode, pack, plan, service_name, slice_name,
+            AdmittedInstance as Instance, Backend, Backends, CandidateLeaf as Leaf, Claim, Claims, Denied,
+            Directory, Finding, Import, ImportContext as Around, ImportPlan as Plan, ImportReason as Reason,
+            ImportRefusal as Refused, Inadmissible, NameTemplate, NameTemplateError, ObjectChange as Change,
+            ObservedEndpoints as EndpointsThere, ObservedService as ServiceThere,
+            ObservedSlice as SliceThere, OurService, Pace, Place, PortError, PortRange, Ports, Registry,
+            ResolvedNames as Resolved, SLICE_ENDPOINTS, ServicePorts, ServiceWanted, SliceMembers as Members,
+            SliceWanted, Source, State, Version, ZnodeKind as Znode, pack, plan, service_name, slice_name,
         };
     }
 }
 
 pub mod session {
-    pub use zoobridge_controllers::uninstall::{Kept, Leftovers, RemovalError, Remover, What};
+    pub use zoobridge_controllers::uninstall::{
+        LeftoverReason as Kept, Leftovers, RemovalError, Remover, What,
+    };
     pub use zoobridge_io::zookeeper::{
         AclTemplates, Acls, CredentialError, CredentialStore, DirtyZnode as Suspect, Ensemble, Ensured,
         ForeignZnode as Stranger, IdentityError, IdentityFiles, Inherited, Note, OverBudget, Own, Owned,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use zoobridge_core::bindings::{Binding, Placement, Spec};
+use zoobridge_core::bindings::{Binding, BindingPlacement, Spec};
 use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::rules::Direction;
@@ -23,15 +23,15 @@ impl Config {
 
     /// Decides what this ensemble does with the binding that a ConfigMap asks for. Call it on a result of
     /// [`Config::each`]. The first ensemble refuses those of an ensemble for which there is no rule.
-    pub(crate) fn place(&self, binding: &Binding) -> Placement {
+    pub(crate) fn place(&self, binding: &Binding) -> BindingPlacement {
         let Binding { ensemble, path, .. } = binding;
         if *ensemble != self.ensemble {
             let is_known =
                 ensemble.is_default() || self.rules.list.iter().any(|rule| rule.ensembles.contains(ensemble));
             return if is_known || !self.ensemble.is_default() {
-                Placement::Elsewhere
+                BindingPlacement::Elsewhere
             } else {
-                Placement::Invalid(format!(
+                BindingPlacement::Invalid(format!(
                     "no rule names the ensemble {ensemble}; correct zoobridge.io/ensemble"
                 ))
             };
@@ -40,10 +40,10 @@ impl Config {
         let of_root = roots
             .find_map(|(key, root)| Some(format!("overlaps {key}{}", root_conflict(&key, &root, binding)?)));
         match of_root.or_else(|| self.misplaced(binding)) {
-            Some(reason) => {
-                Placement::Invalid(zoobridge_core::format::printable(&format!("the path {path} {reason}")))
-            }
-            None => Placement::Here,
+            Some(reason) => BindingPlacement::Invalid(zoobridge_core::format::printable(&format!(
+                "the path {path} {reason}"
+            ))),
+            None => BindingPlacement::Here,
         }
     }
 

@@ -95,7 +95,7 @@ pub struct Config {
 }
 
 /// A valid configuration.
-struct Read {
+struct ValidConfig {
     config: Config,
     document: Document,
     /// Warnings about parts without the intended effect. A bridge logs them and starts anyway.
@@ -151,8 +151,8 @@ impl Config {
     /// Like [`Config::parse`], but warnings count as errors.
     pub(crate) fn parse_checked(yaml: &str) -> Result<Config, ConfigError> {
         match Self::read(yaml) {
-            Ok(Read { config, warnings, .. }) if warnings.is_empty() => Ok(config),
-            Ok(Read { warnings: mistakes, .. }) | Err(mistakes) => {
+            Ok(ValidConfig { config, warnings, .. }) if warnings.is_empty() => Ok(config),
+            Ok(ValidConfig { warnings: mistakes, .. }) | Err(mistakes) => {
                 Err(ConfigError::Mistakes { file: None, mistakes })
             }
         }
@@ -170,7 +170,7 @@ impl Config {
     }
 
     /// Reads the configuration, or returns all validation errors in the order of their positions.
-    fn read(yaml: &str) -> Result<Read, Vec<ValidationError>> {
+    fn read(yaml: &str) -> Result<ValidConfig, Vec<ValidationError>> {
         let document = Document::parse(yaml).map_err(|invalid| vec![invalid])?;
         let (config, mut mistakes) = document.read::<Config>();
         let add = |mistakes: &mut Vec<ValidationError>, errors: Vec<ConfigError>| {
@@ -202,7 +202,7 @@ impl Config {
             add(&mut warnings, idle.unwrap_or_default());
         }
         match config {
-            Some(config) if mistakes.is_empty() => Ok(Read { config, document, warnings }),
+            Some(config) if mistakes.is_empty() => Ok(ValidConfig { config, document, warnings }),
             _ => {
                 mistakes.append(&mut warnings);
                 mistakes.truncate(document::MAX_ERRORS);

@@ -14,7 +14,7 @@ use zoobridge_core::rules::Rules;
 use zoobridge_io::metrics::{CounterBy, Label, gauge, register};
 
 use super::document::Document;
-use super::{Config, ConfigError, Read, ValidationError, read_file};
+use super::{Config, ConfigError, ValidConfig, ValidationError, read_file};
 
 /// Reads a configuration file regularly and applies its changes.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl Reload {
     /// The file cannot be read, or it is invalid.
     pub fn start(path: &Path, metrics: ReloadMetrics) -> Result<(Config, Reload), ConfigError> {
         let text = read_file(path)?;
-        let Read { config, document: started, warnings } = Config::read(&text)
+        let ValidConfig { config, document: started, warnings } = Config::read(&text)
             .map_err(|mistakes| ConfigError::Mistakes { file: Some(path.to_owned()), mistakes })?;
         log_warnings(path, warnings);
         let had_nodes = config.rules.grant_any(AddressKind::Node);
@@ -89,7 +89,7 @@ impl Reload {
             }
         };
         self.text = text;
-        let Read { config, document, warnings } = match Config::read(&self.text) {
+        let ValidConfig { config, document, warnings } = match Config::read(&self.text) {
             Ok(read) => read,
             Err(mistakes) => {
                 let file = Some(self.path.clone());

@@ -275,7 +275,7 @@ impl Ensemble {
             instruments.clone(),
         );
         let sources = self.config.export_sources();
-        let bridge = bridge.under(self.config.policy).with_groups(self.config.groups_here());
+        let bridge = bridge.with_policy(self.config.policy).with_groups(self.config.groups_here());
         let mut bridge = bridge.with_exports(sources.clone());
         if self.config.readiness_gates {
             bridge = bridge.opening_gates(self.registered.clone());

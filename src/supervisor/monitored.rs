@@ -66,9 +66,9 @@ impl MonitoredBridges {
     }
 
     /// Collects the failed check of each bridge. With several ensembles, each reason names its ensemble.
-    fn all(&self, ask: impl Fn(&Watched) -> Result<(), Reason>) -> Result<(), Reason> {
+    fn all(&self, check: impl Fn(&Watched) -> Result<(), Reason>) -> Result<(), Reason> {
         let wrong = self.bridges.iter().filter_map(|bridge| {
-            let reason = ask(bridge).err()?;
+            let reason = check(bridge).err()?;
             Some(match self.bridges.len() {
                 1 => reason,
                 _ => format!("ensemble {}: {reason}", bridge.instruments.ensemble).into(),
@@ -84,7 +84,11 @@ impl MonitoredBridges {
 impl Monitored for MonitoredBridges {
     async fn live(&self) -> Result<(), Reason> {
         self.all(|bridge| {
-            if bridge.instruments.goes_on() { Ok(()) } else { Err("the bridge's main loop is stuck".into()) }
+            if bridge.instruments.is_running() {
+                Ok(())
+            } else {
+                Err("the bridge's main loop is stuck".into())
+            }
         })
     }
 
@@ -197,14 +201,14 @@ mod tests {
         let both = MonitoredBridges::new(&ReloadMetrics::default(), [first.clone(), legacy.clone()]);
         assert_eq!(alone.ready().await.unwrap_err(), "Services and EndpointSlices are not listed yet");
         let settled = Status { synced: true, leading: true, settled: true, ..Status::default() };
-        first.tell(settled);
+        first.report_status(settled);
         assert_eq!(alone.ready().await, Ok(()));
         legacy.failed();
         assert_eq!(
             both.ready().await.unwrap_err(),
             "ensemble legacy: the bridge failed and will be restarted; see the log"
         );
-        legacy.tell(settled);
+        legacy.report_status(settled);
         assert_eq!(both.ready().await, Ok(()));
     }
 

@@ -71,7 +71,7 @@ impl Bridged {
         let status = *instruments.status().borrow();
         let Status { leading, services, znodes, refused, missing, pending, skipped, .. } = status;
         let (overview, without_endpoints) = overview.filter(|_| leading).unzip();
-        let trouble = if instruments.goes_on() {
+        let trouble = if instruments.is_running() {
             instruments.ready().err()
         } else {
             Some("the bridge's main loop is stuck".into())

@@ -113,9 +113,13 @@ impl Two {
         let (claim, claims) = watch::channel(claim(leads));
         let store = CredentialStore::secret(self.sides.client.clone(), "default", "zoobridge-sessions");
         let client = self.sides.client.clone();
-        let bridge =
-            RunningBridge::stand_by(&self.config(), client, store, Leadership::told("replica", claims))
-                .unwrap();
+        let bridge = RunningBridge::stand_by(
+            &self.config(),
+            client,
+            store,
+            Leadership::from_channel("replica", claims),
+        )
+        .unwrap();
         let scraper = Scraper::new(bridge.monitored()).await;
         Leader { bridge, scraper, claim }
     }

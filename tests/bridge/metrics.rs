@@ -363,7 +363,7 @@ async fn a_standby_is_ready_once_it_has_synced() {
         &world.config(),
         client,
         world.credentials(),
-        Leadership::told("second", claim),
+        Leadership::from_channel("second", claim),
     )
     .unwrap();
     let scraper = Scraper::new(second.monitored()).await;

@@ -283,9 +283,9 @@ async fn the_tools_show_shared_znodes_of_dubbo_3() {
         (3, vec!["companion com.acme.A".to_owned(), format!("companion {revision}")])
     );
     let (_, plan) = files.json(&["plan"]).await;
-    let companions = plan["services"][0]["companions"].as_array().unwrap();
-    assert_eq!((&companions[0]["path"], &companions[0]["data"]), (&mapping.into(), &"carts".into()));
-    assert!(companions[1]["data"].as_str().unwrap().contains(&revision));
+    let shared_znodes = plan["services"][0]["companions"].as_array().unwrap();
+    assert_eq!((&shared_znodes[0]["path"], &shared_znodes[0]["data"]), (&mapping.into(), &"carts".into()));
+    assert!(shared_znodes[1]["data"].as_str().unwrap().contains(&revision));
 }
 
 #[tokio::test]

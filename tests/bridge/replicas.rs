@@ -203,7 +203,7 @@ async fn nothing_is_deleted_while_the_api_server_is_unavailable() {
     let cluster = Cluster::start().await;
     let (claimed, claims) = watch::channel(claim(true));
     let client = cluster.sides.client.clone();
-    let leadership = Leadership::told("only", claims);
+    let leadership = Leadership::from_channel("only", claims);
     let bridge =
         RunningBridge::stand_by(&cluster.config, client, CredentialStore::memory(), leadership).unwrap();
     until(&cluster.eye, DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
@@ -229,7 +229,7 @@ async fn the_tools_show_deletions_that_wait_for_the_api_server_of_the_leader() {
     let (claimed, claims) = watch::channel(claim(true));
     let client = cluster.sides.client.clone();
     let store = CredentialStore::secret(client.clone(), "default", "zoobridge-sessions");
-    let leadership = Leadership::told("only", claims);
+    let leadership = Leadership::from_channel("only", claims);
     let bridge = RunningBridge::stand_by(&cluster.config, client, store, leadership).unwrap();
     until(&cluster.eye, DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;
     claimed.send_replace(Claim { answered: None, ..claim(true) });
@@ -265,7 +265,7 @@ async fn new_leader_relists_before_planning() {
     let (lease, claims) = watch::channel(claim(false));
     let instruments = Instruments::default();
     let mut status = instruments.status();
-    let leadership = Leadership::told("second", claims);
+    let leadership = Leadership::from_channel("second", claims);
     let second = bridge(&cluster.config, &cluster.sides.client, store, leadership, &instruments);
     let stop = CancellationToken::new();
     let running = tokio::spawn({

@@ -6,7 +6,7 @@ use std::time::Duration;
 use kube::runtime::watcher::Event;
 use zoobridge_core::format::Format;
 use zoobridge_core::model::{Known, Service, ServiceKey, Slice, ZnodePath};
-use zoobridge_core::publish::{Beside, Desired, Drains, PlanContext, Roots, WarmUp, desired};
+use zoobridge_core::publish::{Desired, DirectoryState, Drains, PlanContext, Roots, WarmUp, desired};
 use zoobridge_core::rules::Rules;
 use zoobridge_io::kubernetes::{Observation, Store};
 
@@ -46,7 +46,7 @@ pub(crate) fn desire(service: Option<&Service>, slices: &[&Slice], rules: &Rules
         now: Duration::ZERO,
         warm_up: WarmUp::unknown(),
         is_there: &|_| false,
-        beside: &|_| Beside::nobody(),
+        beside: &|_| DirectoryState::nobody(),
     };
     desired(service, slices.iter().copied(), &context)
 }

@@ -39,7 +39,7 @@ fn the_events_page_is_current() {
 fn each_refusal_is_explained_in_its_own_section() {
     let sections = sections();
     let published = publish::Reason::ALL.iter().map(|reason| ("services", reason.name()));
-    let imported = import::Reason::ALL.iter().map(|reason| ("imports", reason.name()));
+    let imported = import::ImportReason::ALL.iter().map(|reason| ("imports", reason.name()));
     for (section, reason) in published.chain(imported) {
         assert!(sections[section].iter().any(|event| event.reason == reason), "{section} lacks {reason}");
     }

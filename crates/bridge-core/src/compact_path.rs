@@ -20,10 +20,10 @@ use crate::model::ZnodePath;
 
 /// A znode path for collections that hold one for each endpoint. Cloning it is cheap.
 #[derive(Clone)]
-pub struct CompactPath(Stored);
+pub struct CompactPath(PathEncoding);
 
 #[derive(Clone)]
-enum Stored {
+enum PathEncoding {
     Whole(ZnodePath),
     Delta(Arc<Delta>),
 }
@@ -57,7 +57,7 @@ impl CompactPath {
     /// The same path, sharing its memory with an equal or similar one in `others` if possible.
     #[must_use]
     pub fn sharing(self, others: &BTreeSet<CompactPath>) -> Self {
-        let Stored::Whole(path) = &self.0 else { return self };
+        let PathEncoding::Whole(path) = &self.0 else { return self };
         if path.as_str().len() < MIN_BYTES {
             return self;
         }
@@ -67,13 +67,13 @@ impl CompactPath {
         }
         let before = others.range::<CompactPath, _>(..&self).rev().take(NEIGHBORS);
         let delta = before.chain(after).find_map(|other| Delta::between(other.base(), path.as_str()));
-        delta.map_or(self, |delta| CompactPath(Stored::Delta(Arc::new(delta))))
+        delta.map_or(self, |delta| CompactPath(PathEncoding::Delta(Arc::new(delta))))
     }
 
     /// The path in one piece.
     #[must_use]
     pub fn expand(&self) -> ZnodePath {
-        let Stored::Delta(_) = &self.0 else { return self.base().clone() };
+        let PathEncoding::Delta(_) = &self.0 else { return self.base().clone() };
         let mut path = String::with_capacity(self.bytes());
         path.extend(self.pieces());
         ZnodePath::unchecked(&path)
@@ -93,8 +93,8 @@ impl CompactPath {
 
     fn base(&self) -> &ZnodePath {
         match &self.0 {
-            Stored::Whole(path) => path,
-            Stored::Delta(delta) => &delta.base,
+            PathEncoding::Whole(path) => path,
+            PathEncoding::Delta(delta) => &delta.base,
         }
     }
 }
@@ -217,16 +217,16 @@ impl PathKey for CompactPath {
     #[inline]
     fn pieces(&self) -> Pieces<'_> {
         match &self.0 {
-            Stored::Whole(path) => path.pieces(),
-            Stored::Delta(it) => Pieces { edits: &it.edits, text: &it.text, ..it.base.pieces() },
+            PathEncoding::Whole(path) => path.pieces(),
+            PathEncoding::Delta(it) => Pieces { edits: &it.edits, text: &it.text, ..it.base.pieces() },
         }
     }
 
     #[inline]
     fn head(&self) -> &[u8] {
         match &self.0 {
-            Stored::Whole(path) => path.head(),
-            Stored::Delta(it) => &it.base.head()[..it.head],
+            PathEncoding::Whole(path) => path.head(),
+            PathEncoding::Delta(it) => &it.base.head()[..it.head],
         }
     }
 }
@@ -298,7 +298,7 @@ impl<'k> Borrow<dyn PathKey + 'k> for CompactPath {
 
 impl From<ZnodePath> for CompactPath {
     fn from(path: ZnodePath) -> Self {
-        CompactPath(Stored::Whole(path))
+        CompactPath(PathEncoding::Whole(path))
     }
 }
 
@@ -321,7 +321,7 @@ pub fn stored_bytes<'p>(paths: impl IntoIterator<Item = &'p CompactPath>) -> usi
     for path in paths {
         let base = path.base().as_str();
         allocations.insert((base.as_ptr().addr(), base.len()));
-        if let Stored::Delta(delta) = &path.0 {
+        if let PathEncoding::Delta(delta) = &path.0 {
             let bytes = size_of::<Delta>() + size_of_val(&*delta.edits) + delta.text.len();
             allocations.insert((Arc::as_ptr(delta).addr(), bytes));
         }

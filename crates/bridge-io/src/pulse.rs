@@ -25,8 +25,14 @@ impl Pulse {
 
     /// Whether the loop is still running.
     #[must_use]
-    pub fn goes_on(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.continues_at(Instant::now())
+    }
+
+    /// The former name of [`Self::is_running`].
+    #[must_use]
+    pub fn goes_on(&self) -> bool {
+        self.is_running()
     }
 
     fn continues_at(&self, now: Instant) -> bool {
@@ -45,6 +51,6 @@ mod tests {
         assert!(pulse.continues_at(began + STALL_TIMEOUT / 2));
         assert!(!pulse.continues_at(began + STALL_TIMEOUT * 2));
         pulse.beat();
-        assert!(pulse.goes_on());
+        assert!(pulse.is_running());
     }
 }

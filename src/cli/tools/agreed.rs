@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use zk_client::Session;
 use zoobridge_controllers::bindings::{History, PatchRefused, Recorded, Sides};
-use zoobridge_core::bindings::{Binding, Cause, Change, Digest, Side, Spec};
+use zoobridge_core::bindings::{Binding, Change, Digest, ProblemCause, Side, Spec};
 use zoobridge_core::format::printable;
 use zoobridge_core::rules::Policy;
 use zoobridge_io::zookeeper::Ensemble;
@@ -90,7 +90,7 @@ impl BindingArgs {
         }
         for config in &each {
             let Some(mut spec) = Spec::labelled(&self.binding) else { break };
-            spec.refuse(Cause::Invalid, "no labelled ConfigMap asks for it any more".to_owned());
+            spec.refuse(ProblemCause::Invalid, "no labelled ConfigMap asks for it any more".to_owned());
             let opened = Opened::new(config, spec).await?;
             if opened.history.last.is_some() {
                 return Ok(opened);

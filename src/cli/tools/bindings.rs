@@ -9,12 +9,12 @@ use kube::Client;
 use serde::Serialize;
 use zk_client::Session;
 use zoobridge_controllers::bindings::{History, Requests, Sides, add_candidates, inherit, stored_refusals};
-use zoobridge_core::bindings::{Binding, Cause, Fate, Resolver, Side, Spec, Succession};
+use zoobridge_core::bindings::{Binding, BindingResolver, KeyOutcome, ProblemCause, Side, Spec, Succession};
 use zoobridge_core::format::printable;
 use zoobridge_core::publish::Refused;
 use zoobridge_core::rules::Rules;
 use zoobridge_io::kubernetes::api_error::with_causes;
-use zoobridge_io::zookeeper::{Answers, FailedWrite, read_failures};
+use zoobridge_io::zookeeper::{FailedWrite, ServerErrors, read_failures};
 
 use super::ToolResult;
 use super::observed::session;
@@ -59,7 +59,7 @@ pub(super) struct Write {
 pub(super) async fn specs(config: &Config, rules: &Rules, client: &Client) -> anyhow::Result<Vec<Spec>> {
     let configured = rules.bindings(&config.ensemble, config.bound());
     let order: Vec<_> = configured.iter().map(|spec| spec.binding.name.clone()).collect();
-    let mut resolver = Resolver::default();
+    let mut resolver = BindingResolver::default();
     resolver.configure(configured, &rules.of(&config.ensemble));
     if config.rules.binds_by_label() {
         let mut requests = Requests::list(client).await.context("cannot list the labelled ConfigMaps")?;
@@ -82,7 +82,7 @@ pub(super) async fn specs(config: &Config, rules: &Rules, client: &Client) -> an
 
 /// Whether another ConfigMap has taken over. That is no problem unless the user asks about this one.
 pub(super) fn is_superseded(spec: &Spec) -> bool {
-    spec.is_refused_for(Cause::Superseded)
+    spec.is_refused_for(ProblemCause::Superseded)
 }
 
 /// Reads the selected bindings of an ensemble. An unreadable binding is reported as a problem and does not affect
@@ -111,7 +111,7 @@ pub(super) async fn read(
     let failures = async { anyhow::Ok(read_failures(&session, &config.own()?).await?) };
     let failures = failures.await.unwrap_or_else(|error| {
         result.problems.push(format!("cannot read the writes that keep failing: {error:#}"));
-        Answers::new()
+        ServerErrors::new()
     });
     for spec in &selected {
         match Bound::read(config, client, &session, spec).await {
@@ -157,7 +157,7 @@ impl Bound {
     }
 
     /// Adds failures that only the leader knows, such as the error responses to its writes.
-    fn add_failures(&mut self, failures: &Answers) {
+    fn add_failures(&mut self, failures: &ServerErrors) {
         let stored = failures.get(&(FailedWrite::Binding, self.name.clone()));
         self.refusals.extend(stored.into_iter().flat_map(|summary| stored_refusals(summary)));
     }
@@ -184,20 +184,19 @@ impl Bound {
             let has_value = values.contains_key(key);
             let has_znode = znodes.contains_key(key);
             let fate = plan.fates.get(key).copied();
-            let write = match fate {
-                Some(Fate::Copied { from: Side::Kubernetes, .. }) => znode.clone().map(|path| Write {
-                    op: op(has_value, has_znode),
-                    side: Side::Zookeeper,
-                    path,
-                }),
-                Some(Fate::Copied { from: Side::Zookeeper, .. }) => Some(Write {
-                    op: op(has_znode, has_value),
-                    side: Side::Kubernetes,
-                    path: format!("data[{key}]"),
-                }),
-                _ => None,
-            };
-            let equal = (fate != Some(Fate::Foreign)).then_some(fate == Some(Fate::Equal));
+            let write =
+                match fate {
+                    Some(KeyOutcome::Copied { from: Side::Kubernetes, .. }) => znode
+                        .clone()
+                        .map(|path| Write { op: op(has_value, has_znode), side: Side::Zookeeper, path }),
+                    Some(KeyOutcome::Copied { from: Side::Zookeeper, .. }) => Some(Write {
+                        op: op(has_znode, has_value),
+                        side: Side::Kubernetes,
+                        path: format!("data[{key}]"),
+                    }),
+                    _ => None,
+                };
+            let equal = (fate != Some(KeyOutcome::Foreign)).then_some(fate == Some(KeyOutcome::Equal));
             Key { key: key.clone(), znode, equal, because: because(fate), write }
         };
         let keys: BTreeSet<_> = values.keys().chain(znodes.keys()).collect();
@@ -241,12 +240,12 @@ fn op(is_in_source: bool, is_in_target: bool) -> &'static str {
     }
 }
 
-fn because(fate: Option<Fate>) -> &'static str {
+fn because(fate: Option<KeyOutcome>) -> &'static str {
     match fate {
         None => "it is refused or held",
-        Some(Fate::Equal) => "both sides have the same value",
-        Some(Fate::Foreign) => "it exists only on the target side, so it is left unchanged",
-        Some(Fate::Copied { from, replaces }) => match (from, replaces) {
+        Some(KeyOutcome::Equal) => "both sides have the same value",
+        Some(KeyOutcome::Foreign) => "it exists only on the target side, so it is left unchanged",
+        Some(KeyOutcome::Copied { from, replaces }) => match (from, replaces) {
             (Side::Kubernetes, false) => "it has changed in Kubernetes, and ZooKeeper is not written yet",
             (Side::Zookeeper, false) => "it has changed in ZooKeeper, and Kubernetes is not written yet",
             (Side::Kubernetes, true) => "Kubernetes wins, and will overwrite a change in ZooKeeper",

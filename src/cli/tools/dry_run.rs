@@ -59,7 +59,7 @@ async fn run_ensemble(
     let now = rules.borrow_and_update().of(&config.ensemble);
     let extra = config.extra();
     let sources = config.export_sources();
-    let dry_run = DryRun::new(now, config.roots()?, tree.clone(), ours).under(config.policy);
+    let dry_run = DryRun::new(now, config.roots()?, tree.clone(), ours).with_policy(config.policy);
     let dry_run = dry_run.with_exports(sources.clone(), &tree, &records);
     drop(tree);
     let mut dry_run = dry_run.with_groups(config.groups_here(), now_ms()).with_records(&records);

@@ -10,7 +10,7 @@ use serde::Serialize;
 use zoobridge_controllers::publish::{StoredRefusal, Summary};
 use zoobridge_core::format::printable;
 use zoobridge_core::model::{Known, MemberSource, ServiceKey, ZnodePath};
-use zoobridge_core::publish::{Fate, Refused, Roots};
+use zoobridge_core::publish::{EndpointOutcome, Refused, Roots};
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::zookeeper::{FailedWrite, ForeignZnode, stored_failures};
 
@@ -166,13 +166,13 @@ fn explain(
                     "it is ready"
                 };
                 let status = match fate {
-                    Fate::Not(_) if !kept.is_empty() => kept
+                    EndpointOutcome::Not(_) if !kept.is_empty() => kept
                         .iter()
                         .map(|kept| published_state(observed, kept.znode.clone(), &kept.describe()))
                         .collect(),
-                    Fate::Not(reason) => vec![(Some(false), reason.to_string(), None)],
-                    Fate::Theirs(paths) => paths.into_iter().map(self_registered_state).collect(),
-                    Fate::Published(paths) => {
+                    EndpointOutcome::Not(reason) => vec![(Some(false), reason.to_string(), None)],
+                    EndpointOutcome::Theirs(paths) => paths.into_iter().map(self_registered_state).collect(),
+                    EndpointOutcome::Published(paths) => {
                         let of = |path: ZnodePath| match kept.iter().find(|kept| kept.znode == path) {
                             Some(kept) => published_state(observed, path, &kept.describe()),
                             None => published_state(observed, path, state),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use anyhow::bail;
-use zoobridge_controllers::uninstall::{Kept, Leftovers, Remover};
+use zoobridge_controllers::uninstall::{LeftoverReason, Leftovers, Remover};
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::Own;
 
@@ -53,7 +53,7 @@ async fn remove(args: &Args, config: &Config) -> anyhow::Result<ToolResult<Remov
 }
 
 fn alive(owner: &str, own: &Own, left: &Leftovers) -> anyhow::Result<()> {
-    let is_hidden = |path: &&&ZnodePath| left.kept.get(**path) == Some(&Kept::Unreadable);
+    let is_hidden = |path: &&&ZnodePath| left.kept.get(**path) == Some(&LeftoverReason::Unreadable);
     if let Some(path) = [&own.root, &own.sessions].iter().find(is_hidden) {
         bail!(
             "cannot determine whether the bridge of {owner} is running: this identity has no permission to read \

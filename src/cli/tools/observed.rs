@@ -162,7 +162,7 @@ fn dry_run(
     ours: &BTreeSet<SessionId>,
     records: &Records,
 ) -> anyhow::Result<DryRun> {
-    let dry_run = DryRun::new(rules, config.roots()?, tree.clone(), ours.clone()).under(config.policy);
+    let dry_run = DryRun::new(rules, config.roots()?, tree.clone(), ours.clone()).with_policy(config.policy);
     Ok(dry_run
         .with_exports(config.export_sources(), tree, records)
         .with_groups(config.groups_here(), now_ms()))

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use kube::Client;
 use serde::Serialize;
-use zoobridge_core::model::{Holds, Known, MemberSource, ZnodePath};
-use zoobridge_core::publish::{Beside, Drains, PlanContext, Refused, WarmUp, desired};
+use zoobridge_core::model::{Known, MemberSource, RequiredContent, ZnodePath};
+use zoobridge_core::publish::{DirectoryState, Drains, PlanContext, Refused, WarmUp, desired};
 use zoobridge_io::kubernetes::api_error::with_causes;
 
 use super::bindings::{self, Bound};
@@ -80,7 +80,7 @@ async fn plan(
             // Draining endpoints are marked only in existing znodes, which `plan` does not read.
             is_there: &|_| false,
             // It does not read foreign znodes either.
-            beside: &|_| Beside::nobody(),
+            beside: &|_| DirectoryState::nobody(),
         };
         let desired = match source {
             Some(source) => wanted(config, &store, &source),
@@ -93,12 +93,14 @@ async fn plan(
             path: path.to_string(),
             data: String::from_utf8_lossy(data).into_owned(),
         };
-        let (directories, companions): (Vec<_>, Vec<_>) =
-            desired.companions.iter().partition(|shared_znode| shared_znode.holds == Holds::Anything);
+        let (directories, shared_znodes): (Vec<_>, Vec<_>) = desired
+            .companions
+            .iter()
+            .partition(|shared_znode| shared_znode.holds == RequiredContent::Anything);
         plan.services.push(Service {
             service: key.to_string(),
             directories: directories.into_iter().map(|directory| directory.path.to_string()).collect(),
-            companions: companions
+            companions: shared_znodes
                 .into_iter()
                 .map(|shared_znode| znode(&shared_znode.path, &shared_znode.holds.initial()))
                 .collect(),
@@ -139,11 +141,13 @@ async fn imported(
 
 fn human(Plan { services, imports, bindings }: &Plan) -> std::io::Result<()> {
     let mut rows = Vec::new();
-    for Service { service, directories, companions, znodes, undetermined, refusals } in services {
+    for Service { service, directories, companions: shared_znodes, znodes, undetermined, refusals } in
+        services
+    {
         let mut row =
             |what: &str, detail: &str| rows.push([service.clone(), what.to_owned(), detail.to_owned()]);
         directories.iter().for_each(|path| row("directory", path));
-        companions.iter().for_each(|shared_znode| row("companion", &shared_znode.path));
+        shared_znodes.iter().for_each(|shared_znode| row("companion", &shared_znode.path));
         znodes.iter().for_each(|znode| row("znode", &readable::path(&znode.path)));
         undetermined.iter().for_each(|format| row("undetermined", &format!("{format} znodes are kept")));
         refusals.iter().for_each(|refused| row("refused", &refused.message));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 
 use serde::Serialize;
-use zoobridge_controllers::uninstall::{Kept, Leftovers, What};
+use zoobridge_controllers::uninstall::{LeftoverReason, Leftovers, What};
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::Own;
 
@@ -49,7 +49,12 @@ struct Stays {
 
 impl Removed {
     /// The result in ZooKeeper. `changed` has the znodes that stayed because another client changed them meanwhile.
-    pub(super) fn new(own: &Own, left: &Leftovers, changed: &BTreeMap<ZnodePath, Kept>, done: bool) -> Self {
+    pub(super) fn new(
+        own: &Own,
+        left: &Leftovers,
+        changed: &BTreeMap<ZnodePath, LeftoverReason>,
+        done: bool,
+    ) -> Self {
         let is_removed = |path: &&ZnodePath| !changed.contains_key(*path);
         let mut znodes = Vec::new();
         let mut items = Vec::new();

@@ -36,7 +36,7 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
     let (client, namespace) = kubernetes().await?;
     let namespace = bridge_namespace(&meant[0], &client, namespace).await?;
-    let lease = LeaseThere::read(&meant[0], &client, &namespace).await?;
+    let lease = ObservedLease::read(&meant[0], &client, &namespace).await?;
     if args.yes
         && let Some(holder) = lease.as_ref().and_then(|existing| holder(&existing.lease))
     {
@@ -61,7 +61,7 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
 /// Nothing is removed from another namespace than the command line names.
 async fn bridge_namespace(config: &Config, client: &Client, assumed: String) -> anyhow::Result<String> {
     if kubernetes::has_namespace_option()
-        || LeaseThere::read(config, client, &assumed).await.is_ok_and(|lease| lease.is_some())
+        || ObservedLease::read(config, client, &assumed).await.is_ok_and(|lease| lease.is_some())
     {
         return Ok(assumed);
     }
@@ -126,26 +126,30 @@ async fn remove(args: &Args, config: &Config, client: &Client, namespace: &str) 
 }
 
 /// The bridge's Lease.
-struct LeaseThere {
+struct ObservedLease {
     api: Api<Lease>,
     name: String,
     lease: Lease,
 }
 
-impl LeaseThere {
-    async fn read(config: &Config, client: &Client, namespace: &str) -> anyhow::Result<Option<LeaseThere>> {
+impl ObservedLease {
+    async fn read(
+        config: &Config,
+        client: &Client,
+        namespace: &str,
+    ) -> anyhow::Result<Option<ObservedLease>> {
         let election = &config.leader_election;
         let namespace = election.namespace.as_deref().unwrap_or(namespace);
         let api = Api::<Lease>::namespaced(client.clone(), namespace);
         let lease = api.get_opt(&election.lease).await.map_err(|error| refused(&error));
         let lease = lease.context("cannot read the Lease")?;
         let name = format!("Lease {namespace}/{}", election.lease);
-        Ok(lease.map(|lease| LeaseThere { api, name, lease }))
+        Ok(lease.map(|lease| ObservedLease { api, name, lease }))
     }
 
     /// Returns the removed objects, and the kept ones with the reason.
     async fn remove(&self, yes: bool) -> anyhow::Result<(Vec<String>, Vec<(String, String)>)> {
-        let LeaseThere { api, name, lease } = self;
+        let ObservedLease { api, name, lease } = self;
         if !is_bare(&lease.metadata) {
             let why = "it has labels, annotations or owners, which the bridge does not write".to_owned();
             return Ok((Vec::new(), vec![(name.clone(), why)]));

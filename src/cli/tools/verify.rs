@@ -16,7 +16,7 @@ use serde::Serialize;
 use zoobridge_controllers::import::PlannedImport;
 use zoobridge_core::format::{Format, printable};
 use zoobridge_core::import::Import;
-use zoobridge_core::model::{Holds, ServiceKey, SharedZnode, ZnodePath};
+use zoobridge_core::model::{RequiredContent, ServiceKey, SharedZnode, ZnodePath};
 use zoobridge_core::publish::{Reason, Roots};
 
 use super::observed::ObservedState;
@@ -70,7 +70,7 @@ struct Verified {
     unpublished: BTreeSet<String>,
 }
 
-/// All directories. JSON has only their list.
+/// The result of `verify`. Its JSON output has only the list of directories.
 #[derive(Serialize)]
 #[serde(transparent)]
 struct VerifyReport {
@@ -156,7 +156,7 @@ async fn verify(
     let mut all: BTreeMap<ZnodePath, Wanted> = BTreeMap::new();
     for key in observed.store.keys() {
         let desired = observed.dry_run.desired(&observed.store, &key);
-        let is_directory = |shared_znode: &&SharedZnode| shared_znode.holds == Holds::Anything;
+        let is_directory = |shared_znode: &&SharedZnode| shared_znode.holds == RequiredContent::Anything;
         for SharedZnode { path, .. } in desired.companions.iter().filter(is_directory) {
             all.entry(path.clone()).or_default().services.insert(key.clone());
         }

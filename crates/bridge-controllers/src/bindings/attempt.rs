@@ -8,8 +8,9 @@ use tokio::sync::watch;
 use tracing::Span;
 use zk_client::Session;
 use zoobridge_core::bindings::{
-    Admission, Cause, Checkpoint, Decision, Digest, Fate, Memory, Metadata, Object, ObjectWrite, Observed,
-    Plan, Reason, Revision, Side, Spec, Subject, Verdict, Wins, Written, reconcile,
+    Admission, BindingPlan, BindingReason, Checkpoint, Decision, DeletionVerdict, Digest, KeyOutcome, Memory,
+    Metadata, Object, ObjectWrite, Observed, ProblemCause, Revision, Side, Spec, Subject, Wins, Written,
+    reconcile,
 };
 use zoobridge_core::rules;
 use zoobridge_io::clock::now_ms;
@@ -24,7 +25,7 @@ use super::revisions::{Growth, History, HistoryError};
 use super::shared::{Binder, SharedState};
 use super::sides::{Sides, Unread, Unreadable};
 use super::{writers, znodes};
-use crate::report::{Direction, Written as Wrote};
+use crate::report::{Direction, WrittenSide as Wrote};
 
 /// The state of one binding. It caches neither side, nor the history.
 pub(super) struct BindingState {
@@ -257,28 +258,30 @@ impl BindingState {
         if decision.plan.revision.is_some() {
             return self.execute(decision, &sides, &mut history, &session).await;
         }
-        let Decision { plan: Plan { mut problems, fates, .. }, checkpoint, verdict, .. } = decision;
+        let Decision { plan: BindingPlan { mut problems, fates, .. }, checkpoint, verdict, .. } = decision;
         history.update(&self.shared.pool, checkpoint, false).await?;
         if let Some(object) = written_object.filter(|_| sides.ownership.released.is_some()) {
-            self.shared.pool.leads().await;
+            self.shared.pool.wait_for_fence().await;
             kubernetes::release(client, &self.spec.binding, object, &sides.ownership).await;
         }
         match verdict {
-            Verdict::Wait(milliseconds) => {
+            DeletionVerdict::Wait(milliseconds) => {
                 return Ok(RoundOutcome::Wait(Duration::from_millis(milliseconds)));
             }
             // The hold has no Event of its own: the plan's problems include one with a remedy that the team can follow.
-            Verdict::Hold(held) => self.shared.holds.set(&held.hold(&self.spec.binding), []),
-            Verdict::Pass | Verdict::Confirmed => self.shared.holds.release(&self.spec.binding.name),
+            DeletionVerdict::Hold(held) => self.shared.holds.set(&held.hold(&self.spec.binding), []),
+            DeletionVerdict::Pass | DeletionVerdict::Confirmed => {
+                self.shared.holds.release(&self.spec.binding.name)
+            }
         }
         self.name_other_writer(&mut problems, &sides, &session).await;
         problems.extend(unreported);
-        if self.is_timed_out && problems.remove(&Subject::all(Reason::Rejected)).is_some() {
+        if self.is_timed_out && problems.remove(&Subject::all(BindingReason::Rejected)).is_some() {
             let why =
                 format!("cannot write to Kubernetes: {}; the bridge retries", KubernetesError::TimedOut);
-            problems.insert(Subject::caused(Cause::Failing, None), why);
+            problems.insert(Subject::caused(ProblemCause::Failing, None), why);
         }
-        let foreign = fates.into_iter().filter(|(_, fate)| *fate == Fate::Foreign).map(|(key, _)| key);
+        let foreign = fates.into_iter().filter(|(_, fate)| *fate == KeyOutcome::Foreign).map(|(key, _)| key);
         self.reporter.foreign(foreign.collect(), &sides.restricted, &self.spec);
         self.is_large &= sides.bytes() > MAX_ORDINARY_BYTES;
         Ok(RoundOutcome::Settled(problems))
@@ -291,7 +294,7 @@ impl BindingState {
             Admission::Granted => None,
             Admission::Unknown => Some(RoundOutcome::Wait(BUDGET_RETRY)),
             Admission::Refused(why) => {
-                Some(RoundOutcome::Settled([(Subject::caused(Cause::OverBudget, None), why)].into()))
+                Some(RoundOutcome::Settled([(Subject::caused(ProblemCause::OverBudget, None), why)].into()))
             }
         }
     }
@@ -317,7 +320,7 @@ impl BindingState {
                 && let Err(why) = self.reporter.losses(number, &recorded.revision, written).await
             {
                 checkpoint.unreported = Some((number, written));
-                problem = Some((Subject::caused(Cause::Unreported, None), why));
+                problem = Some((Subject::caused(ProblemCause::Unreported, None), why));
             }
         }
         history.update(&self.shared.pool, checkpoint, written == Written::Yes).await?;
@@ -331,9 +334,9 @@ impl BindingState {
         history: &mut History,
         session: &Session,
     ) -> Result<RoundOutcome, RoundError> {
-        let there = sides.object.as_ref();
+        let existing = sides.object.as_ref();
         let metadata = checkpoint.metadata.clone();
-        let Plan { znodes: writes, object, revision: Some(revision), texts, .. } = plan else {
+        let BindingPlan { znodes: writes, object, revision: Some(revision), texts, .. } = plan else {
             return Ok(RoundOutcome::Again);
         };
         let only_removes = object.as_ref().is_some_and(|write| write.set.is_empty());
@@ -345,7 +348,7 @@ impl BindingState {
         };
         if let Some(write) = &object {
             // Dry run: a write that Kubernetes would reject must not be recorded as agreed.
-            match self.write_object(there, write, metadata.as_ref(), None).await {
+            match self.write_object(existing, write, metadata.as_ref(), None).await {
                 Ok(()) => {}
                 Err(KubernetesError::Changed) => return Ok(changed()),
                 Err(error @ KubernetesError::Throttled(_)) => return Err(error.into()),
@@ -404,7 +407,7 @@ impl BindingState {
         let mut written = Written::Yes;
         if let Some(write) = &object {
             let mark = recorded.revision.new_mark(&self.spec.binding.name, number);
-            match self.write_object(there, write, metadata.as_ref(), Some(&mark)).await {
+            match self.write_object(existing, write, metadata.as_ref(), Some(&mark)).await {
                 Ok(()) => self
                     .shared
                     .binder
@@ -447,7 +450,7 @@ impl BindingState {
         mark: Option<&str>,
     ) -> Result<(), KubernetesError> {
         // The fence does not protect Kubernetes, so first make sure that we lead.
-        self.shared.pool.leads().await;
+        self.shared.pool.wait_for_fence().await;
         let client = &self.shared.binder.client;
         let is_dry_run = mark.is_none();
         kubernetes::write(client, &self.spec.binding, current, write, metadata, mark, is_dry_run).await
@@ -477,7 +480,7 @@ impl BindingState {
         sides: &Sides,
         session: &Session,
     ) {
-        let is_contested = |subject: &Subject| subject.cause == Some(Cause::OtherWriter);
+        let is_contested = |subject: &Subject| subject.cause == Some(ProblemCause::OtherWriter);
         if !problems.keys().any(is_contested) {
             return;
         }

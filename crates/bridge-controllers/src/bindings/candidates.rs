@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zoobridge_core::bindings::{Cause, Resolved, Spec};
+use zoobridge_core::bindings::{ProblemCause, ResolvedBinding, Spec};
 use zoobridge_core::problem::{ObjectReference, Problem, named};
 
 use crate::report::{Events, Problems};
@@ -28,20 +28,25 @@ impl CandidateReporter {
     }
 
     /// Reports a decision. `before` is the binding until now.
-    pub(super) fn report(&mut self, name: &str, before: Option<&Spec>, Resolved { spec, others }: &Resolved) {
+    pub(super) fn report(
+        &mut self,
+        name: &str,
+        before: Option<&Spec>,
+        ResolvedBinding { spec, others }: &ResolvedBinding,
+    ) {
         // kustomize leaves predecessors behind, so they are no lasting problem. A new leader does not report them again.
         let known = self.superseded.remove(name).unwrap_or_default();
-        for predecessor in others.iter().filter(|other| other.is_refused_for(Cause::Superseded)) {
+        for predecessor in others.iter().filter(|other| other.is_refused_for(ProblemCause::Superseded)) {
             let uid = reference(predecessor).uid;
             if before.is_some() && !known.contains(&uid) {
                 self.report_superseded(predecessor, spec.as_deref());
             }
             self.superseded.entry(name.to_owned()).or_default().insert(uid);
         }
-        let ambiguous = others.iter().filter(|other| other.is_refused_for(Cause::Ambiguous));
+        let ambiguous = others.iter().filter(|other| other.is_refused_for(ProblemCause::Ambiguous));
         let mut all: Vec<_> = ambiguous.filter_map(warning).collect();
         if let (Some(first), Some(live)) =
-            (all.first(), spec.as_ref().filter(|spec| !spec.is_refused_for(Cause::Ambiguous)))
+            (all.first(), spec.as_ref().filter(|spec| !spec.is_refused_for(ProblemCause::Ambiguous)))
         {
             all.push(Problem { subject: reference(live), ..first.clone() });
         }
@@ -61,7 +66,7 @@ impl CandidateReporter {
         let Some(mut warning) = warning(predecessor) else { return };
         let path = &predecessor.binding.path;
         if successor.is_some_and(|successor| successor.binding.path == *path) {
-            return self.events.inform(warning.subject, warning.reason, warning.message);
+            return self.events.write_normal(warning.subject, warning.reason, warning.message);
         }
         warning.message += &format!("; {path} is no longer synced");
         self.events.report_once(warning);

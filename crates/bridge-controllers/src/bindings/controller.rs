@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::{FutureExt, StreamExt};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use zoobridge_core::bindings::{Binding, PathClaims, Placement, Resolver, Spec};
+use zoobridge_core::bindings::{Binding, BindingPlacement, BindingResolver, PathClaims, Spec};
 use zoobridge_core::guard::HoldKind;
 use zoobridge_core::model::{EnsembleName, ZnodePath};
 use zoobridge_core::queue::Deadlines;
@@ -26,7 +26,7 @@ use super::sweep::sweep;
 use super::watch::{watch_objects, watch_znodes};
 use super::{writers, znodes};
 use crate::driver::{Driver, Ended, Reconciler, changes, leading, received};
-use crate::report::Holds;
+use crate::report::HoldReporter;
 
 /// A binding panicked: a bug.
 #[derive(Debug, thiserror::Error)]
@@ -71,7 +71,7 @@ impl Binder {
 }
 
 /// Decides what an ensemble does with the binding that a ConfigMap asks for.
-pub type Place = Box<dyn Fn(&Binding) -> Placement + Send + Sync>;
+pub type Place = Box<dyn Fn(&Binding) -> BindingPlacement + Send + Sync>;
 
 struct Controller {
     shared: Arc<SharedState>,
@@ -79,7 +79,7 @@ struct Controller {
     place: Option<Arc<Place>>,
     requests: Requests,
     /// `None` while a task has it.
-    resolver: Option<Box<Resolver>>,
+    resolver: Option<Box<BindingResolver>>,
     /// Whether the resolver lacks the current rules.
     are_rules_new: bool,
     /// Whether a resolution became due while another one was running.
@@ -192,7 +192,7 @@ impl Controller {
         let (sender, receiver) = mpsc::channel(CHANGES);
         let (session, attached) = watch::channel(None);
         let slots = Slots::default();
-        let holds = Holds::new(HoldKind::Binding, &pool, &binder.events);
+        let holds = HoldReporter::new(HoldKind::Binding, &pool, &binder.events);
         let znodes = watch_znodes(binder.ensemble.clone(), place.is_some(), slots.paths(), session, sender);
         driver.spawn(znodes.map(|()| Event::WatchEnded));
         driver.watch("znodes", received(receiver));
@@ -278,8 +278,9 @@ impl Controller {
                     resolver.postpone(&former.binding_name());
                 }
             }
-            let place =
-                |binding: &Binding| place.as_ref().map_or(Placement::Elsewhere, |place| place(binding));
+            let place = |binding: &Binding| {
+                place.as_ref().map_or(BindingPlacement::Elsewhere, |place| place(binding))
+            };
             let resolution = blocking(|| resolver.resolve(place, now));
             let claims = resolver.claims().clone();
             Event::Resolved(Box::new(Resolving { resolver, resolution, claims, is_complete, unread }))

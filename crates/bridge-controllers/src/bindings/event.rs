@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use zk_client::RequestError;
-use zoobridge_core::bindings::{PathClaims, Resolution, Resolver};
+use zoobridge_core::bindings::{BindingResolver, PathClaims, ResolvedBindings};
 
 use super::attempt::{BindingState, RoundError, RoundOutcome};
 use super::requests::RequestEvent;
@@ -29,8 +29,8 @@ pub(super) enum Event {
 
 /// What the task that resolves returns.
 pub(super) struct Resolving {
-    pub(super) resolver: Box<Resolver>,
-    pub(super) resolution: Resolution,
+    pub(super) resolver: Box<BindingResolver>,
+    pub(super) resolution: ResolvedBindings,
     pub(super) claims: PathClaims,
     /// Whether the resolver now has the claims and all requests.
     pub(super) is_complete: bool,

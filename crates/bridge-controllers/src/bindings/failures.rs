@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use zoobridge_core::bindings::{Reason, Subject};
+use zoobridge_core::bindings::{BindingReason, Subject};
 use zoobridge_core::format::printable;
 use zoobridge_core::publish::Refused;
 
@@ -16,7 +16,7 @@ const MAX_CHARACTERS: usize = 1_000;
 pub(super) fn summary(binding: &str, problems: &BTreeMap<Subject, String>, is_read: bool) -> Option<String> {
     let mut first = BTreeMap::new();
     for (subject, text) in
-        problems.iter().filter(|(problem, _)| !(is_read && problem.reason == Reason::Missing))
+        problems.iter().filter(|(problem, _)| !(is_read && problem.reason == BindingReason::Missing))
     {
         if STORED.contains(&subject.name()) {
             first.entry((subject.name(), subject.key.is_some(), subject.cause)).or_insert((text, 0)).1 += 1;

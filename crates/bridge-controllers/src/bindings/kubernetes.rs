@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Map, Value, json};
-use zoobridge_core::bindings::{Binding, CONFIRM, Digest, Metadata, Object, ObjectWrite, Request};
+use zoobridge_core::bindings::{Binding, BindingRequest, CONFIRM, Digest, Metadata, Object, ObjectWrite};
 use zoobridge_io::kubernetes::api_error::said;
 
 use super::ownership::{FIELD_MANAGER, Ownership, mark_annotation};
@@ -60,11 +60,11 @@ pub(super) fn secrets(client: &Client, binding: &Binding) -> Api<Secret> {
 }
 
 /// What this ConfigMap asks for, if anything.
-pub(super) fn request(metadata: &ObjectMeta) -> Option<Request> {
+pub(super) fn request(metadata: &ObjectMeta) -> Option<BindingRequest> {
     let ObjectMeta { namespace, name, uid, creation_timestamp, labels, annotations, .. } = metadata;
     let text = |field: &Option<String>| field.clone().unwrap_or_default();
     let created = creation_timestamp.as_ref().map_or(0, |time| time.0.as_second());
-    Request::new(
+    BindingRequest::new(
         text(namespace),
         text(name),
         text(uid),
@@ -79,7 +79,7 @@ pub(super) struct ReadObject {
     pub(super) object: Object,
     pub(super) ownership: Ownership,
     /// What it asks for, if it has the label.
-    pub(super) request: Option<Request>,
+    pub(super) request: Option<BindingRequest>,
     /// The token with which it confirms held deletions.
     pub(super) confirmation: Option<String>,
 }
@@ -123,26 +123,26 @@ fn object(
     ReadObject { object, ownership, request, confirmation: annotations.remove(CONFIRM) }
 }
 
-/// Writes some keys of an object, if it still has the version that was read; `there` is `None` if there was none, and
+/// Writes some keys of an object, if it still has the version that was read; `existing` is `None` if there was none, and
 /// the new one gets `metadata`. With `dry_run` the API server only validates the write.
 /// Only the bridge itself passes a `mark`.
 pub(super) async fn write(
     client: &Client,
     binding: &Binding,
-    there: Option<&Object>,
+    existing: Option<&Object>,
     write: &ObjectWrite,
     metadata: Option<&Metadata>,
     mark: Option<&str>,
     dry_run: bool,
 ) -> Result<(), KubernetesError> {
     let name = binding.object_name();
-    let body = body(binding, there, write, mark);
+    let body = body(binding, existing, write, mark);
     let field_manager = Some(FIELD_MANAGER.to_owned());
     let patch = PatchParams { field_manager: field_manager.clone(), dry_run, ..PatchParams::default() };
     let writing = async {
         if binding.is_secret() {
             secrets(client, binding).patch(name, &patch, &Patch::Merge(&body)).await.map(drop)
-        } else if there.is_some() {
+        } else if existing.is_some() {
             config_maps(client, binding).patch(name, &patch, &Patch::Merge(&body)).await.map(drop)
         } else {
             let mut new: ConfigMap = serde_json::from_value(body).map_err(kube::Error::SerdeError)?;
@@ -155,13 +155,14 @@ pub(super) async fn write(
     in_time(writing).await?.map_err(|error| match &error {
         kube::Error::Api(status) if status.code == 409 => KubernetesError::Changed,
         // Deleted since it was read. For a new object the same code means that there is no such namespace.
-        kube::Error::Api(status) if status.code == 404 && there.is_some() => KubernetesError::Changed,
+        kube::Error::Api(status) if status.code == 404 && existing.is_some() => KubernetesError::Changed,
         // The message of a validation or a webhook may quote a value.
         kube::Error::Api(status) if binding.is_secret() => {
             failure(&error, format!("{} ({})", status.reason, status.code))
         }
         _ => {
-            let values = write.set.values().chain(there.iter().flat_map(|there| there.values.values()));
+            let values =
+                write.set.values().chain(existing.iter().flat_map(|existing| existing.values.values()));
             failure(&error, without_values(said(&error), values))
         }
     })
@@ -179,10 +180,10 @@ fn without_values<'v>(message: String, values: impl Iterator<Item = &'v Bytes>) 
 
 /// Gives up the ownership of the fields that the bridge has written, unless the object has changed since it was read.
 /// A failure is only logged, since it affects no value.
-pub(super) async fn release(client: &Client, binding: &Binding, there: &Object, ownership: &Ownership) {
+pub(super) async fn release(client: &Client, binding: &Binding, existing: &Object, ownership: &Ownership) {
     let Some(entries) = &ownership.released else { return };
     let body = Patch::Merge(
-        json!({"metadata": {"resourceVersion": there.resource_version, "managedFields": entries}}),
+        json!({"metadata": {"resourceVersion": existing.resource_version, "managedFields": entries}}),
     );
     let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
     let writing = async {
@@ -221,22 +222,22 @@ fn failure(error: &kube::Error, text: String) -> KubernetesError {
 /// A merge patch for an object that exists, or a whole new ConfigMap.
 pub(super) fn body(
     binding: &Binding,
-    there: Option<&Object>,
+    existing: Option<&Object>,
     write: &ObjectWrite,
     mark: Option<&str>,
 ) -> Value {
     let mut data = Map::new();
     let mut binary_data = Map::new();
     let is_binary =
-        |key: &String| binding.is_secret() || there.is_some_and(|there| there.binary.contains(key));
-    let is_there = |key: &String| there.is_some_and(|there| there.values.contains_key(key));
+        |key: &String| binding.is_secret() || existing.is_some_and(|existing| existing.binary.contains(key));
+    let exists = |key: &String| existing.is_some_and(|existing| existing.values.contains_key(key));
     for (key, bytes) in &write.set {
         match std::str::from_utf8(bytes) {
             // A key that another writer has put into binaryData stays there.
             Ok(text) if !is_binary(key) => drop(data.insert(key.clone(), text.into())),
             _ => {
                 binary_data.insert(key.clone(), BASE64_STANDARD.encode(bytes).into());
-                if is_there(key) && !is_binary(key) {
+                if exists(key) && !is_binary(key) {
                     data.insert(key.clone(), Value::Null);
                 }
             }
@@ -250,8 +251,8 @@ pub(super) fn body(
     if let Some(mark) = mark {
         metadata["annotations"] = BTreeMap::from([(mark_annotation(), mark)]).into_iter().collect();
     }
-    if let Some(there) = there {
-        metadata["resourceVersion"] = there.resource_version.as_str().into();
+    if let Some(existing) = existing {
+        metadata["resourceVersion"] = existing.resource_version.as_str().into();
     }
     if binding.is_secret() {
         return json!({"metadata": metadata, "data": binary_data});
@@ -275,7 +276,7 @@ mod tests {
         let yaml = "{name: orders, namespace: shop, configMap: orders, path: /config, direction: both}";
         let binding = serde_saphyr::from_str(yaml).unwrap();
         let values = [("text", "a"), ("binary", "b"), ("old", "c")];
-        let there = Object {
+        let existing = Object {
             uid: String::new(),
             resource_version: "7".to_owned(),
             values: values.map(|(key, value)| (key.to_owned(), Bytes::from(value))).into(),
@@ -285,7 +286,7 @@ mod tests {
         let set = [("text", &b"\xff"[..]), ("binary", b"text"), ("new", b"text")];
         let set = set.map(|(key, value)| (key.to_owned(), Bytes::from_static(value))).into();
         let write = ObjectWrite { set, remove: ["old".to_owned()].into() };
-        let patch = body(&binding, Some(&there), &write, Some("orders/1/7"));
+        let patch = body(&binding, Some(&existing), &write, Some("orders/1/7"));
         assert_eq!(patch["data"], json!({"text": null, "new": "text"}));
         assert_eq!(patch["binaryData"], json!({"text": "/w==", "binary": "dGV4dA==", "old": null}));
         assert_eq!(patch["metadata"]["resourceVersion"], "7");

@@ -3,7 +3,7 @@
 use futures::{StreamExt, TryStreamExt};
 use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
-use zoobridge_core::bindings::{Agreed, Observed, Resolver, Succession, Written};
+use zoobridge_core::bindings::{Agreed, BindingResolver, Observed, Succession, Written};
 use zoobridge_io::zookeeper::Own;
 
 use super::requests::Candidates;
@@ -21,7 +21,7 @@ const HISTORIES: usize = 8;
 /// # Errors
 /// ZooKeeper does not respond. The resolver is then unchanged.
 pub async fn add_candidates(
-    resolver: &mut Resolver,
+    resolver: &mut BindingResolver,
     session: &Session,
     own: &Own,
     candidates: Candidates,

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zoobridge_core::bindings::{Binding, Cause, Change, Object, Revision, Side, Spec, Subject, Written};
+use zoobridge_core::bindings::{
+    Binding, Change, Object, ProblemCause, Revision, Side, Spec, Subject, Written,
+};
 use zoobridge_core::problem::{ObjectReference, Problem, group_by_reason, named};
 use zoobridge_core::rules::Direction;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
@@ -92,7 +94,7 @@ impl BindingReporter {
         let message = format!(
             "binding {name}: it has ended, so {path} is no longer synced; both sides are left unchanged"
         );
-        self.events.inform(self.reference(None), "Unbound", message);
+        self.events.write_normal(self.reference(None), "Unbound", message);
     }
 
     /// Adds an error that keeps recurring to the current problems.
@@ -101,7 +103,7 @@ impl BindingReporter {
         let text = format!(
             "{error}; both sides are left unchanged, and the bridge retries; if this lasts, tell an administrator"
         );
-        problems.insert(Subject::caused(Cause::Failing, None), text);
+        problems.insert(Subject::caused(ProblemCause::Failing, None), text);
         self.problems(problems, false);
     }
 
@@ -124,7 +126,7 @@ impl BindingReporter {
             if std::mem::take(&mut self.is_split) {
                 message += "; the change exceeded one transaction, so readers may have seen a part of it";
             }
-            self.events.inform(self.reference(None), "Synced", message);
+            self.events.write_normal(self.reference(None), "Synced", message);
         }
         self.metrics.unequal(i64::from(!problems.is_empty()) - i64::from(!self.reported.is_empty()));
         self.reported = problems;

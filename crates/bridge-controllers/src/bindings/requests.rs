@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{ListParams, ObjectMeta, PartialObjectMeta};
 use kube::runtime::watcher;
 use kube::{Api, Client};
-use zoobridge_core::bindings::{LABEL, Request};
+use zoobridge_core::bindings::{BindingRequest, LABEL};
 use zoobridge_io::kubernetes::watch::watch_with_relists;
 
 use super::kubernetes::{RELIST_INTERVAL, in_time, request};
@@ -17,10 +17,10 @@ use super::kubernetes::{RELIST_INTERVAL, in_time, request};
 pub(super) type RequestEvent = watcher::Event<PartialObjectMeta<ConfigMap>>;
 
 /// Requests with the resourceVersions of their ConfigMaps, by namespace and name.
-type ByObject = BTreeMap<(String, String), (Arc<Request>, u64)>;
+type ByObject = BTreeMap<(String, String), (Arc<BindingRequest>, u64)>;
 
 /// The requests that have each binding name.
-pub type Candidates = BTreeMap<String, Vec<Arc<Request>>>;
+pub type Candidates = BTreeMap<String, Vec<Arc<BindingRequest>>>;
 
 /// The store of the requests. It applies a list only when the list is complete.
 #[derive(Default)]
@@ -39,7 +39,7 @@ pub(super) fn watch(client: &Client) -> impl Stream<Item = RequestEvent> + use<>
 }
 
 /// Whether the API server confirms that no other ConfigMap has the binding name of this one.
-pub(super) async fn is_alone(client: &Client, candidate: &Request) -> bool {
+pub(super) async fn is_alone(client: &Client, candidate: &BindingRequest) -> bool {
     let api = Api::<ConfigMap>::namespaced(client.clone(), &candidate.namespace);
     let Ok(Ok(listed)) = in_time(api.list_metadata(&ListParams::default().labels(LABEL))).await else {
         return false;
@@ -52,7 +52,7 @@ fn key(metadata: &ObjectMeta) -> (String, String) {
     (metadata.namespace.clone().unwrap_or_default(), metadata.name.clone().unwrap_or_default())
 }
 
-fn entry(metadata: &ObjectMeta) -> Option<(Arc<Request>, u64)> {
+fn entry(metadata: &ObjectMeta) -> Option<(Arc<BindingRequest>, u64)> {
     let version = metadata.resource_version.as_ref().and_then(|version| version.parse().ok());
     Some((Arc::new(request(metadata)?), version.unwrap_or_default()))
 }
@@ -105,7 +105,7 @@ impl Requests {
     }
 
     /// Returns the binding name if the ConfigMap was written.
-    fn set(&mut self, key: (String, String), new: Option<(Arc<Request>, u64)>) -> Option<String> {
+    fn set(&mut self, key: (String, String), new: Option<(Arc<BindingRequest>, u64)>) -> Option<String> {
         if let (Some((request, version)), Some((same, new))) = (self.all.get_mut(&key), &new)
             && request == same
         {

@@ -11,7 +11,7 @@ use zoobridge_core::bindings::{Binding, BindingUsage};
 use zoobridge_core::rules::{Policy, Rules};
 use zoobridge_io::zookeeper::{Ensemble, Pool};
 
-use crate::report::{Events, Holds, ReportMetrics};
+use crate::report::{Events, HoldReporter, ReportMetrics};
 
 /// The bindings of one ensemble.
 pub struct Binder {
@@ -39,7 +39,7 @@ pub struct Binder {
 pub(super) struct SharedState {
     pub(super) binder: Binder,
     pub(super) pool: Pool,
-    pub(super) holds: Holds,
+    pub(super) holds: HoldReporter,
     pub(super) attached: Attached,
     /// The names of the current bindings, including the refused ones.
     pub(super) names: Mutex<BTreeSet<String>>,

@@ -8,8 +8,9 @@ use zk_client::{RequestError, Session};
 use zk_wire::acl::Acl;
 use zk_wire::codes::ErrorCode;
 use zoobridge_core::bindings::{
-    Agreed, Binding, Cause, Hasher, Last, LeftOut, Memory, Object, ObjectWrite, Observed, Plan, Readers,
-    Reason, Refusals, Spec, Subject, Terms, Wins, Written, Znodes, plan, reconcile, values,
+    Agreed, Binding, BindingPlan, BindingReason, Hasher, Last, LeftOut, Memory, Object, ObjectWrite,
+    Observed, ProblemCause, Readers, RefusedWrites, Spec, Subject, Terms, Wins, Written, Znodes, plan,
+    reconcile, values,
 };
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::rules::{Direction, Policy};
@@ -49,7 +50,7 @@ const MAX_TRANSACTIONS: usize = 100;
 #[error("{text}")]
 pub struct Unreadable {
     /// The reason of an Event, if an operator has to act.
-    pub(super) reason: Option<Reason>,
+    pub(super) reason: Option<BindingReason>,
     text: String,
 }
 
@@ -127,7 +128,7 @@ impl Sides {
             .await
             .map_err(|error| unread(error, path))?;
         let found = kubernetes::read(client, binding).await.map_err(|error| Unreadable {
-            reason: matches!(error, KubernetesError::Refused(_)).then_some(Reason::Missing),
+            reason: matches!(error, KubernetesError::Refused(_)).then_some(BindingReason::Missing),
             text: format!("cannot read the {}: {error}", binding.object()),
         })?;
         let is_outdated = spec
@@ -205,7 +206,7 @@ impl Sides {
     }
 
     /// What a new leader would write, and what it would hold.
-    pub fn preview(&self, history: &History) -> Plan {
+    pub fn preview(&self, history: &History) -> BindingPlan {
         reconcile(self.fresh_observation(history), &mut Memory::default()).plan
     }
 
@@ -251,14 +252,14 @@ impl Sides {
 
     /// Plans the writes.
     #[must_use]
-    pub fn plan(&self, agreed: &Agreed, refusals: &Refusals) -> Plan {
+    pub fn plan(&self, agreed: &Agreed, refusals: &RefusedWrites) -> BindingPlan {
         plan(&self.terms, agreed, self.object.as_ref(), self.znodes.as_ref(), refusals)
     }
 
     /// The keys that [`Sides::restore`] changes. Keys that are neither wanted nor agreed stay.
     #[must_use]
     pub fn unlike(&self, agreed: &Agreed, wanted: &BTreeMap<String, Bytes>) -> BTreeSet<String> {
-        let there = match self.terms.binding.direction {
+        let existing = match self.terms.binding.direction {
             Direction::ToKubernetes => {
                 self.zookeeper().into_iter().map(|(key, (_, data))| (key, data)).collect()
             }
@@ -267,7 +268,7 @@ impl Sides {
         agreed
             .keys()
             .chain(wanted.keys())
-            .filter(|key| there.get(*key) != wanted.get(*key))
+            .filter(|key| existing.get(*key) != wanted.get(*key))
             .cloned()
             .chain(self.deleted_znodes(agreed, wanted).into_keys())
             .collect()
@@ -278,8 +279,9 @@ impl Sides {
         if self.terms.binding.direction != Direction::Both || self.znodes.is_none() {
             return BTreeMap::new();
         }
-        let there = self.zookeeper();
-        let deleted = wanted.iter().filter(|(key, _)| agreed.contains_key(*key) && !there.contains_key(*key));
+        let existing = self.zookeeper();
+        let deleted =
+            wanted.iter().filter(|(key, _)| agreed.contains_key(*key) && !existing.contains_key(*key));
         deleted.map(|(key, value)| (key.clone(), value.clone())).collect()
     }
 
@@ -301,10 +303,10 @@ impl Sides {
             return self.restore_znodes(session, agreed.clone(), wanted, shared).await;
         }
         let deleted = self.deleted_znodes(agreed, &wanted);
-        let there = self.kubernetes();
-        let remove = agreed.keys().filter(|key| there.contains_key(*key) && !wanted.contains_key(*key));
+        let existing = self.kubernetes();
+        let remove = agreed.keys().filter(|key| existing.contains_key(*key) && !wanted.contains_key(*key));
         let remove: BTreeSet<_> = remove.cloned().collect();
-        wanted.retain(|key, value| there.get(key) != Some(value));
+        wanted.retain(|key, value| existing.get(key) != Some(value));
         if !wanted.is_empty() || !remove.is_empty() {
             let write = ObjectWrite { set: wanted, remove };
             match kubernetes::write(client, binding, self.object.as_ref(), &write, None, None, false).await {
@@ -361,15 +363,15 @@ fn unread(error: ReadError, path: &ZnodePath) -> Unread {
         ReadError::Large => return Unread::Large,
         ReadError::Changed => return Unread::Changed(Unreadable { reason: None, text: error.to_string() }),
         ReadError::Request(RequestError::Refused(ErrorCode::NoAuth)) => (
-            Some(Reason::Missing),
+            Some(BindingReason::Missing),
             format!(
                 "the bridge may not read everything below {path}; grant its identity READ permission there"
             ),
         ),
         ReadError::Request(error) => (None, format!("cannot read the znodes below {path}: {error}")),
         ReadError::Recreated(_) => (None, error.to_string()),
-        ReadError::TooMuch(_) => (Some(Reason::TooLong), error.to_string()),
-        ReadError::Exposed(_) => (Some(Reason::Exposed), error.to_string()),
+        ReadError::TooMuch(_) => (Some(BindingReason::TooLong), error.to_string()),
+        ReadError::Exposed(_) => (Some(BindingReason::Exposed), error.to_string()),
     };
     Unreadable { reason, text }.into()
 }
@@ -397,14 +399,14 @@ fn restriction(path: &ZnodePath, count: usize) -> (Subject, String) {
          in the bridge's configuration"
     );
     // A problem without a key would stop the binding, and no key is empty.
-    (Subject::caused(Cause::Restricted, Some("")), why)
+    (Subject::caused(ProblemCause::Restricted, Some("")), why)
 }
 
 /// Reads the key each time, so that a new one needs no restart.
 async fn hasher(binding: &Binding) -> Result<Hasher, Unreadable> {
     let Some(file) = &binding.hash_key_file else { return Ok(Hasher::default()) };
     // The messages omit the path: a user may have written the key itself in its place.
-    let unusable = |text| Unreadable { reason: Some(Reason::Missing), text };
+    let unusable = |text| Unreadable { reason: Some(BindingReason::Missing), text };
     let key =
         tokio::fs::read(file).await.map_err(|error| unusable(format!("cannot read hashKeyFile: {error}")))?;
     Hasher::keyed(&key).ok_or_else(|| {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tracing::Instrument;
-use zoobridge_core::bindings::{Cause, KeyIndex, Reason, Spec, Subject};
+use zoobridge_core::bindings::{BindingReason, KeyIndex, ProblemCause, Spec, Subject};
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::queue::{Backoff, WorkQueue};
 use zoobridge_io::zookeeper::WriteError;
@@ -311,8 +311,8 @@ impl Slots {
         }
         // No watch reports a corrected ACL, RBAC rule or quota, or room in the budget.
         let needs_retry = |subject: &Subject| {
-            matches!(subject.reason, Reason::Rejected | Reason::Exposed)
-                || matches!(subject.cause, Some(Cause::OverBudget | Cause::Restricted))
+            matches!(subject.reason, BindingReason::Rejected | BindingReason::Exposed)
+                || matches!(subject.cause, Some(ProblemCause::OverBudget | ProblemCause::Restricted))
         };
         let (wait, backs_off) = match &outcome {
             Ok(RoundOutcome::Suspended) => {

@@ -62,22 +62,24 @@ pub(super) async fn announce(
     };
     let store = async {
         let data = blocking(|| encode(&public));
-        let Some((there, stat)) = session.get(own.root.as_str()).await? else { return Ok(()) };
-        let is_changed = there != data;
+        let Some((existing, stat)) = session.get(own.root.as_str()).await? else { return Ok(()) };
+        let is_changed = existing != data;
         if is_changed {
-            pool.leads().await;
+            pool.wait_for_fence().await;
             pool.commit(vec![set(own.root.as_str(), data)]).await?;
         }
         let Some(all) = all else { return Ok(()) };
         let data = blocking(|| encode(&all));
         let path = format!("{}/{CLAIMS}", own.bindings);
         let op = match session.get(&path).await? {
-            Some((there, private)) if there == data && !is_changed && private.mzxid.0 > stat.mzxid.0 => {
+            Some((existing, private))
+                if existing == data && !is_changed && private.mzxid.0 > stat.mzxid.0 =>
+            {
                 return Ok(());
             }
             Some(_) => set(&path, data),
             None => {
-                pool.leads().await;
+                pool.wait_for_fence().await;
                 pool.make_directory(&own.bindings, &only_the_bridge()).await?;
                 create(path, data, &only_the_bridge())
             }

@@ -24,11 +24,11 @@ use super::metrics::ImportInstruments;
 use super::objects::ImportOwner;
 use super::observe::{Observation, observations};
 use super::report;
-use super::resolver::{Resolution, Resolver};
+use super::resolver::{LookupResult, Resolver};
 use super::watch::{EarlierReads, watch_registries};
 use super::write::{WriteOutcome, write};
 use crate::driver::{Driver, Ended, Reconciler, leading, received};
-use crate::report::{Direction, Events, Holds, Problems, ReportMetrics};
+use crate::report::{Direction, Events, HoldReporter, Problems, ReportMetrics};
 
 /// The reverse direction: imports instances registered in ZooKeeper as Services.
 ///
@@ -126,7 +126,7 @@ struct Controller {
     resolver: Resolver,
     deadlines: Deadlines<Timer>,
     /// `None` on standby.
-    leader: Option<(Pool, Holds)>,
+    leader: Option<(Pool, HoldReporter)>,
     problems: Problems<ServiceKey>,
     /// Whether there are imports, or Services of former ones. Otherwise nothing is watched.
     is_active: bool,
@@ -143,7 +143,7 @@ enum Event {
     Leftovers(Result<Imported, ImportedError>),
     Registry(RegistryEvent),
     Cluster(Box<Observation>),
-    Resolved(Box<Resolution>),
+    Resolved(Box<LookupResult>),
     Written(WriteOutcome),
     HoldsChanged,
     WatchEnded,
@@ -178,7 +178,7 @@ impl Reconciler<'_> for Controller {
             Event::Leading(None) => return ControlFlow::Break(Ok(())),
             Event::WatchEnded => return ControlFlow::Break(Err(ImportError::WatchesEnded)),
             Event::Leading(Some(pool)) => {
-                self.leader = Some((pool.clone(), Holds::new(HoldKind::Import, &pool, events)));
+                self.leader = Some((pool.clone(), HoldReporter::new(HoldKind::Import, &pool, events)));
                 if importing.deletes_leftovers && !self.is_active {
                     self.deadlines.set(Timer::Leftovers, Some(driver.now()))
                 } else {

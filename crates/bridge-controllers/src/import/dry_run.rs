@@ -18,8 +18,8 @@ use serde_json::{Value, json};
 use zk_client::{RequestError, Session};
 use zk_wire::ids::SessionId;
 use zoobridge_core::import::{
-    Caveat, Change, Denied, IMPORT_ANNOTATION, Import, ImportPlanner, Lookup, Ports, Refused, RegistryEvent,
-    ServiceThere, Source, State, Version, Znode,
+    Caveat, Denied, IMPORT_ANNOTATION, Import, ImportPlanner, ImportRefusal, Lookup, ObjectChange,
+    ObservedService, Ports, RegistryEvent, Source, State, Version, ZnodeKind,
 };
 use zoobridge_core::model::{HostName, ServiceKey, ZnodePath};
 use zoobridge_io::kubernetes::api_error::said;
@@ -59,7 +59,7 @@ pub struct PlannedImport {
     /// The writes in their order.
     pub writes: Vec<ImportWrite>,
     /// The refusals in its plan.
-    pub refused: BTreeSet<Refused>,
+    pub refused: BTreeSet<ImportRefusal>,
     /// Instances that are not imported.
     pub denied: Vec<(ZnodePath, Denied)>,
 }
@@ -138,7 +138,7 @@ impl ImportDryRun {
         let slices = ListParams::default().labels(&slices);
         list::<EndpointSlice>(api(client, only), slices, &mut planner, &owner, Observation::Slice).await?;
         let source = only.and_then(|key| match planner.state(key).service? {
-            ServiceThere::Ours(service) => service.source,
+            ObservedService::Ours(service) => service.source,
             _ => None,
         });
         session.sync("/").await?;
@@ -184,10 +184,10 @@ impl ImportDryRun {
     #[must_use]
     pub fn settle(mut self) -> BTreeMap<ServiceKey, PlannedImport> {
         let keys = self.planner.keys();
-        let there = |key: &ServiceKey| endpoints(&self.planner.state(key));
+        let existing = |key: &ServiceKey| endpoints(&self.planner.state(key));
         let mut all: BTreeMap<_, _> = keys
             .into_iter()
-            .map(|key| (key.clone(), PlannedImport { there: there(&key), ..PlannedImport::default() }))
+            .map(|key| (key.clone(), PlannedImport { there: existing(&key), ..PlannedImport::default() }))
             .collect();
         loop {
             let before = self.writes;
@@ -218,16 +218,16 @@ impl ImportDryRun {
             import.refused = self.planner.refused(key);
             import.denied.sort_by(|one, other| one.0.cmp(&other.0));
             match state.service {
-                Some(ServiceThere::Elsewhere(released)) if released.is_released() => {
+                Some(ObservedService::Elsewhere(released)) if released.is_released() => {
                     (import.import, import.source) = self.planner.claimed(key).unzip();
                     import.ports = released.ports;
                 }
-                Some(ServiceThere::Ours(ours) | ServiceThere::Elsewhere(ours)) => {
+                Some(ObservedService::Ours(ours) | ObservedService::Elsewhere(ours)) => {
                     import.import = Some(ours.import);
                     import.source = ours.source;
                     import.ports = ours.ports;
                 }
-                Some(ServiceThere::Foreign(_)) | None => {
+                Some(ObservedService::Foreign(_)) | None => {
                     if let Some((name, source)) = self.planner.claimed(key) {
                         import.import = Some(name);
                         import.source = Some(source);
@@ -238,22 +238,22 @@ impl ImportDryRun {
         // Services of another ensemble's import are omitted, unless something is registered for them here too.
         // So are foreign Services that have only the name of published pods.
         all.retain(|key, planned| match self.planner.state(key).service {
-            Some(ServiceThere::Elsewhere(_)) => {
+            Some(ObservedService::Elsewhere(_)) => {
                 self.planner.claimed(key).is_some() || !planned.writes.is_empty()
             }
-            Some(ServiceThere::Foreign(_)) => {
+            Some(ObservedService::Foreign(_)) => {
                 !(planned.refused.is_empty() && planned.denied.is_empty() && planned.writes.is_empty())
             }
-            Some(ServiceThere::Ours(_)) | None => true,
+            Some(ObservedService::Ours(_)) | None => true,
         });
         all
     }
 
     /// Simulates the API server's response to a write.
-    fn execute(&mut self, key: &ServiceKey, change: &Change) -> Option<Answer> {
+    fn execute(&mut self, key: &ServiceKey, change: &ObjectChange) -> Option<Answer> {
         self.writes += 1;
         match change {
-            Change::Service { was: Some(was), service } if service.is_release() => {
+            ObjectChange::Service { was: Some(was), service } if service.is_release() => {
                 let ports = service.ports.iter().map(|(name, port)| json!({"name": name, "port": port}));
                 let annotations = service.annotations.iter().filter(|(name, _)| *name == IMPORT_ANNOTATION);
                 let selector = self.planner.cluster().has_selector(key).then(|| json!({"simulated": "true"}));
@@ -269,27 +269,27 @@ impl ImportDryRun {
                 });
                 serde_json::from_value(released).ok().map(Answer::Service)
             }
-            Change::Service { was, .. } => {
+            ObjectChange::Service { was, .. } => {
                 self.written(key, change, was.as_ref()).map(|written| Answer::Service(Box::new(written)))
             }
-            Change::Slice { was, .. } => {
+            ObjectChange::Slice { was, .. } => {
                 self.written(key, change, was.as_ref()).map(|written| Answer::Slice(Box::new(written)))
             }
-            Change::Endpoints { was, .. } => {
+            ObjectChange::Endpoints { was, .. } => {
                 self.written(key, change, was.as_ref()).map(|written| Answer::Endpoints(Box::new(written)))
             }
-            Change::DeleteService { was } => {
+            ObjectChange::DeleteService { was } => {
                 self.planner.observed(
                     Observation::Service(Event::Delete(gone(key, &key.name, was)?)).decode(&self.owner),
                 );
                 Some(Answer::Gone)
             }
-            Change::DeleteSlice { was, name } => {
+            ObjectChange::DeleteSlice { was, name } => {
                 self.planner
                     .observed(Observation::Slice(Event::Delete(gone(key, name, was)?)).decode(&self.owner));
                 Some(Answer::Gone)
             }
-            Change::DeleteEndpoints { was } => {
+            ObjectChange::DeleteEndpoints { was } => {
                 let event = Event::Delete(gone(key, &key.name, was)?);
                 self.planner
                     .observed(Observation::Endpoints(key.namespace.to_string(), event).decode(&self.owner));
@@ -302,7 +302,7 @@ impl ImportDryRun {
     fn written<K: DeserializeOwned>(
         &self,
         key: &ServiceKey,
-        change: &Change,
+        change: &ObjectChange,
         was: Option<&Version>,
     ) -> Option<K> {
         let mut body = self.owner.body(key, change)?;
@@ -325,7 +325,7 @@ where
 
 /// An import that wants only the directory of this source.
 fn narrowed(import: &Import, source: &Source) -> Option<Import> {
-    let Znode::Directory(place) = import.znode(&source.directory)? else { return None };
+    let ZnodeKind::Directory(place) = import.znode(&source.directory)? else { return None };
     let name = Some(place.service).filter(|name| !name.contains(['*', '?', '[']))?;
     let mut narrowed = import.clone();
     narrowed.names = vec![name.try_into().ok()?];
@@ -377,15 +377,15 @@ fn endpoints(state: &State) -> BTreeMap<SocketAddr, bool> {
 }
 
 impl ImportWrite {
-    fn of(key: &ServiceKey, change: &Change) -> Self {
+    fn of(key: &ServiceKey, change: &ObjectChange) -> Self {
         let written = |was: &Option<Version>| if was.is_none() { "create" } else { "update" };
         let (op, kind, name) = match change {
-            Change::Service { was, .. } => (written(was), "Service", &*key.name),
-            Change::Slice { was, slice } => (written(was), "EndpointSlice", slice.name.as_str()),
-            Change::Endpoints { was, .. } => (written(was), "Endpoints", &*key.name),
-            Change::DeleteService { .. } => ("delete", "Service", &*key.name),
-            Change::DeleteSlice { name, .. } => ("delete", "EndpointSlice", name.as_str()),
-            Change::DeleteEndpoints { .. } => ("delete", "Endpoints", &*key.name),
+            ObjectChange::Service { was, .. } => (written(was), "Service", &*key.name),
+            ObjectChange::Slice { was, slice } => (written(was), "EndpointSlice", slice.name.as_str()),
+            ObjectChange::Endpoints { was, .. } => (written(was), "Endpoints", &*key.name),
+            ObjectChange::DeleteService { .. } => ("delete", "Service", &*key.name),
+            ObjectChange::DeleteSlice { name, .. } => ("delete", "EndpointSlice", name.as_str()),
+            ObjectChange::DeleteEndpoints { .. } => ("delete", "Endpoints", &*key.name),
         };
         ImportWrite { op, kind, name: name.to_owned() }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use zoobridge_core::import::{Change, Members, ServiceThere, State};
+use zoobridge_core::import::{ObjectChange, ObservedService, SliceMembers, State};
 use zoobridge_core::model::{Kind, ServiceKey};
 use zoobridge_core::publish::Cause;
 use zoobridge_io::zookeeper::{Note, ServiceHash};
@@ -15,15 +15,17 @@ const NAMED: usize = 1_000;
 
 /// The record of these changes to a Service in this state; `None` if its endpoints stay as they are. `by` is the process
 /// that makes the changes.
-pub(super) fn note(key: &ServiceKey, state: &State, changes: &[Change], by: &str) -> Option<Note> {
-    let there =
+pub(super) fn note(key: &ServiceKey, state: &State, changes: &[ObjectChange], by: &str) -> Option<Note> {
+    let existing =
         state.slices.iter().filter_map(|(name, slice)| Some((name, (slice.port?, slice.members.as_ref()?))));
-    let mut slices: BTreeMap<&String, (u16, &Members)> = there.collect();
+    let mut slices: BTreeMap<&String, (u16, &SliceMembers)> = existing.collect();
     let then = endpoints(&slices);
     for change in changes {
         match change {
-            Change::Slice { slice, .. } => drop(slices.insert(&slice.name, (slice.port, &slice.members))),
-            Change::DeleteSlice { name, .. } => drop(slices.remove(name)),
+            ObjectChange::Slice { slice, .. } => {
+                drop(slices.insert(&slice.name, (slice.port, &slice.members)))
+            }
+            ObjectChange::DeleteSlice { name, .. } => drop(slices.remove(name)),
             _ => {}
         }
     }
@@ -41,7 +43,9 @@ pub(super) fn note(key: &ServiceKey, state: &State, changes: &[Change], by: &str
         writes.entry(write).or_default().push(address.to_string());
     }
     let service = match &state.service {
-        Some(ServiceThere::Ours(service) | ServiceThere::Elsewhere(service)) if !writes.is_empty() => service,
+        Some(ObservedService::Ours(service) | ObservedService::Elsewhere(service)) if !writes.is_empty() => {
+            service
+        }
         _ => return None,
     };
     let directory = service.source.as_ref().map(|source| source.directory.to_string()).unwrap_or_default();
@@ -65,7 +69,7 @@ pub(super) fn note(key: &ServiceKey, state: &State, changes: &[Change], by: &str
     Some(entry.note(ServiceHash::of(&entry.service)))
 }
 
-fn endpoints(slices: &BTreeMap<&String, (u16, &Members)>) -> BTreeMap<SocketAddr, bool> {
+fn endpoints(slices: &BTreeMap<&String, (u16, &SliceMembers)>) -> BTreeMap<SocketAddr, bool> {
     let endpoints = slices
         .values()
         .flat_map(|(port, members)| members.iter().map(|(ip, ready)| (SocketAddr::new(*ip, *port), *ready)));

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
-use zoobridge_core::import::{ServiceThere, Version};
+use zoobridge_core::import::{ObservedService, Version};
 use zoobridge_core::model::ServiceKey;
 use zoobridge_io::kubernetes::api_error::said;
 use zoobridge_io::kubernetes::decode::{MANAGED_BY, OUR_SLICES};
@@ -75,16 +75,16 @@ impl Imported {
         for service in services {
             let key = ServiceKey::new(&service.namespace().unwrap_or_default(), &service.name_any());
             match owner.service(&service) {
-                ServiceThere::Foreign(_) => continue,
-                ServiceThere::Ours(ours) if ours.is_taken_over() => {
+                ObservedService::Foreign(_) => continue,
+                ObservedService::Ours(ours) if ours.is_taken_over() => {
                     imported.kept.push((key, "it was taken over".to_owned()));
                     continue;
                 }
-                ServiceThere::Ours(_) if shared.contains(&key) => {
+                ObservedService::Ours(_) if shared.contains(&key) => {
                     imported.kept.push((key.clone(), "it has endpoints from another ensemble".to_owned()));
                 }
-                ServiceThere::Ours(ours) => imported.services.push((key.clone(), ours.version)),
-                ServiceThere::Elsewhere(_) => {}
+                ObservedService::Ours(ours) => imported.services.push((key.clone(), ours.version)),
+                ObservedService::Elsewhere(_) => {}
             }
             owners.insert(key);
         }

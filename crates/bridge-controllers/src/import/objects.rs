@@ -9,8 +9,9 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 use zoobridge_core::import::{
-    APP_PROTOCOL, Backend, Backends, Change, EndpointsThere, HEADLESS, Members, OurService, Ports,
-    ServiceThere, ServiceWanted, SliceThere, SliceWanted, Source, Version, app_protocol,
+    APP_PROTOCOL, Backend, Backends, HEADLESS, ObjectChange, ObservedEndpoints, ObservedService,
+    ObservedSlice, OurService, Ports, ServiceWanted, SliceMembers, SliceWanted, Source, Version,
+    app_protocol,
 };
 use zoobridge_core::model::managed::{MANAGER, SERVICE_NAME};
 use zoobridge_core::model::{Family, ServiceKey, ZnodePath};
@@ -48,12 +49,12 @@ impl ImportOwner {
     }
 
     /// The object to apply, or the merge patch of a release, without its precondition. `None` for a deletion.
-    pub(super) fn body(&self, key: &ServiceKey, change: &Change) -> Option<Value> {
+    pub(super) fn body(&self, key: &ServiceKey, change: &ObjectChange) -> Option<Value> {
         match change {
-            Change::Service { service, .. } if service.is_release() => Some(release_patch(service)),
-            Change::Service { service, .. } => Some(self.service_body(key, service)),
-            Change::Slice { slice, .. } => Some(self.slice_body(key, slice)),
-            Change::Endpoints { backends, service_uid, .. } => Some(json!({
+            ObjectChange::Service { service, .. } if service.is_release() => Some(release_patch(service)),
+            ObjectChange::Service { service, .. } => Some(self.service_body(key, service)),
+            ObjectChange::Slice { slice, .. } => Some(self.slice_body(key, slice)),
+            ObjectChange::Endpoints { backends, service_uid, .. } => Some(json!({
                 "apiVersion": "v1",
                 "kind": "Endpoints",
                 "metadata": {
@@ -64,9 +65,9 @@ impl ImportOwner {
                 },
                 "subsets": subsets(backends),
             })),
-            Change::DeleteSlice { .. } | Change::DeleteEndpoints { .. } | Change::DeleteService { .. } => {
-                None
-            }
+            ObjectChange::DeleteSlice { .. }
+            | ObjectChange::DeleteEndpoints { .. }
+            | ObjectChange::DeleteService { .. } => None,
         }
     }
 
@@ -132,13 +133,13 @@ impl ImportOwner {
     }
 
     /// Reads a Service, ours or not.
-    pub(super) fn service(&self, object: &Service) -> ServiceThere {
+    pub(super) fn service(&self, object: &Service) -> ObservedService {
         let metadata = &object.metadata;
         let version = version(metadata);
         // One that Helm has adopted has another manager, and must still be released.
         let import = label(metadata, IMPORT)
             .filter(|_| self.is_marked(metadata) && label(metadata, MANAGER).is_some());
-        let Some(import) = import else { return ServiceThere::Foreign(version) };
+        let Some(import) = import else { return ObservedService::Foreign(version) };
         let policy = object.spec.as_ref().and_then(|spec| spec.ip_family_policy.as_deref());
         let annotation = |name| metadata.annotations.as_ref()?.get(name).map(String::as_str);
         let source = || {
@@ -164,14 +165,14 @@ impl ImportOwner {
             is_terminating: metadata.deletion_timestamp.is_some(),
         };
         if self.elsewhere.contains_key(import) {
-            ServiceThere::Elsewhere(service)
+            ObservedService::Elsewhere(service)
         } else {
-            ServiceThere::Ours(service)
+            ObservedService::Ours(service)
         }
     }
 
     /// Reads a slice and the name of its Service, if the slice is ours.
-    pub(super) fn slice(&self, object: &EndpointSlice) -> Option<(ServiceKey, SliceThere)> {
+    pub(super) fn slice(&self, object: &EndpointSlice) -> Option<(ServiceKey, ObservedSlice)> {
         let metadata = &object.metadata;
         if !self.is_ours(metadata, MANAGED_BY, OUR_SLICES) || metadata.deletion_timestamp.is_some() {
             return None;
@@ -190,7 +191,7 @@ impl ImportOwner {
             Some(_) => None,
         });
         let port = numbers.next().flatten().filter(|port| numbers.all(|other| other == Some(*port)));
-        let mut members = Some(Members::new());
+        let mut members = Some(SliceMembers::new());
         for endpoint in &object.endpoints {
             let ip: Option<IpAddr> = endpoint.addresses.first().and_then(|ip| ip.parse().ok());
             let ready = endpoint.conditions.as_ref().and_then(|conditions| conditions.ready);
@@ -204,14 +205,14 @@ impl ImportOwner {
             owners.filter(|owner| owner.kind == "Service").map(|owner| owner.uid.as_str().into());
         let service_uid = service_uid.next_back();
         let version = version(metadata);
-        Some((service, SliceThere { version, family, import, port, names, members, service_uid }))
+        Some((service, ObservedSlice { version, family, import, port, names, members, service_uid }))
     }
 
     /// Reads an `Endpoints` object, ours or not.
-    pub(super) fn endpoints(&self, object: &Endpoints) -> EndpointsThere {
+    pub(super) fn endpoints(&self, object: &Endpoints) -> ObservedEndpoints {
         let metadata = &object.metadata;
         if !self.is_ours(metadata, MANAGER, OURSELVES) {
-            return EndpointsThere::Foreign;
+            return ObservedEndpoints::Foreign;
         }
         let mut backends = Some(Backends::new());
         for subset in object.subsets.iter().flatten() {
@@ -230,7 +231,7 @@ impl ImportOwner {
             }
         }
         let is_marked = label(metadata, SKIP_MIRROR) == Some("true");
-        EndpointsThere::Ours(version(metadata), backends.filter(|_| is_marked))
+        ObservedEndpoints::Ours(version(metadata), backends.filter(|_| is_marked))
     }
 
     fn is_ours(&self, metadata: &ObjectMeta, manager: &str, ourselves: &str) -> bool {
@@ -329,15 +330,15 @@ mod tests {
                 labels: [("team".to_owned(), "a".to_owned())].into(),
                 annotations: BTreeMap::new(),
             };
-            let change = Change::Service { was: None, service };
+            let change = ObjectChange::Service { was: None, service };
             let body = owner().body(&ServiceKey::new("n", "orders"), &change).unwrap();
             owner().service(&serde_json::from_value(body).unwrap())
         };
-        let ServiceThere::Ours(ours) = written("this") else { panic!("it is ours") };
+        let ObservedService::Ours(ours) = written("this") else { panic!("it is ours") };
         assert_eq!((&*ours.import, &*ours.added, &*ours.labels["team"]), ("this", "team;", "a"));
         assert_eq!((ours.source.as_ref(), ours.ports["http"]), (Some(&source), 80));
-        assert!(matches!(written("left"), ServiceThere::Ours(_)), "it is if its import was removed");
-        assert!(matches!(written("other"), ServiceThere::Elsewhere(_)));
+        assert!(matches!(written("left"), ObservedService::Ours(_)), "it is if its import was removed");
+        assert!(matches!(written("other"), ObservedService::Elsewhere(_)));
     }
 
     /// Invariant (EndpointSlices): `Endpoints` that an import writes are labelled so that they are not mirrored.
@@ -345,11 +346,12 @@ mod tests {
     fn p21_endpoints_have_the_skip_mirror_label() {
         let backend = Backend { ready: true, protocol: "http".to_owned() };
         let backends = Backends::from([("10.0.0.1:80".parse().unwrap(), backend)]);
-        let change = Change::Endpoints { was: None, backends: backends.clone(), service_uid: "u".into() };
+        let change =
+            ObjectChange::Endpoints { was: None, backends: backends.clone(), service_uid: "u".into() };
         let body = owner().body(&ServiceKey::new("n", "orders"), &change).unwrap();
         assert_eq!(body["metadata"]["labels"]["endpointslice.kubernetes.io/skip-mirror"], "true");
         let mut object: Endpoints = serde_json::from_value(body).unwrap();
-        let is_written = |object: &Endpoints| matches!(owner().endpoints(object), EndpointsThere::Ours(_, Some(there)) if there == backends);
+        let is_written = |object: &Endpoints| matches!(owner().endpoints(object), ObservedEndpoints::Ours(_, Some(existing)) if existing == backends);
         assert!(is_written(&object));
         object.metadata.labels.as_mut().unwrap().remove(SKIP_MIRROR);
         assert!(!is_written(&object), "without the mark they are written again");
@@ -364,10 +366,10 @@ mod tests {
             family: Family::Ipv4,
             port: 80,
             names: [String::new()].into(),
-            members: Members::from([([10, 0, 0, 1].into(), true)]),
+            members: SliceMembers::from([([10, 0, 0, 1].into(), true)]),
             service_uid: "u".into(),
         };
-        let change = Change::Slice { was: None, slice };
+        let change = ObjectChange::Slice { was: None, slice };
         let body = owner().body(&ServiceKey::new("n", "orders"), &change).unwrap();
         let owner = json!({"apiVersion": "v1", "kind": "Service", "name": "orders", "uid": "u"});
         assert_eq!(

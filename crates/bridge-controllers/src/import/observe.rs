@@ -92,7 +92,7 @@ fn decode_event<K: ResourceExt, T>(
 fn decode_service(service: &Service, owner: &ImportOwner) -> CachedService {
     let cluster_ips = service.spec.iter().flat_map(|spec| spec.cluster_ips.iter().flatten());
     CachedService {
-        there: owner.service(service),
+        observed: owner.service(service),
         ports: ports(service),
         // Headless Services have `None` here, which is not an address.
         cluster_ips: cluster_ips.filter_map(|ip| ip.parse().ok()).collect(),

@@ -14,7 +14,7 @@ use zk_wire::codes::ErrorCode;
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
 use zoobridge_core::format::{Format, MAX_RECORD_BYTES, Overrides, dubbo_routing};
-use zoobridge_core::import::{Directory, Finding, Import, Leaf, Place, Znode};
+use zoobridge_core::import::{CandidateLeaf, Directory, Finding, Import, Place, ZnodeKind};
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::queue::Backoff;
 
@@ -106,13 +106,13 @@ pub(super) async fn read_all(
         next = Vec::new();
         for (place, found) in found {
             match found {
-                There::Directory(directory) => {
+                DirectoryRead::Directory(directory) => {
                     let leaves = directory.leaves.iter().filter(|(_, leaf)| leaf.is_directory());
                     next.extend(leaves.filter_map(|(name, _)| import.nested(&place, name)));
                     directories.insert(place.directory, directory);
                 }
-                There::Nothing => {}
-                There::Hidden => {
+                DirectoryRead::Nothing => {}
+                DirectoryRead::Hidden => {
                     let import = &import.name;
                     let path = place.directory;
                     tracing::warn!(import, %path, "the bridge may not read this directory; Services imported from it are left unchanged");
@@ -125,7 +125,7 @@ pub(super) async fn read_all(
 }
 
 /// What was found at the path of a directory.
-enum There {
+enum DirectoryRead {
     Nothing,
     /// A znode that we may not read.
     Hidden,
@@ -136,11 +136,11 @@ async fn read_directory(
     reading: &Reading<'_>,
     import: &Import,
     place: Place,
-) -> Result<(Place, There), RequestError> {
+) -> Result<(Place, DirectoryRead), RequestError> {
     let names = match retried(|| reading.session.children(place.directory.as_str())).await {
         Ok(Some((names, _))) => names,
-        Ok(None) => return Ok((place, There::Nothing)),
-        Err(RequestError::Refused(ErrorCode::NoAuth)) => return Ok((place, There::Hidden)),
+        Ok(None) => return Ok((place, DirectoryRead::Nothing)),
+        Err(RequestError::Refused(ErrorCode::NoAuth)) => return Ok((place, DirectoryRead::Hidden)),
         Err(error) => return Err(error),
     };
     let paths = names.iter().filter_map(|name| place.directory.child(name).ok());
@@ -150,7 +150,7 @@ async fn read_directory(
     let leaves: BTreeMap<_, _> = leaves.into_iter().flatten().collect();
     let overrides = read_overrides(reading, import, &place).await?;
     let directory = Directory { service: place.service.clone(), leaves, overrides };
-    Ok((place, There::Directory(directory)))
+    Ok((place, DirectoryRead::Directory(directory)))
 }
 
 async fn read_overrides(
@@ -171,7 +171,7 @@ async fn read_named(
     import: &Import,
     service: &str,
     path: ZnodePath,
-) -> Result<Option<(String, Leaf)>, RequestError> {
+) -> Result<Option<(String, CandidateLeaf)>, RequestError> {
     let leaf = read_leaf(reading, import, service, &path).await?;
     Ok(leaf.map(|leaf| (path.name().to_owned(), leaf)))
 }
@@ -181,14 +181,14 @@ async fn read_leaf(
     import: &Import,
     service: &str,
     path: &ZnodePath,
-) -> Result<Option<Leaf>, RequestError> {
+) -> Result<Option<CandidateLeaf>, RequestError> {
     // Read the stat first, so that data that is too long is not transferred.
     let stat = match retried(|| reading.session.exists(path.as_str())).await {
         Ok(Some(stat)) => stat,
         Ok(None) => return Ok(None),
         // Since 3.8.4 and 3.9.2, servers refuse `exists` to clients without READ.
         Err(RequestError::Refused(ErrorCode::NoAuth)) => {
-            return Ok(Some(Leaf::hidden(service, SessionId::NONE, Zxid::ZERO)));
+            return Ok(Some(CandidateLeaf::hidden(service, SessionId::NONE, Zxid::ZERO)));
         }
         Err(error) => return Err(error),
     };
@@ -200,7 +200,7 @@ async fn read_leaf(
             Ok(Some(read)) => read,
             Ok(None) => return Ok(None),
             Err(RequestError::Refused(ErrorCode::NoAuth)) => {
-                return Ok(Some(Leaf::hidden(service, stat.ephemeral_owner, stat.czxid)));
+                return Ok(Some(CandidateLeaf::hidden(service, stat.ephemeral_owner, stat.czxid)));
             }
             Err(error) => return Err(error),
         }
@@ -210,7 +210,7 @@ async fn read_leaf(
         let revision = dubbo_routing::revision(&data).map(|revision| (path.clone(), revision));
         reading.revisions.lock().unwrap_or_else(PoisonError::into_inner).extend(revision);
     }
-    Ok(Some(Leaf::read(import, service, path.name(), &stat, &data)))
+    Ok(Some(CandidateLeaf::read(import, service, path.name(), &stat, &data)))
 }
 
 /// Reads the znodes at these paths, as far as they concern the import.
@@ -225,23 +225,23 @@ pub(super) async fn read_some(
     for path in paths.iter().filter_map(|path| ZnodePath::new(path).ok()) {
         match import.znode(&path) {
             None => {}
-            Some(Znode::Directory(place)) => {
-                let is_there = match retried(|| reading.session.exists(path.as_str())).await {
+            Some(ZnodeKind::Directory(place)) => {
+                let exists = match retried(|| reading.session.exists(path.as_str())).await {
                     // It exists, but we may not read it.
                     Err(RequestError::Refused(ErrorCode::NoAuth)) => true,
                     found => found?.is_some(),
                 };
-                directories.insert(path, is_there.then(|| place.service.clone()));
-                overridden.extend(is_there.then_some(place));
+                directories.insert(path, exists.then(|| place.service.clone()));
+                overridden.extend(exists.then_some(place));
             }
-            Some(Znode::Override(place)) => overridden.push(place),
-            Some(Znode::Leaf(place, nested)) => {
+            Some(ZnodeKind::Override(place)) => overridden.push(place),
+            Some(ZnodeKind::Leaf(place, nested)) => {
                 let leaf = read_leaf(reading, import, &place.service, &path).await?;
                 if leaf.is_some() {
                     // The directory must exist too, even if an earlier read did not find it.
                     directories.insert(place.directory, Some(place.service));
                 }
-                let is_directory = leaf.as_ref().is_some_and(Leaf::is_directory);
+                let is_directory = leaf.as_ref().is_some_and(CandidateLeaf::is_directory);
                 if let Some(nested) = nested.filter(|_| is_directory || leaf.is_none()) {
                     directories.insert(nested.directory, is_directory.then_some(nested.service));
                 }

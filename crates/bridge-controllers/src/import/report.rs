@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use zoobridge_core::guard::{ActiveHold, Hold, HoldKind, ms_after, time_until};
-use zoobridge_core::import::{HoldCause, ImportHold, ImportPlanner, ServiceThere, service_reference};
+use zoobridge_core::import::{HoldCause, ImportHold, ImportPlanner, ObservedService, service_reference};
 use zoobridge_core::model::ServiceKey;
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
-use crate::report::{Holds, Problems};
+use crate::report::{HoldReporter, Problems};
 
 /// Passes the holds of the previous leader to the planner of a new leader.
-pub(super) fn inherit(planner: &mut ImportPlanner, holds: &Holds) {
+pub(super) fn inherit(planner: &mut ImportPlanner, holds: &HoldReporter) {
     for ActiveHold { hold, is_confirmed, .. } in holds.active() {
         let expires_ms = hold.expires_ms.filter(|_| !is_confirmed);
         planner.inherit_hold(hold.subject, time_until(now_ms(), expires_ms.unwrap_or(0)));
@@ -22,7 +22,7 @@ pub(super) fn inherit(planner: &mut ImportPlanner, holds: &Holds) {
 pub(super) fn report(
     planner: &mut ImportPlanner,
     pool: &Pool,
-    holds: &Holds,
+    holds: &HoldReporter,
     problems: &mut Problems<ServiceKey>,
     now: Duration,
 ) {
@@ -58,7 +58,7 @@ pub(super) fn report(
             expires_ms: Some(ms_after(now_ms(), until.saturating_sub(now))),
         };
         let service =
-            planner.state(&example).service.filter(|service| !matches!(service, ServiceThere::Foreign(_)));
+            planner.state(&example).service.filter(|service| !matches!(service, ObservedService::Foreign(_)));
         holds.set(&hold, [service_reference(&example, service.as_ref())]);
     }
 }

@@ -37,10 +37,10 @@ pub(super) struct Resolver {
 }
 
 /// The result of one lookup.
-pub(super) struct Resolution {
+pub(super) struct LookupResult {
     name: HostName,
     found: Option<Name>,
-    answers: Answers,
+    answers: DnsAnswers,
 }
 
 struct DnsClient {
@@ -51,7 +51,7 @@ struct DnsClient {
 
 /// The answers for both families of a name.
 #[derive(Default)]
-struct Answers {
+struct DnsAnswers {
     lookup: Lookup,
     /// For how long the addresses are valid, if there are any.
     ttl: Option<Duration>,
@@ -72,7 +72,7 @@ impl Resolver {
     }
 
     /// Starts the next lookup that is due. Pass its result to [`Resolver::resolved`].
-    pub(super) fn next(&mut self, now: Duration) -> Option<impl Future<Output = Resolution> + use<>> {
+    pub(super) fn next(&mut self, now: Duration) -> Option<impl Future<Output = LookupResult> + use<>> {
         while let Some(name) = self.queue.deadlines().pop_due(now) {
             self.queue.push(name, false);
         }
@@ -86,15 +86,15 @@ impl Resolver {
             self.queue.start(name.clone());
             return Some(async move {
                 let answers = client.look_up(&name, &mut found).await;
-                Resolution { name, found, answers }
+                LookupResult { name, found, answers }
             });
         }
         None
     }
 
     /// Schedules the next lookup of a name. Returns the result, unless the name is no longer wanted.
-    pub(super) fn resolved(&mut self, resolution: Resolution, now: Duration) -> Option<(HostName, Lookup)> {
-        let Resolution { name, found, answers: Answers { lookup, ttl, failure } } = resolution;
+    pub(super) fn resolved(&mut self, resolution: LookupResult, now: Duration) -> Option<(HostName, Lookup)> {
+        let LookupResult { name, found, answers: DnsAnswers { lookup, ttl, failure } } = resolution;
         self.queue.finish(&name);
         let expiry = now + ttl.unwrap_or(MAX_TTL).clamp(MIN_TTL, MAX_TTL);
         self.queue.deadlines().set(name.clone(), Some(expiry));
@@ -161,7 +161,7 @@ impl DnsClient {
 
     /// Walks the search list until a name has an address. `found` is the name that had one last time. If its lookup
     /// fails, the search ends, since a later name may be that of another host.
-    async fn look_up(&self, name: &HostName, found: &mut Option<Name>) -> Answers {
+    async fn look_up(&self, name: &HostName, found: &mut Option<Name>) -> DnsAnswers {
         let deadline = Instant::now() + TIMEOUT;
         let mut failure = None;
         for name in self.candidates(name) {
@@ -169,7 +169,7 @@ impl DnsClient {
                 self.query(name.clone(), RecordType::A, deadline),
                 self.query(name.clone(), RecordType::AAAA, deadline)
             );
-            let mut answers = Answers::default();
+            let mut answers = DnsAnswers::default();
             answers.lookup.knows_ipv4 = ipv4.is_ok();
             answers.lookup.knows_ipv6 = ipv6.is_ok();
             for answer in [ipv4, ipv6] {
@@ -193,7 +193,7 @@ impl DnsClient {
                 }
             }
         }
-        Answers { lookup: Lookup::of(failure.is_none().then(BTreeSet::new)), ttl: None, failure }
+        DnsAnswers { lookup: Lookup::of(failure.is_none().then(BTreeSet::new)), ttl: None, failure }
     }
 
     /// The absolute names to try, in the order of resolv.conf(5).

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::Instant;
 use zk_wire::ids::SessionId;
-use zoobridge_core::import::{Change, Version, WriteError};
+use zoobridge_core::import::{ObjectChange, Version, WriteError};
 use zoobridge_core::model::ServiceKey;
 use zoobridge_io::kubernetes::api_error::said;
 use zoobridge_io::zookeeper::{Note, Pool, Sessions};
@@ -50,7 +50,7 @@ pub(super) async fn write(
     owner: ImportOwner,
     pool: Pool,
     key: ServiceKey,
-    changes: Vec<Change>,
+    changes: Vec<ObjectChange>,
     note: Option<Note>,
 ) -> WriteOutcome {
     let mut answers = Vec::new();
@@ -58,7 +58,7 @@ pub(super) async fn write(
     for change in &changes {
         // The fence does not protect Kubernetes, so first make sure that we lead. Each write also names the
         // version that it replaces.
-        pool.leads().await;
+        pool.wait_for_fence().await;
         let executed = tokio::time::timeout(TIMEOUT, execute(&client, &owner, &key, change));
         // The time may have been spent waiting for the client's rate limit, or for `Retry-After`.
         match executed.await.unwrap_or_else(|_| Err(WriteError::Unavailable("request timed out".to_owned())))
@@ -84,12 +84,12 @@ pub(super) async fn execute(
     client: &Client,
     owner: &ImportOwner,
     key: &ServiceKey,
-    change: &Change,
+    change: &ObjectChange,
 ) -> Result<Answer, WriteError> {
     let body = || owner.body(key, change).unwrap_or_default();
     let gone = |deleted: kube::Result<()>| deleted.map(|()| Answer::Gone).map_err(|error| failed(&error));
     match change {
-        Change::Service { was, service } if service.is_release() => {
+        ObjectChange::Service { was, service } if service.is_release() => {
             let api = Api::<Service>::namespaced(client.clone(), &key.namespace);
             let parameters =
                 PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
@@ -98,20 +98,22 @@ pub(super) async fn execute(
             tracing::info!(service = %key, "released the Service, which was taken over");
             Ok(Answer::Service(Box::new(released)))
         }
-        Change::Service { was, .. } => {
+        ObjectChange::Service { was, .. } => {
             apply(client, key, &key.name, was.as_ref(), body()).await.map(Box::new).map(Answer::Service)
         }
-        Change::Slice { was, slice } => {
+        ObjectChange::Slice { was, slice } => {
             apply(client, key, &slice.name, was.as_ref(), body()).await.map(Box::new).map(Answer::Slice)
         }
-        Change::Endpoints { was, .. } => {
+        ObjectChange::Endpoints { was, .. } => {
             apply(client, key, &key.name, was.as_ref(), body()).await.map(Box::new).map(Answer::Endpoints)
         }
-        Change::DeleteService { was } => gone(delete_version::<Service>(client, key, &key.name, was).await),
-        Change::DeleteEndpoints { was } => {
+        ObjectChange::DeleteService { was } => {
+            gone(delete_version::<Service>(client, key, &key.name, was).await)
+        }
+        ObjectChange::DeleteEndpoints { was } => {
             gone(delete_version::<Endpoints>(client, key, &key.name, was).await)
         }
-        Change::DeleteSlice { was, name } => {
+        ObjectChange::DeleteSlice { was, name } => {
             gone(delete_version::<EndpointSlice>(client, key, name, was).await)
         }
     }

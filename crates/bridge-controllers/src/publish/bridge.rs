@@ -11,7 +11,7 @@ use zoobridge_core::exports::{ExportSources, RegistrationRoots};
 use zoobridge_core::groups::Groups;
 use zoobridge_core::model::AddressKind;
 use zoobridge_core::publish::Roots;
-use zoobridge_core::publisher::{Audit, Exports, Guard, Leading, Planner, REPORT_AFTER};
+use zoobridge_core::publisher::{Audit, Exports, Leading, Planner, PublishGuard, REPORT_AFTER};
 use zoobridge_core::rules::{Policy, Rules};
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::kubernetes::{Extra, Observation};
@@ -109,8 +109,14 @@ impl Bridge {
 
     /// Restricts the bridge to what this policy allows.
     #[must_use]
-    pub fn under(self, policy: Policy) -> Self {
+    pub fn with_policy(self, policy: Policy) -> Self {
         Bridge { policy, ..self }
+    }
+
+    /// The former name of [`Self::with_policy`].
+    #[must_use]
+    pub fn under(self, policy: Policy) -> Self {
+        self.with_policy(policy)
     }
 
     /// Publishes pods with the readiness gate before they are ready, and opens the gate. All bridges of a process
@@ -188,7 +194,7 @@ impl Bridge {
         let current = rules.borrow_and_update().of(&instruments.ensemble);
         let began_ms = now_ms();
         let records = pool.state().records();
-        let guard = Guard::new(current.hold_for(), began_ms, &records, pool.holds().all());
+        let guard = PublishGuard::new(current.hold_for(), began_ms, &records, pool.holds().all());
         let exports = Exports::new(sources.clone(), &records, REPORT_AFTER);
         drop(records);
         let planner = Planner::new(current, roots, inherited, audit).leading(Leading {

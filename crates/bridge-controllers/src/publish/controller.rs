@@ -288,7 +288,7 @@ impl<O> Leader<O> {
         if let Some(answered) = self.leadership.kubernetes_answered() {
             self.planner.api_answered = answered.saturating_duration_since(driver.started());
         }
-        self.planner.keep_all(!may_delete, driver.now());
+        self.planner.set_deletions_suspended(!may_delete, driver.now());
         self.planner.decide_holds(&self.store, driver.now());
         while self.writes.len() < MAX_WRITES
             && let Some(planned) = self.planner.next(&self.store, driver.now())
@@ -317,7 +317,7 @@ impl<O> Leader<O> {
             self.reads += 1;
             self.spawn_until_stopped(driver, async move {
                 let dirty_znodes: Vec<_> = pending_reads.iter().map(PendingRead::dirty).collect();
-                let results = pool.look(&dirty_znodes).await;
+                let results = pool.read_back(&dirty_znodes).await;
                 Event::Read(pending_reads.into_iter().zip(results).collect())
             });
         }
@@ -463,7 +463,7 @@ impl<O> Leader<O> {
         }
         let Counts { services, members, znodes, refused, pending, missing } =
             *self.counts.get_or_insert_with(|| self.planner.counts());
-        self.instruments.tell(Status {
+        self.instruments.report_status(Status {
             leading: true,
             synced: self.planner.is_synced(),
             services,

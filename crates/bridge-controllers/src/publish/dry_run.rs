@@ -17,7 +17,7 @@ use zoobridge_core::groups::Groups;
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::{Desired, Explained, KeptZnodes, Refusal, Roots};
-use zoobridge_core::publisher::{Audit, Exports, Guard, Planned, Planner, RegistrationEvent};
+use zoobridge_core::publisher::{Audit, Exports, Planned, Planner, PublishGuard, RegistrationEvent};
 use zoobridge_core::rules::{Policy, Rules};
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::zookeeper::{Records, Tree, stored_holds};
@@ -57,9 +57,15 @@ impl DryRun {
 
     /// Restricts what it may write.
     #[must_use]
-    pub fn under(mut self, policy: Policy) -> Self {
+    pub fn with_policy(mut self, policy: Policy) -> Self {
         self.planner.limits.policy = policy;
         self
+    }
+
+    /// The former name of [`Self::with_policy`].
+    #[must_use]
+    pub fn under(self, policy: Policy) -> Self {
+        self.with_policy(policy)
     }
 
     /// Also publishes these groups. The clock is frozen at this time, in milliseconds since 1970.
@@ -70,7 +76,7 @@ impl DryRun {
 
     /// Uses the last known good requests in these records. No deletions are held.
     pub fn with_records(mut self, records: &Records) -> Self {
-        self.planner.guard = Guard::new(Duration::ZERO, 0, records, Vec::new());
+        self.planner.guard = PublishGuard::new(Duration::ZERO, 0, records, Vec::new());
         self
     }
 
@@ -78,7 +84,7 @@ impl DryRun {
     #[doc(hidden)]
     pub fn with_holds(mut self, records: &Records, now_ms: i64) -> Self {
         let hold_for = self.planner.rules.hold_for();
-        self.planner.guard = Guard::continuing(hold_for, now_ms, records, stored_holds(records));
+        self.planner.guard = PublishGuard::continuing(hold_for, now_ms, records, stored_holds(records));
         self
     }
 

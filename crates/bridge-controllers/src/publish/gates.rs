@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use kube::Client;
 use zoobridge_core::model::{EnsembleName, GatedPod, PodId};
-use zoobridge_core::publish::{LastGood, Source, publications};
-use zoobridge_core::publisher::{Planner, Registration};
+use zoobridge_core::publish::{ExportSource, LastGood, publications};
+use zoobridge_core::publisher::{Planner, RegistrationState};
 use zoobridge_core::queue::{Backoff, Deadlines};
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::kubernetes::api_error::said;
 
-use condition::{Condition, write_condition};
+use condition::{GateCondition, write_condition};
 
 /// The pods that are registered at each ensemble and still wait. All bridges of a process share it, since a gate opens
 /// when every ensemble that publishes the pod has it.
@@ -33,7 +33,7 @@ pub(super) struct Gates {
     ensemble: EnsembleName,
     registered: Registered,
     /// The last condition written to each pod that waits, or the one that is being written.
-    written: HashMap<PodId, Condition>,
+    written: HashMap<PodId, GateCondition>,
     /// The number of writes in flight.
     in_flight: usize,
     /// When the backoff of each failed write ends. Until then the write counts against [`MAX_WRITES`].
@@ -146,10 +146,11 @@ impl Gates {
         planner: &Planner,
         store: &Store,
         now: Duration,
-    ) -> Vec<(PodId, Condition)> {
+    ) -> Vec<(PodId, GateCondition)> {
         let namespaces: HashSet<_> = waiting.values().map(|pod| &pod.key.namespace).collect();
-        let nothing = || Registration::NotPublished(BTreeSet::new());
-        let mut here: HashMap<PodId, Registration> = waiting.keys().map(|pod| (*pod, nothing())).collect();
+        let nothing = || RegistrationState::NotPublished(BTreeSet::new());
+        let mut here: HashMap<PodId, RegistrationState> =
+            waiting.keys().map(|pod| (*pod, nothing())).collect();
         let mut elsewhere: HashMap<PodId, BTreeSet<EnsembleName>> = HashMap::new();
         let others: Vec<_> = planner.rules.of_others().collect();
         for service in store.services().filter(|service| namespaces.contains(&service.key.namespace)) {
@@ -158,9 +159,10 @@ impl Gates {
                 continue;
             }
             let publishing = others.iter().filter(|rules| {
-                let asked = publications(service, rules);
-                let has_pod_exports = Source::of(service, rules, &LastGood::default()) != Source::Service;
-                !asked.wanted.is_empty() || !asked.unclear.is_empty() || has_pod_exports
+                let requested = publications(service, rules);
+                let has_pod_exports =
+                    ExportSource::of(service, rules, &LastGood::default()) != ExportSource::Service;
+                !requested.wanted.is_empty() || !requested.unclear.is_empty() || has_pod_exports
             });
             let publishing: Vec<_> = publishing.map(|rules| rules.ensemble()).collect();
             let pods = planner.service_pods(store, service, now);
@@ -172,7 +174,7 @@ impl Gates {
         }
         let done = here
             .iter()
-            .filter(|(_, registration)| **registration == Registration::Registered)
+            .filter(|(_, registration)| **registration == RegistrationState::Registered)
             .map(|(pod, _)| *pod);
         let mut registered = self.registered.0.lock().unwrap_or_else(PoisonError::into_inner);
         registered.insert(self.ensemble.clone(), done.collect());
@@ -181,11 +183,15 @@ impl Gates {
             let elsewhere = elsewhere.get(&pod);
             let is_elsewhere = elsewhere.is_some_and(|names| !names.is_empty());
             let condition = match registration {
-                Registration::Waits => return None,
-                Registration::Refused(reasons) => Condition::refused(&reasons),
+                RegistrationState::Waits => return None,
+                RegistrationState::Refused(reasons) => GateCondition::refused(&reasons),
                 _ if elsewhere.into_iter().flatten().any(|ensemble| !is_at(ensemble, pod)) => return None,
-                Registration::NotPublished(reasons) if !is_elsewhere => Condition::not_published(&reasons),
-                Registration::NotPublished(_) | Registration::Registered => Condition::registered(),
+                RegistrationState::NotPublished(reasons) if !is_elsewhere => {
+                    GateCondition::not_published(&reasons)
+                }
+                RegistrationState::NotPublished(_) | RegistrationState::Registered => {
+                    GateCondition::registered()
+                }
             };
             Some((pod, condition))
         };

@@ -10,7 +10,7 @@ use zk_wire::codes::ErrorCode;
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::multi::{MultiResult, WriteOp};
 use zk_wire::stat::Stat;
-use zoobridge_core::model::{Holds, SharedZnode, ZnodePath};
+use zoobridge_core::model::{RequiredContent, SharedZnode, ZnodePath};
 use zoobridge_io::zookeeper::{
     Ensured, ForeignZnode, LeafLists, Note, PlaceError, ReadResult, Sessions, Tree, WriteError, Znode,
 };
@@ -100,7 +100,7 @@ impl Sessions for &InMemoryTree {
         let written = state.writes.len();
         let mut names = Vec::new();
         match state.tree.znodes.get(path).map(|znode| znode.data.clone()) {
-            _ if *holds == Holds::Anything => {
+            _ if *holds == RequiredContent::Anything => {
                 state.ensure_directory(path);
                 names = state.tree.children(path).map(|(child, _)| child.name().to_owned()).collect();
             }
@@ -143,7 +143,7 @@ impl Sessions for &InMemoryTree {
                 return Err(WriteError::Culprit { index, code });
             }
         }
-        Ok(ops.into_iter().map(|op| state.carry_out(session, op)).collect())
+        Ok(ops.into_iter().map(|op| state.apply_op(session, op)).collect())
     }
 }
 
@@ -171,7 +171,7 @@ impl State {
         }
     }
 
-    fn carry_out(&mut self, session: SessionId, op: WriteOp) -> MultiResult {
+    fn apply_op(&mut self, session: SessionId, op: WriteOp) -> MultiResult {
         // All of these paths came from a `ZnodePath`, so they are valid.
         let path = |path: &str| ZnodePath::new(path).ok();
         match op {

@@ -231,24 +231,34 @@ impl Instruments {
     }
 
     /// Whether the main loop still runs.
+    pub fn is_running(&self) -> bool {
+        self.pulse.is_running()
+    }
+
+    /// The former name of [`Self::is_running`].
     pub fn goes_on(&self) -> bool {
-        self.pulse.goes_on()
+        self.is_running()
     }
 
     /// Reports that the bridge has failed and will be restarted. Call it regularly until then.
     pub fn failed(&self) {
-        self.tell(Status { failed: true, ..Status::default() });
+        self.report_status(Status { failed: true, ..Status::default() });
     }
 
     /// Reports that the bridge was restarted.
     pub fn restarted(&self) {
         self.restarts.inc();
-        self.tell(Status::default());
+        self.report_status(Status::default());
     }
 
     /// Reports the status, and that the main loop still runs.
-    pub fn tell(&self, status: Status) {
+    pub fn report_status(&self, status: Status) {
         self.pulse.beat();
         self.status.send_if_modified(|before| std::mem::replace(before, status) != status);
+    }
+
+    /// The former name of [`Self::report_status`].
+    pub fn tell(&self, status: Status) {
+        self.report_status(status);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use zoobridge_core::guard::{ActiveHold, HoldStatus};
 use zoobridge_core::model::{Host, ServiceKey, ZnodePath};
-use zoobridge_core::publish::{Explained, Fate, KeptStatus, Refused, WhyNot};
+use zoobridge_core::publish::{EndpointOutcome, Explained, KeptStatus, Refused, WhyNot};
 use zoobridge_core::publisher::ServiceState;
 use zoobridge_io::zookeeper::SessionLoad;
 
@@ -82,14 +82,14 @@ const MAX_SERVICES: usize = 100;
 impl Instruments {
     /// The holds of the deletion guard. Empty if this process is not the leader.
     pub async fn holds(&self) -> Vec<HoldStatus> {
-        let holds = self.queries.ask(|leader| leader.pool.holds().all()).await;
+        let holds = self.queries.run_query(|leader| leader.pool.holds().all()).await;
         holds.iter().flatten().map(ActiveHold::status).collect()
     }
 
     /// The znodes that are kept, by reason. Empty if this process is not the leader.
     #[doc(hidden)]
     pub async fn kept(&self) -> Vec<KeptStatus> {
-        self.queries.ask(|leader| leader.planner.kept()).await.unwrap_or_default()
+        self.queries.run_query(|leader| leader.planner.kept()).await.unwrap_or_default()
     }
 
     /// The state of the bridge, with the Services that contain this text: in their names, in their directories, or in
@@ -102,10 +102,11 @@ impl Instruments {
     #[doc(hidden)]
     pub async fn overview_and_empty(&self, sought: &str) -> Option<(Overview, usize)> {
         let sought = sought.to_owned();
-        let (mut overview, empty, keys) = self.queries.ask(move |leader| leader.overview(&sought)).await?;
+        let (mut overview, empty, keys) =
+            self.queries.run_query(move |leader| leader.overview(&sought)).await?;
         // One query for each Service, so that the bridge can work in between.
         for key in keys {
-            overview.list.extend(self.queries.ask(move |leader| leader.published(&key)).await?);
+            overview.list.extend(self.queries.run_query(move |leader| leader.published(&key)).await?);
         }
         let (changes, [median, p99]) = self.apply.lag([0.5, 0.99]);
         overview.lag = Lag { changes, median_ms: median, p99_ms: p99, ..overview.lag };
@@ -181,16 +182,18 @@ impl LeaderView<'_> {
         let mut self_registered = 0;
         let mut because = BTreeSet::new();
         for (host, fate) in endpoints {
-            self_registered += usize::from(matches!(fate, Fate::Theirs(_)));
+            self_registered += usize::from(matches!(fate, EndpointOutcome::Theirs(_)));
             // An address of the Service itself is in no slice, and always ready.
             ready += usize::from(match fate {
-                Fate::Published(_) | Fate::Theirs(_) => is_up.get(&host).copied().unwrap_or(true),
-                Fate::Not(WhyNot::Refused(_)) => true,
-                Fate::Not(why @ WhyNot::NoPort) => {
+                EndpointOutcome::Published(_) | EndpointOutcome::Theirs(_) => {
+                    is_up.get(&host).copied().unwrap_or(true)
+                }
+                EndpointOutcome::Not(WhyNot::Refused(_)) => true,
+                EndpointOutcome::Not(why @ WhyNot::NoPort) => {
                     because.insert(why.to_string());
                     true
                 }
-                Fate::Not(_) => false,
+                EndpointOutcome::Not(_) => false,
             });
         }
         Publication {

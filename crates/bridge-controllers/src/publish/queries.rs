@@ -45,7 +45,7 @@ impl Queries {
     }
 
     /// Calls `query` in the main task. `None` if this process is not the leader.
-    pub(super) async fn ask<T: Send + 'static>(
+    pub(super) async fn run_query<T: Send + 'static>(
         &self,
         query: impl FnOnce(&LeaderView<'_>) -> T + Send + 'static,
     ) -> Option<T> {

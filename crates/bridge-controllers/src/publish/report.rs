@@ -15,13 +15,13 @@ use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
 use super::groups;
 use super::warnings::warnings;
-use crate::report::{Events, Holds, Problems};
+use crate::report::{Events, HoldReporter, Problems};
 
 /// The reports of one leader.
 pub(super) struct Reporter {
     events: Events,
     pool: Pool,
-    holds: [Holds; 2],
+    holds: [HoldReporter; 2],
     /// The pod of this process, for Events about the bridge itself.
     own_pod: ServiceKey,
     refused: Problems<Owner>,
@@ -34,7 +34,8 @@ impl Reporter {
     /// `namespace` is that of this process.
     pub(super) fn new(events: Events, pool: Pool, namespace: &str) -> Self {
         let name = pod_name();
-        let holds = [HoldKind::Rules, HoldKind::Endpoints].map(|kind| Holds::new(kind, &pool, &events));
+        let holds =
+            [HoldKind::Rules, HoldKind::Endpoints].map(|kind| HoldReporter::new(kind, &pool, &events));
         let refused = Problems::new(&events);
         let failing = Problems::new(&events);
         let own_pod = ServiceKey::new(namespace, &name);
@@ -79,7 +80,7 @@ impl Reporter {
     }
 
     fn published(&self, service: &Service, message: String) {
-        self.events.inform(
+        self.events.write_normal(
             reference(&service.key, &service.uid, &service.resource_version),
             "Published",
             message,
@@ -120,7 +121,10 @@ impl Reporter {
         if !planner.is_synced() || !self.pool.may_write() {
             return;
         }
-        self.holds.iter().flat_map(Holds::confirmed).for_each(|active| planner.confirm(&active.hold, now));
+        self.holds
+            .iter()
+            .flat_map(HoldReporter::confirmed)
+            .for_each(|active| planner.confirm(&active.hold, now));
         let (key, data) = planner.postponed().record();
         self.pool.state().set(key, data);
         let current = planner.guard.holds(now);

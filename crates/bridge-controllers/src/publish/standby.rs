@@ -78,7 +78,7 @@ impl<'a, O: Fn() -> S, S: Stream<Item = Observation> + Send + 'a> Reconciler<'a>
 
     fn reconcile(&mut self, driver: &mut Driver<'a, Event>) {
         self.instruments.led_by(self.stage.leader());
-        self.instruments.tell(Status {
+        self.instruments.report_status(Status {
             standing_by: matches!(self.stage, Stage::StandingBy(_)),
             other_cluster: self.stage == Stage::OtherCluster,
             synced: self.store.is_synced(),

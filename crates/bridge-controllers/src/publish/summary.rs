@@ -152,7 +152,7 @@ pub async fn store_summaries(
             ..Summary::default()
         };
         if status.leading && status.synced {
-            instruments.queries.ask(move |leader| leader.store_summary(summary)).await;
+            instruments.queries.run_query(move |leader| leader.store_summary(summary)).await;
         }
     }
 }

@@ -12,9 +12,9 @@ use zk_wire::ids::SessionId;
 use zk_wire::multi::{MultiResult, WriteOp};
 use zk_wire::request::{CreateRequest, DeleteRequest, SetDataRequest};
 use zk_wire::stat::Stat;
-use zoobridge_core::model::{Holds, SharedZnode, ZnodePath};
+use zoobridge_core::model::{RequiredContent, SharedZnode, ZnodePath};
 use zoobridge_core::publish::{Held, Op, Refusal, Step, Steps, steps};
-use zoobridge_core::publisher::{Change, End, Outcome, Settled};
+use zoobridge_core::publisher::{End, Outcome, OwnerChange, Settled};
 use zoobridge_io::zookeeper::{Ensured, Owned, Sessions, WriteError};
 
 use super::history::Notes;
@@ -25,8 +25,8 @@ const MULTI_BYTES: usize = 256 * 1024;
 const MULTI_OPS: usize = 500;
 
 /// Applies a change. With `notes`, each transaction also writes a record.
-pub(super) async fn write(sessions: impl Sessions, change: Change, notes: Option<Notes>) -> Outcome {
-    let Change { mut changes, held, lost: _ } = change;
+pub(super) async fn write(sessions: impl Sessions, change: OwnerChange, notes: Option<Notes>) -> Outcome {
+    let OwnerChange { mut changes, held, lost: _ } = change;
     let mut writer = Writer {
         sessions,
         held,
@@ -93,7 +93,7 @@ impl<S: Sessions> Writer<S> {
         match self.sessions.ensure(&shared_znode).await {
             Ok(Ensured { wrote, names }) => {
                 self.outcome.wrote |= wrote;
-                if shared_znode.holds == Holds::Anything {
+                if shared_znode.holds == RequiredContent::Anything {
                     self.outcome.listed.insert(shared_znode.path.clone(), names);
                 }
                 self.outcome.shared_znodes.insert(shared_znode);

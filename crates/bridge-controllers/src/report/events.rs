@@ -82,7 +82,7 @@ impl Events {
     }
 
     /// Writes a Normal Event in the background. It is not retried.
-    pub(crate) fn inform(&self, subject: ObjectReference, reason: &'static str, message: String) {
+    pub(crate) fn write_normal(&self, subject: ObjectReference, reason: &'static str, message: String) {
         self.spawn(Queue::Normal, Problem { subject, related: None, reason, message }, || {});
     }
 

@@ -2,10 +2,10 @@
 //!
 //! | step | method | effect |
 //! |---|---|---|
-//! | inherit | [`Holds::active`] | a new leader continues the holds of the previous one |
-//! | begin, update | [`Holds::set`] | stored and counted; a new hold is logged and gets its Events |
-//! | confirm | [`Holds::confirmed`], [`Holds::changes`] | the controller applies the deletions |
-//! | expire, release | [`Holds::retain`], [`Holds::release`] | the record and its confirmation are deleted |
+//! | inherit | [`HoldReporter::active`] | a new leader continues the holds of the previous one |
+//! | begin, update | [`HoldReporter::set`] | stored and counted; a new hold is logged and gets its Events |
+//! | confirm | [`HoldReporter::confirmed`], [`HoldReporter::changes`] | the controller applies the deletions |
+//! | expire, release | [`HoldReporter::retain`], [`HoldReporter::release`] | the record and its confirmation are deleted |
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -20,16 +20,16 @@ use crate::driver::changes;
 
 /// A leader's holds of one kind.
 #[derive(Clone)]
-pub(crate) struct Holds {
+pub(crate) struct HoldReporter {
     pub(crate) kind: HoldKind,
     pool: Pool,
     /// The Events of each subject.
     problems: Arc<Mutex<Problems<String>>>,
 }
 
-impl Holds {
+impl HoldReporter {
     pub(crate) fn new(kind: HoldKind, pool: &Pool, events: &Events) -> Self {
-        Holds { kind, pool: pool.clone(), problems: Arc::new(Mutex::new(Problems::new(events))) }
+        HoldReporter { kind, pool: pool.clone(), problems: Arc::new(Mutex::new(Problems::new(events))) }
     }
 
     /// The current holds. Those of a new leader are inherited.

@@ -18,7 +18,7 @@ pub struct ReportMetrics {
 #[derive(Debug, Clone)]
 pub(crate) struct BindingMetrics {
     /// Keys that were written, by side.
-    writes: CounterBy<Written>,
+    writes: CounterBy<WrittenSide>,
     /// Changes that were overwritten by those of the other side.
     replaced: IntCounter,
     /// Bindings whose sides differ.
@@ -27,7 +27,7 @@ pub(crate) struct BindingMetrics {
 
 /// The side that was written.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Written {
+pub(crate) enum WrittenSide {
     /// A key of a ConfigMap.
     Kubernetes,
     /// A znode.
@@ -80,21 +80,21 @@ impl Label for EventOutcome {
     }
 }
 
-impl Label for Written {
+impl Label for WrittenSide {
     const NAME: &'static str = "side";
-    const ALL: &'static [Self] = &[Written::Kubernetes, Written::Zookeeper];
+    const ALL: &'static [Self] = &[WrittenSide::Kubernetes, WrittenSide::Zookeeper];
 
     fn value(self) -> &'static str {
         match self {
-            Written::Kubernetes => "kubernetes",
-            Written::Zookeeper => "zookeeper",
+            WrittenSide::Kubernetes => "kubernetes",
+            WrittenSide::Zookeeper => "zookeeper",
         }
     }
 }
 
 impl BindingMetrics {
     /// Counts keys that were written on one side.
-    pub(crate) fn wrote(&self, side: Written, keys: usize) {
+    pub(crate) fn wrote(&self, side: WrittenSide, keys: usize) {
         self.writes.add(side, keys);
     }
 

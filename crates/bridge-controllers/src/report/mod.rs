@@ -8,7 +8,7 @@ mod problems;
 
 pub use events::Events;
 pub use history::{HistoryEntry, HistoryWrite, Object, Verb};
-pub(crate) use holds::Holds;
+pub(crate) use holds::HoldReporter;
 pub use metrics::Direction;
-pub(crate) use metrics::{BindingMetrics, ReportMetrics, Written};
+pub(crate) use metrics::{BindingMetrics, ReportMetrics, WrittenSide};
 pub(crate) use problems::Problems;

@@ -31,7 +31,7 @@ pub struct Leftovers {
     /// together with it.
     pub last: Vec<ZnodePath>,
     /// The znodes that are kept, although the bridge created them or they are below its own path.
-    pub kept: BTreeMap<ZnodePath, Kept>,
+    pub kept: BTreeMap<ZnodePath, LeftoverReason>,
 }
 
 /// Something that may be removed.
@@ -49,7 +49,7 @@ pub struct What {
 
 /// Why a znode is kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Kept {
+pub enum LeftoverReason {
     /// Another znode needs it.
     Used(ZnodePath),
     /// Another client has written data to it.
@@ -64,15 +64,15 @@ pub enum Kept {
     Refused(ErrorCode),
 }
 
-impl fmt::Display for Kept {
+impl fmt::Display for LeftoverReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Kept::Used(by) => write!(f, "{by} still exists"),
-            Kept::Written => f.write_str("another client has written data to it"),
-            Kept::NotOurs => f.write_str("the bridge did not create it"),
-            Kept::Unreadable => f.write_str("it may not be read with this identity"),
-            Kept::Changed => f.write_str("it was modified concurrently"),
-            Kept::Refused(code) => write!(f, "ZooKeeper refused: {code}"),
+            LeftoverReason::Used(by) => write!(f, "{by} still exists"),
+            LeftoverReason::Written => f.write_str("another client has written data to it"),
+            LeftoverReason::NotOurs => f.write_str("the bridge did not create it"),
+            LeftoverReason::Unreadable => f.write_str("it may not be read with this identity"),
+            LeftoverReason::Changed => f.write_str("it was modified concurrently"),
+            LeftoverReason::Refused(code) => write!(f, "ZooKeeper refused: {code}"),
         }
     }
 }
@@ -92,9 +92,9 @@ impl Leftovers {
         let about = recorded
             .iter()
             .flat_map(|recorded| [Some(recorded.record.path.clone()), recorded.record.leaves.clone()]);
-        let there = Tree::read(session, about.flatten().collect::<BTreeSet<_>>()).await?;
-        tree.znodes.extend(there.znodes);
-        tree.unreadable.extend(there.unreadable);
+        let existing = Tree::read(session, about.flatten().collect::<BTreeSet<_>>()).await?;
+        tree.znodes.extend(existing.znodes);
+        tree.unreadable.extend(existing.unreadable);
         let mut above = own.root.parent();
         while let Some(path) = above.filter(|path| path.as_str() != "/") {
             if let Some(stat) = stat(session, &path).await? {
@@ -145,7 +145,7 @@ impl Leftovers {
     fn judge_own(&mut self, own: &Own, tree: &Tree, closing: &BTreeSet<SessionId>) {
         let Some(root) = tree.znodes.get(&own.root) else { return };
         if tree.unreadable.contains(&own.root) {
-            self.kept.insert(own.root.clone(), Kept::Unreadable);
+            self.kept.insert(own.root.clone(), LeftoverReason::Unreadable);
             return;
         }
         let with_others: BTreeSet<_> = self.made.iter().flat_map(|what| &what.records).cloned().collect();
@@ -166,7 +166,7 @@ impl Leftovers {
                     && znode.data.as_ref().is_some_and(|data| CreationRecord::read(path, data).is_some()));
             let is_member = parent == own.sessions && member(path.name(), &znode.stat).is_some();
             if tree.unreadable.contains(path) {
-                self.kept.insert(path.clone(), Kept::Unreadable);
+                self.kept.insert(path.clone(), LeftoverReason::Unreadable);
             } else if is_known && (*path == own.fence || parent == own.fence) {
                 self.last.push(path.clone());
             } else if is_known {
@@ -174,7 +174,7 @@ impl Leftovers {
                     self.own.push(path.clone());
                 }
             } else if !is_member && !closing.contains(&znode.stat.ephemeral_owner) {
-                self.kept.insert(path.clone(), Kept::NotOurs);
+                self.kept.insert(path.clone(), LeftoverReason::NotOurs);
             }
         }
         self.last.push(own.root.clone());
@@ -182,7 +182,7 @@ impl Leftovers {
         while let Some((path, znode)) = above.and_then(|path| Some((path.clone(), tree.znodes.get(&path)?))) {
             if znode.stat.czxid != root.stat.czxid {
                 if own.root.parent().as_ref() == Some(&path) {
-                    self.kept.insert(path, Kept::NotOurs);
+                    self.kept.insert(path, LeftoverReason::NotOurs);
                 }
                 break;
             }
@@ -211,7 +211,7 @@ impl TreeAfterClose<'_> {
         path: &ZnodePath,
         records: &[&Recorded],
         going: &BTreeSet<ZnodePath>,
-    ) -> Result<Option<What>, Kept> {
+    ) -> Result<Option<What>, LeftoverReason> {
         let Some(znode) = self.tree.znodes.get(path) else { return Ok(None) };
         let (items, itself): (Vec<&Recorded>, Vec<&Recorded>) =
             records.iter().copied().partition(|record| record.record.item.is_some());
@@ -220,16 +220,16 @@ impl TreeAfterClose<'_> {
         let records = records.iter().map(|record| record.place.clone()).collect();
         let whole = What { path: path.clone(), version, items: None, records };
         if items.is_empty() {
-            let made = itself.ok_or(Kept::NotOurs)?;
+            let made = itself.ok_or(LeftoverReason::NotOurs)?;
             // The bridge itself changes the data of leaves.
             if version != 0 && !made.record.is_leaf {
-                return Err(Kept::Written);
+                return Err(LeftoverReason::Written);
             }
             self.unused(made.record.leaves.as_ref(), going)?;
             self.unused(Some(path), going)?;
             return Ok(Some(whole));
         }
-        let list = znode.data.as_ref().ok_or(Kept::Unreadable)?;
+        let list = znode.data.as_ref().ok_or(LeftoverReason::Unreadable)?;
         let mut used = None;
         let unused = items.into_iter().filter(|item| match self.unused(item.record.leaves.as_ref(), going) {
             Ok(()) => true,
@@ -254,15 +254,19 @@ impl TreeAfterClose<'_> {
     }
 
     /// Checks that a directory holds only znodes that will be removed.
-    fn unused(&self, directory: Option<&ZnodePath>, going: &BTreeSet<ZnodePath>) -> Result<(), Kept> {
+    fn unused(
+        &self,
+        directory: Option<&ZnodePath>,
+        going: &BTreeSet<ZnodePath>,
+    ) -> Result<(), LeftoverReason> {
         let Some(directory) = directory else { return Ok(()) };
         if self.tree.unreadable.contains(directory) {
-            return Err(Kept::Unreadable);
+            return Err(LeftoverReason::Unreadable);
         }
         let mut staying = self.tree.children(directory).filter(|(path, znode)| {
             !going.contains(*path) && !self.closing.contains(&znode.stat.ephemeral_owner)
         });
-        staying.next().map_or(Ok(()), |(path, _)| Err(Kept::Used(path.clone())))
+        staying.next().map_or(Ok(()), |(path, _)| Err(LeftoverReason::Used(path.clone())))
     }
 }
 

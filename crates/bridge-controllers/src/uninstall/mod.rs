@@ -3,5 +3,5 @@
 mod leftovers;
 mod remover;
 
-pub use leftovers::{Kept, Leftovers, What};
+pub use leftovers::{LeftoverReason, Leftovers, What};
 pub use remover::{RemovalError, Remover};

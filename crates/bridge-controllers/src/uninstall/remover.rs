@@ -12,7 +12,7 @@ use zoobridge_io::zookeeper::Acls;
 use zoobridge_io::zookeeper::own::Own;
 use zoobridge_io::zookeeper::own::fence::Fence;
 
-use super::leftovers::{Kept, Leftovers, What};
+use super::leftovers::{LeftoverReason, Leftovers, What};
 
 /// Holds the fence, and so may remove.
 #[derive(Debug)]
@@ -61,27 +61,27 @@ impl<'s> Remover<'s> {
     ///
     /// # Errors
     /// See [`RemovalError`]. What was removed before the error stays removed; a second run removes the rest.
-    pub async fn remove(self, left: &Leftovers) -> Result<BTreeMap<ZnodePath, Kept>, RemovalError> {
+    pub async fn remove(self, left: &Leftovers) -> Result<BTreeMap<ZnodePath, LeftoverReason>, RemovalError> {
         let own = |path: &ZnodePath| (path.clone(), vec![delete(path, -1)]);
         let mut groups: Vec<Group> = left.made.iter().map(|what| (what.path.clone(), ops(what))).collect();
         groups.extend(left.own.iter().map(own));
         let mut kept = BTreeMap::new();
         while !groups.is_empty() {
             let rest = groups.split_off(groups.len().min(GROUPS));
-            self.carry_out(std::mem::replace(&mut groups, rest), &mut kept).await?;
+            self.commit_groups(std::mem::replace(&mut groups, rest), &mut kept).await?;
         }
         let mut last = BTreeMap::new();
-        self.carry_out(left.last.iter().map(own).collect(), &mut last).await?;
+        self.commit_groups(left.last.iter().map(own).collect(), &mut last).await?;
         // A directory that still has foreign znodes is kept.
-        kept.extend(last.into_iter().filter(|(_, why)| *why != Kept::Changed));
+        kept.extend(last.into_iter().filter(|(_, why)| *why != LeftoverReason::Changed));
         Ok(kept)
     }
 
     /// Commits all groups in one transaction. If a group fails, it is dropped and the rest is retried.
-    async fn carry_out(
+    async fn commit_groups(
         &self,
         mut groups: Vec<Group>,
-        kept: &mut BTreeMap<ZnodePath, Kept>,
+        kept: &mut BTreeMap<ZnodePath, LeftoverReason>,
     ) -> Result<(), RemovalError> {
         while !groups.is_empty() {
             let ops = std::iter::once(self.fence.check());
@@ -103,8 +103,8 @@ impl<'s> Remover<'s> {
                     continue;
                 }
                 ErrorCode::NoNode => None,
-                ErrorCode::NotEmpty | ErrorCode::BadVersion => Some(Kept::Changed),
-                code => Some(Kept::Refused(code)),
+                ErrorCode::NotEmpty | ErrorCode::BadVersion => Some(LeftoverReason::Changed),
+                code => Some(LeftoverReason::Refused(code)),
             };
             let (path, _) = groups.remove(group);
             kept.extend(why.map(|why| (path, why)));

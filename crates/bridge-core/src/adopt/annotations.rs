@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use super::providers::Provider;
-use super::{Adopted, Grants};
+use super::providers::ProviderPod;
+use super::{Adopted, ServiceClaims};
 use crate::exports::behavior;
-use crate::format::{Asking, Export, Format, ServiceExport, annotations_of, shortened};
+use crate::format::{Export, Format, FormatRequest, ServiceExport, annotations_of, shortened};
 use crate::model::{Host, Service, ServiceKey, ViewName};
 use crate::publish::source::{ADDRESS_ANNOTATION, ANNOTATION};
-use crate::publish::{Annotations, MAX_VIEWS, Source};
+use crate::publish::{Annotations, ExportSource, MAX_VIEWS};
 
 /// An object can have 256 KiB of annotations, and `kubectl apply` stores them twice.
 const MAX_BYTES: usize = 120 << 10;
 
 /// Everything about the Service of these providers, except its name and selector.
-pub(super) fn describe(providers: &[&Provider<'_>], preferred: Option<Source>) -> Adopted {
+pub(super) fn describe(providers: &[&ProviderPod<'_>], preferred: Option<ExportSource>) -> Adopted {
     let exports = || providers.iter().flat_map(|provider| &provider.exports);
     let mut adopted = Adopted {
         ports: exports().flat_map(|export| export.ssl_port.into_iter().chain([export.port])).collect(),
@@ -24,15 +24,15 @@ pub(super) fn describe(providers: &[&Provider<'_>], preferred: Option<Source>) -
         ..Adopted::default()
     };
     let has_only_dubbo = exports().all(|export| matches!(export.format, Format::Dubbo | Format::Dubbo3));
-    let by_registration = preferred.map_or(has_only_dubbo, |source| source == Source::Registration);
+    let by_registration = preferred.map_or(has_only_dubbo, |source| source == ExportSource::Registration);
     // A pod that starts or stops may have registered only a part.
     let has_ready = providers.iter().any(|provider| provider.pod.is_ready);
     let providers: Vec<_> =
         providers.iter().copied().filter(|provider| provider.pod.is_ready || !has_ready).collect();
     let mut valid = BTreeSet::new();
     for export in providers.iter().flat_map(|provider| &provider.exports).collect::<BTreeSet<_>>() {
-        match claims(export, Source::Registration) {
-            Ok(Grants { names, parameters }) => {
+        match claims(export, ExportSource::Registration) {
+            Ok(ServiceClaims { names, parameters }) => {
                 let grants = adopted.grants.entry(export.format).or_default();
                 grants.names.extend(names);
                 grants.parameters.extend(parameters);
@@ -59,7 +59,7 @@ pub(super) fn describe(providers: &[&Provider<'_>], preferred: Option<Source>) -
                     .map(|why| format!("annotations cannot describe its pods: {why}")),
             );
             adopted.needs_staging = true;
-            adopted.annotations.insert(ANNOTATION.to_owned(), Source::Registration.name().to_owned());
+            adopted.annotations.insert(ANNOTATION.to_owned(), ExportSource::Registration.name().to_owned());
             if adopted.grants.contains_key(&Format::Dubbo3) {
                 adopted.annotations.extend(adopted.grants.keys().map(|key| (key.to_string(), String::new())));
             }
@@ -89,7 +89,7 @@ fn release(export: &Export) -> Option<[u32; 2]> {
 }
 
 /// Why no single list of exports is right for all these pods and their successors.
-fn why_pods_differ(providers: &[&Provider<'_>]) -> Option<String> {
+fn why_pods_differ(providers: &[&ProviderPod<'_>]) -> Option<String> {
     if providers.iter().any(|provider| provider.has_host_port()) {
         return Some("they register the addresses of their nodes".to_owned());
     }
@@ -97,7 +97,7 @@ fn why_pods_differ(providers: &[&Provider<'_>]) -> Option<String> {
         return Some("their parameters are not in ZooKeeper".to_owned());
     }
     let mut first = None;
-    for Provider { pod, exports, .. } in providers {
+    for ProviderPod { pod, exports, .. } in providers {
         let own: Vec<_> =
             pod.addresses.iter().map(ToString::to_string).chain([pod.hostname.clone()]).collect();
         let mut facts = BTreeSet::new();
@@ -130,7 +130,7 @@ fn why_pods_differ(providers: &[&Provider<'_>]) -> Option<String> {
 
 /// The annotations that list these exports of one pod. The error says why none can.
 fn listed(exports: &[&Export]) -> Result<Annotations, String> {
-    exports.iter().try_for_each(|export| claims(export, Source::Service).map(drop))?;
+    exports.iter().try_for_each(|export| claims(export, ExportSource::Service).map(drop))?;
     if exports.iter().filter_map(|export| export.setting("application")).collect::<BTreeSet<_>>().len() > 1 {
         return Err("they have several Dubbo applications".to_owned());
     }
@@ -166,23 +166,23 @@ fn sets(exports: &[&Export]) -> Vec<(Format, Annotations)> {
 }
 
 /// What rules must grant for an export. The error says why the bridge would refuse it from this source.
-fn claims(export: &Export, source: Source) -> Result<Grants, String> {
+fn claims(export: &Export, source: ExportSource) -> Result<ServiceClaims, String> {
     let mut service = Service::named(ServiceKey::new("namespace", "name"));
-    let mut grants = Grants::default();
+    let mut grants = ServiceClaims::default();
     service.annotations = sets(&[export]).into_iter().flat_map(|(_, set)| set).collect();
-    if source == Source::Registration {
+    if source == ExportSource::Registration {
         service.annotations.remove("dubbo3-application");
     }
     let value = service.annotations.get(export.format.name()).map_or("", String::as_str);
     if export.format == Format::Dubbo3 && export.setting("application").is_none() {
         return Err("it names no application".to_owned());
     }
-    let registered = (source == Source::Registration)
+    let registered = (source == ExportSource::Registration)
         .then(|| ServiceExport { export: export.clone().into(), port: export.port });
-    for target in export
-        .format
-        .targets_with(&Asking { value, service: &service, view: &ViewName::UNNAMED }, registered.as_slice())
-    {
+    for target in export.format.targets_with(
+        &FormatRequest { value, service: &service, view: &ViewName::UNNAMED },
+        registered.as_slice(),
+    ) {
         let target = target.map_err(|bad| bad.reason.to_string())?;
         if let Some(bad) = target.left_out().first().filter(|_| registered.is_none()) {
             return Err(bad.reason.to_string());

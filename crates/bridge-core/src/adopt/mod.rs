@@ -12,10 +12,10 @@ mod service;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use self::providers::Provider;
+use self::providers::ProviderPod;
 use crate::format::Format;
 use crate::model::{ServiceKey, ZnodePath};
-use crate::publish::{Annotations, Roots, Source};
+use crate::publish::{Annotations, ExportSource, Roots};
 
 pub use self::rules::NamespaceRule;
 
@@ -104,7 +104,7 @@ pub struct Adopted {
     /// Its annotations.
     pub annotations: Annotations,
     /// What rules must grant in each format.
-    pub grants: BTreeMap<Format, Grants>,
+    pub grants: BTreeMap<Format, ServiceClaims>,
     /// Whether its pods must register below the staging root.
     pub needs_staging: bool,
     /// What its owner must know.
@@ -113,7 +113,7 @@ pub struct Adopted {
 
 /// What a Service claims.
 #[derive(Debug, Clone, Default)]
-pub struct Grants {
+pub struct ServiceClaims {
     /// Services, applications and interfaces.
     pub names: BTreeSet<String>,
     /// The parameters that need a grant.
@@ -122,7 +122,7 @@ pub struct Grants {
 
 /// Adopts all registrations of pods. Without a `preferred` source, Dubbo applications use the staging root, and others
 /// annotations: Spring Cloud cannot register below one root and discover from another.
-pub fn adopt(live: &Live<'_>, preferred: Option<Source>) -> Adoption {
+pub fn adopt(live: &Live<'_>, preferred: Option<ExportSource>) -> Adoption {
     let mut adoption = Adoption::default();
     let mut workloads = BTreeMap::<_, Vec<_>>::new();
     let (providers, users) = providers::read(live, &mut adoption.notes);
@@ -130,9 +130,9 @@ pub fn adopt(live: &Live<'_>, preferred: Option<Source>) -> Adoption {
         workloads.entry(provider.pod.workload.clone()).or_default().push(provider);
     }
     // A canary is another workload of the same application.
-    let mut applications = BTreeMap::<_, Vec<Vec<&Provider<'_>>>>::new();
+    let mut applications = BTreeMap::<_, Vec<Vec<&ProviderPod<'_>>>>::new();
     for (workload, providers) in &workloads {
-        let name = providers.iter().filter_map(Provider::application).min();
+        let name = providers.iter().filter_map(ProviderPod::application).min();
         applications.entry((&workload.namespace, name)).or_default().push(providers.iter().collect());
     }
     for workloads in applications.into_values() {
@@ -149,7 +149,7 @@ pub fn adopt(live: &Live<'_>, preferred: Option<Source>) -> Adoption {
 
 impl Adoption {
     /// Adds a Service for these providers, or the reasons why there is none.
-    fn add(&mut self, live: &Live<'_>, providers: &[&Provider<'_>], preferred: Option<Source>) {
+    fn add(&mut self, live: &Live<'_>, providers: &[&ProviderPod<'_>], preferred: Option<ExportSource>) {
         let mut adopted = annotations::describe(providers, preferred);
         let key = service::choose(live, providers, &mut adopted, |key| self.services.contains_key(key));
         if let Some(key) = key.filter(|_| !adopted.grants.is_empty()) {

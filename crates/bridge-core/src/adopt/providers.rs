@@ -11,7 +11,7 @@ use crate::model::{Host, ZnodePath};
 
 /// A pod and what it has registered.
 #[derive(Debug)]
-pub(super) struct Provider<'a> {
+pub(super) struct ProviderPod<'a> {
     pub(super) pod: &'a Pod,
     pub(super) exports: BTreeSet<Export>,
     /// The hosts in its registrations.
@@ -29,7 +29,7 @@ struct LocalApplication {
     release: Option<String>,
 }
 
-impl Provider<'_> {
+impl ProviderPod<'_> {
     /// Whether it registers the address of its node, which is not its own.
     pub(super) fn has_host_port(&self) -> bool {
         self.hosts.iter().filter_map(Host::ip).any(|ip| !self.pod.addresses.contains(&ip))
@@ -43,7 +43,7 @@ impl Provider<'_> {
 }
 
 /// The pods that have registered something. Adds a note about every other instance.
-pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec<Provider<'a>>, Users) {
+pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec<ProviderPod<'a>>, Users) {
     let mut users = Users::new();
     let roots = RegistrationRoots::real(live.roots);
     let mut by_host = BTreeMap::<_, Vec<_>>::new();
@@ -87,7 +87,7 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec
                 format!("is not below the root of {format}")
             }
             [(index, pod)] => {
-                let provider = providers.entry(index).or_insert_with(|| Provider {
+                let provider = providers.entry(index).or_insert_with(|| ProviderPod {
                     pod,
                     exports: BTreeSet::new(),
                     hosts: BTreeSet::new(),
@@ -138,7 +138,7 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec
         names.extend((services.len() > 3).then(|| format!("and {} more", services.len() - 3)));
         notes.insert(format!("not adopted: {why} ({})", names.join(", ")));
     }
-    for Provider { pod, exports, .. } in providers.values() {
+    for ProviderPod { pod, exports, .. } in providers.values() {
         for export in exports {
             users.entry(export.claim().to_owned()).or_default().insert(pod.workload.namespace.to_string());
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::providers::Provider;
+use super::providers::ProviderPod;
 use super::{Adopted, Labels, Live, Pod};
 use crate::model::ServiceKey;
 
@@ -18,7 +18,7 @@ fn selects(selector: &Labels, pod: &Pod) -> bool {
 }
 
 /// The stable labels that these providers share; `None` if they also select pods of other workloads.
-pub(super) fn selector(live: &Live<'_>, providers: &[&Provider<'_>]) -> Option<Labels> {
+pub(super) fn selector(live: &Live<'_>, providers: &[&ProviderPod<'_>]) -> Option<Labels> {
     let workloads: BTreeSet<_> = providers.iter().map(|provider| &provider.pod.workload).collect();
     let namespace = &workloads.first()?.namespace;
     let mut all = providers.iter().map(|provider| stable_labels(provider.pod));
@@ -34,7 +34,7 @@ pub(super) fn selector(live: &Live<'_>, providers: &[&Provider<'_>]) -> Option<L
 /// Returns the Service's name, and sets its selector. `is_taken` has the Services of other applications.
 pub(super) fn choose(
     live: &Live<'_>,
-    providers: &[&Provider<'_>],
+    providers: &[&ProviderPod<'_>],
     adopted: &mut Adopted,
     is_taken: impl Fn(&ServiceKey) -> bool,
 ) -> Option<ServiceKey> {

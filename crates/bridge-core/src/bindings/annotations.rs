@@ -5,8 +5,8 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde::de::value::{Error, StrDeserializer};
 
-use super::problem::{Cause, Subject};
-use super::request::{ANNOTATIONS, LABEL, MAX_TEXT, NAME, Request};
+use super::problem::{ProblemCause, Subject};
+use super::request::{ANNOTATIONS, BindingRequest, LABEL, MAX_TEXT, NAME};
 use super::spec::{Entry, Spec};
 use crate::format::{printable, shortened};
 use crate::list::{Items, items};
@@ -18,7 +18,7 @@ const MAX_NAME: usize = 96;
 /// The maximum number of key patterns.
 const MAX_PATTERNS: usize = 32;
 
-impl Request {
+impl BindingRequest {
     /// The binding that it asks for. An invalid request gives a refused binding.
     pub(super) fn spec(self: &Arc<Self>) -> Spec {
         let mut entry = Entry::labelled(self.binding_name(), &self.namespace, &self.name);
@@ -26,7 +26,7 @@ impl Request {
         let mut spec = Spec { request: Some(Arc::clone(self)), ..Spec::from(entry) };
         let check = || spec.binding.check_sync().and_then(|()| spec.check());
         let why = read.and_then(|()| check().map_err(|(key, value, why)| invalid(key, &value, why))).err();
-        spec.refusal = why.map(|why| (Subject::caused(Cause::Invalid, None), why));
+        spec.refusal = why.map(|why| (Subject::caused(ProblemCause::Invalid, None), why));
         spec
     }
 

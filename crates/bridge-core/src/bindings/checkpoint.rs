@@ -82,7 +82,7 @@ impl Target {
         (spec.binding.direction == Direction::ToZookeeper).then(|| Target {
             namespace: spec.binding.namespace.clone(),
             path: spec.binding.path.to_string(),
-            keys: fingerprint(spec.keys.asked.iter().flatten().map(|pattern| pattern.text())),
+            keys: fingerprint(spec.keys.requested.iter().flatten().map(|pattern| pattern.text())),
         })
     }
 }

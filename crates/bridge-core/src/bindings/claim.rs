@@ -33,7 +33,7 @@ impl PathClaim {
         (spec.refusal.is_none() && spec.binding.direction != Direction::ToKubernetes).then(|| PathClaim {
             name: spec.binding.name.clone(),
             path: spec.binding.path.to_string(),
-            keys: spec.keys.asked.as_ref().map(texts),
+            keys: spec.keys.requested.as_ref().map(texts),
             deep: spec.depth().is_none(),
         })
     }
@@ -43,7 +43,7 @@ impl PathClaim {
         let patterns = |texts: &Vec<String>| texts.iter().flat_map(|text| text.clone().try_into()).collect();
         let mut spec = Spec::labelled(&self.name)?;
         spec.binding.path = ZnodePath::new(&self.path).ok()?;
-        spec.keys.asked = self.keys.as_ref().map(patterns);
+        spec.keys.requested = self.keys.as_ref().map(patterns);
         spec.is_tree = self.deep;
         Some(spec)
     }

@@ -51,7 +51,7 @@ pub enum Removal {
 
 /// Deletions that wait for an operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Held {
+pub struct HeldDeletions {
     /// The number of keys that would be deleted.
     pub(crate) keys: usize,
     /// The number of keys that were deleted on both sides shortly before.
@@ -66,7 +66,7 @@ pub struct Held {
 
 /// Whether pending deletions may be applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum DeletionVerdict {
     /// There are none, or few enough.
     Pass,
     /// An operator has confirmed them.
@@ -74,7 +74,7 @@ pub enum Verdict {
     /// More may follow. Decide again after this many milliseconds.
     Wait(u64),
     /// They wait for an operator.
-    Hold(Held),
+    Hold(HeldDeletions),
 }
 
 /// Tracks whether deletions in ZooKeeper are still arriving.
@@ -126,11 +126,11 @@ impl Pending {
         agreed: usize,
         confirmed: Option<&str>,
         now_ms: i64,
-    ) -> Verdict {
+    ) -> DeletionVerdict {
         let keys = self.keys.len();
         let (of, gone) = match before {
-            _ if keys == 0 => return Verdict::Pass,
-            Some(Removal::Confirmed { left }) if keys <= left => return Verdict::Confirmed,
+            _ if keys == 0 => return DeletionVerdict::Pass,
+            Some(Removal::Confirmed { left }) if keys <= left => return DeletionVerdict::Confirmed,
             // Neither time nor new keys end a hold.
             Some(Removal::Held { of, gone }) => (of, gone + self.gone),
             _ => {
@@ -143,36 +143,38 @@ impl Pending {
         let missing = keys + gone + self.differing;
         let is_few = missing < MIN_HELD || missing * 2 <= of;
         if is_few && !is_held || failpoints::is_active("no-binding-hold") {
-            return Verdict::Pass;
+            return DeletionVerdict::Pass;
         }
         let fingerprint = self.fingerprint();
         if confirmed == Some(&fingerprint) {
-            return Verdict::Confirmed;
+            return DeletionVerdict::Confirmed;
         }
         let side = if self.count(Side::Zookeeper) * 2 > keys { Side::Zookeeper } else { Side::Kubernetes };
-        Verdict::Hold(Held { keys, gone, of: of.max(keys + gone), side, fingerprint })
+        DeletionVerdict::Hold(HeldDeletions { keys, gone, of: of.max(keys + gone), side, fingerprint })
     }
 
     /// The state to store after a plan that applies `deleted` of these deletions.
     pub(super) fn after(
         &self,
-        verdict: &Verdict,
+        verdict: &DeletionVerdict,
         before: Option<Removal>,
         agreed: usize,
         deleted: usize,
         now_ms: i64,
     ) -> Option<Removal> {
         match verdict {
-            Verdict::Wait(_) => before,
-            Verdict::Hold(Held { of, gone, .. }) => Some(Removal::Held { of: *of, gone: *gone }),
-            Verdict::Confirmed => {
+            DeletionVerdict::Wait(_) => before,
+            DeletionVerdict::Hold(HeldDeletions { of, gone, .. }) => {
+                Some(Removal::Held { of: *of, gone: *gone })
+            }
+            DeletionVerdict::Confirmed => {
                 let left = self.keys.len().saturating_sub(deleted);
                 (left > 0).then_some(Removal::Confirmed { left })
             }
-            Verdict::Pass if deleted > 0 => {
+            DeletionVerdict::Pass if deleted > 0 => {
                 Some(Removal::Recent { of: peak(before, agreed, now_ms), at_ms: now_ms })
             }
-            Verdict::Pass => before.filter(|before| matches!(before, Removal::Recent { .. })),
+            DeletionVerdict::Pass => before.filter(|before| matches!(before, Removal::Recent { .. })),
         }
     }
 }
@@ -202,10 +204,10 @@ impl Debounce {
     }
 }
 
-impl Held {
+impl HeldDeletions {
     /// The hold for these deletions. It never expires.
     pub fn hold(&self, binding: &Binding) -> Hold {
-        let Held { keys, gone, of, side, fingerprint } = self;
+        let HeldDeletions { keys, gone, of, side, fingerprint } = self;
         let name = &binding.name;
         let count = keys + gone;
         let from = match side {

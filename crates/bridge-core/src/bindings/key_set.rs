@@ -8,19 +8,19 @@ use crate::rules::{Pattern, matches};
 /// The names that a binding asks for and that rules grant. `None` means all names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KeySet {
-    pub(super) asked: Option<Vec<Pattern>>,
+    pub(super) requested: Option<Vec<Pattern>>,
     pub(super) granted: Option<Vec<Pattern>>,
 }
 
 impl KeySet {
     /// Whether it has every name.
     pub fn is_all(&self) -> bool {
-        self.asked.is_none() && self.granted.is_none()
+        self.requested.is_none() && self.granted.is_none()
     }
 
     /// Whether it has the child that this relative path is, or is below.
     pub fn has(&self, path: &str) -> bool {
-        self.grants(path) && self.asked.as_ref().is_none_or(|asked| matches(asked, child(path)))
+        self.grants(path) && self.requested.as_ref().is_none_or(|requested| matches(requested, child(path)))
     }
 
     pub(super) fn grants(&self, path: &str) -> bool {
@@ -29,35 +29,39 @@ impl KeySet {
 
     /// Each of its names begins with one of these.
     pub(super) fn prefixes(&self) -> BTreeSet<&str> {
-        let Some(patterns) = self.asked.as_ref().or(self.granted.as_ref()) else { return [""].into() };
+        let Some(patterns) = self.requested.as_ref().or(self.granted.as_ref()) else { return [""].into() };
         patterns.iter().filter_map(|pattern| pattern.text().split(['*', '?', '[']).next()).collect()
     }
 
     /// Whether both may have a name in common. It errs on the side of an overlap.
     pub(super) fn overlaps(&self, other: &KeySet) -> bool {
-        self.meets(other) && self.effective().meets(&other.effective())
+        self.has_common_pattern(other) && self.effective().has_common_pattern(&other.effective())
     }
 
-    fn meets(&self, other: &KeySet) -> bool {
-        let meet = |ours: &[Pattern], theirs| ours.iter().any(|one| intersects_any(one, theirs));
-        let ours = [&self.asked, &self.granted];
-        let theirs = [&other.asked, &other.granted];
-        ours.into_iter().flatten().all(|ours| theirs.into_iter().flatten().all(|theirs| meet(ours, theirs)))
+    fn has_common_pattern(&self, other: &KeySet) -> bool {
+        let intersect = |ours: &[Pattern], theirs| ours.iter().any(|one| intersects_any(one, theirs));
+        let ours = [&self.requested, &self.granted];
+        let theirs = [&other.requested, &other.granted];
+        ours.into_iter()
+            .flatten()
+            .all(|ours| theirs.into_iter().flatten().all(|theirs| intersect(ours, theirs)))
     }
 
     /// Without the patterns that are only asked for, or only granted.
     fn effective(&self) -> KeySet {
-        let (Some(asked), Some(granted)) = (&self.asked, &self.granted) else { return self.clone() };
+        let (Some(requested), Some(granted)) = (&self.requested, &self.granted) else { return self.clone() };
         let keep = |all: &[Pattern], other| {
             all.iter().filter(|pattern| intersects_any(pattern, other)).cloned().collect()
         };
-        KeySet { asked: Some(keep(asked, granted)), granted: Some(keep(granted, asked)) }
+        KeySet { requested: Some(keep(requested, granted)), granted: Some(keep(granted, requested)) }
     }
 }
 
 impl std::fmt::Display for KeySet {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Some(patterns) = self.asked.as_ref().or(self.granted.as_ref()) else { return f.write_str("*") };
+        let Some(patterns) = self.requested.as_ref().or(self.granted.as_ref()) else {
+            return f.write_str("*");
+        };
         f.write_str(&patterns.iter().map(Pattern::text).collect::<Vec<_>>().join(", "))
     }
 }

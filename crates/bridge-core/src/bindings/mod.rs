@@ -50,22 +50,22 @@ pub use binding::{Binding, Form, Wins, is_for_everybody};
 pub use digest::{Digest, Hasher};
 pub use form::new_znode;
 pub use merge::Side;
-pub use problem::{Reason, Subject};
+pub use problem::{BindingReason, Subject};
 pub use revision::{Agreed, Change, Lost, Revision, Written};
-pub use state::{Object, Refusals, Znode, Znodes};
+pub use state::{Object, RefusedWrites, Znode, Znodes};
 pub use terms::Terms;
 
 pub use budget::{Admission, BindingSize, BindingUsage};
 pub use checkpoint::{Checkpoint, Last, Metadata, Target};
 pub use claim::{PathClaim, PathClaims};
-pub use guard::{Held, Verdict};
+pub use guard::{DeletionVerdict, HeldDeletions};
 pub use key_index::KeyIndex;
 pub use key_set::KeySet;
-pub use problem::Cause;
+pub use problem::ProblemCause;
 pub use readers::Readers;
 pub use reconcile::{Decision, Memory, Observed, reconcile};
-pub use request::{CONFIRM, LABEL, MARK, Request};
-pub use resolve::{Placement, Resolution, Resolved, Resolver};
+pub use request::{BindingRequest, CONFIRM, LABEL, MARK};
+pub use resolve::{BindingPlacement, BindingResolver, ResolvedBinding, ResolvedBindings};
 pub use retention::{KEPT, MAX_BYTES as KEPT_BYTES, Retention, retention};
 pub use spec::Spec;
 pub use succession::Succession;
@@ -74,7 +74,7 @@ pub use view::LeftOut;
 /// The planned writes. If there are none, both sides are in the desired state. Otherwise more than one transaction may
 /// be needed, so read both sides again afterwards.
 #[derive(Debug, Default, PartialEq)]
-pub struct Plan {
+pub struct BindingPlan {
     /// The writes to ZooKeeper, in the order of one transaction.
     pub znodes: Vec<ZnodeWrite>,
     /// The write to the object, which follows them.
@@ -86,12 +86,12 @@ pub struct Plan {
     /// The differences that remain, and why.
     pub problems: BTreeMap<Subject, String>,
     /// The outcome for each key without a problem, in this transaction or a later one.
-    pub fates: BTreeMap<String, Fate>,
+    pub fates: BTreeMap<String, KeyOutcome>,
 }
 
 /// The outcome for a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum KeyOutcome {
     /// Both sides have the same value.
     Equal,
     /// Only the target side has it, so it is left alone.
@@ -139,16 +139,23 @@ pub fn plan(
     agreed: &Agreed,
     object: Option<&Object>,
     znodes: Option<&Znodes>,
-    refusals: &Refusals,
-) -> Plan {
-    planner::plan_within(terms, agreed, object, znodes, refusals, planner::Limits::default())
+    refusals: &RefusedWrites,
+) -> BindingPlan {
+    planner::plan_within(terms, agreed, object, znodes, refusals, planner::PlanRestrictions::default())
 }
 
 impl Spec {
     /// Like [`plan`], with the options of this binding.
-    pub fn plan(&self, terms: &Terms, agreed: &Agreed, object: &Object, znodes: Option<&Znodes>) -> Plan {
-        let limits = planner::Limits { is_tree: self.is_tree, ..planner::Limits::default() };
-        planner::plan_within(terms, agreed, Some(object), znodes, &Refusals::default(), limits)
+    pub fn plan(
+        &self,
+        terms: &Terms,
+        agreed: &Agreed,
+        object: &Object,
+        znodes: Option<&Znodes>,
+    ) -> BindingPlan {
+        let limits =
+            planner::PlanRestrictions { is_tree: self.is_tree, ..planner::PlanRestrictions::default() };
+        planner::plan_within(terms, agreed, Some(object), znodes, &RefusedWrites::default(), limits)
     }
 }
 

@@ -9,8 +9,9 @@ use super::form::Keys;
 use super::merge::{Merged, merge};
 use super::view::znode_of;
 use super::{
-    Agreed, Binding, Cause, Change, Digest, Fate, Lost, MAX_KEYS, MAX_VALUE, Object, ObjectWrite, Plan, ROOT,
-    Reason, Refusals, Revision, Side, Subject, Terms, Znode, ZnodeWrite, Znodes,
+    Agreed, Binding, BindingPlan, BindingReason, Change, Digest, KeyOutcome, Lost, MAX_KEYS, MAX_VALUE,
+    Object, ObjectWrite, ProblemCause, ROOT, RefusedWrites, Revision, Side, Subject, Terms, Znode,
+    ZnodeWrite, Znodes,
 };
 use crate::rules::{Direction, Policy};
 
@@ -31,7 +32,7 @@ const HEADER_BYTES: usize = 1_500;
 
 /// Restrictions of one plan, in addition to the refusals.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Limits<'a> {
+pub(super) struct PlanRestrictions<'a> {
     /// No key is deleted.
     pub(super) holds_deletions: bool,
     /// The object is not written yet.
@@ -62,16 +63,16 @@ struct Compared<'a> {
     merged: Merged,
 }
 
-struct Planner<'a> {
+struct BindingPlanner<'a> {
     terms: &'a Terms,
     binding: &'a Binding,
     agreed: &'a Agreed,
     object: Option<&'a Object>,
     znodes: Option<&'a Znodes>,
     keys: &'a Keys<'a>,
-    refusals: &'a Refusals,
-    limits: Limits<'a>,
-    plan: Plan,
+    refusals: &'a RefusedWrites,
+    limits: PlanRestrictions<'a>,
+    plan: BindingPlan,
     changes: Vec<Change>,
     write: ObjectWrite,
     /// Deleted znodes.
@@ -91,9 +92,9 @@ pub(super) fn plan_within(
     agreed: &Agreed,
     object: Option<&Object>,
     znodes: Option<&Znodes>,
-    refusals: &Refusals,
-    limits: Limits<'_>,
-) -> Plan {
+    refusals: &RefusedWrites,
+    limits: PlanRestrictions<'_>,
+) -> BindingPlan {
     let binding = &terms.binding;
     let name = binding.object();
     let path = &binding.path;
@@ -108,14 +109,14 @@ pub(super) fn plan_within(
         _ => None,
     };
     if let Some(missing) = missing {
-        let problems = [(Subject::all(Reason::Missing), missing)].into();
-        return Plan { problems, ..Plan::default() };
+        let problems = [(Subject::all(BindingReason::Missing), missing)].into();
+        return BindingPlan { problems, ..BindingPlan::default() };
     }
     // A side that is re-created may not get all keys at once. Those that it lacks must not look deleted afterwards.
     let nothing = Agreed::new();
     let agreed = if object.is_some() && znodes.is_some() { agreed } else { &nothing };
     let keys = znodes.map(|znodes| binding.form.keys(znodes)).unwrap_or_default();
-    let mut planner = Planner {
+    let mut planner = BindingPlanner {
         terms,
         binding,
         agreed,
@@ -124,7 +125,7 @@ pub(super) fn plan_within(
         keys: &keys,
         refusals,
         limits,
-        plan: Plan::default(),
+        plan: BindingPlan::default(),
         changes: Vec::new(),
         write: ObjectWrite::default(),
         gone: BTreeSet::new(),
@@ -160,8 +161,8 @@ impl Compared<'_> {
     }
 }
 
-impl<'a> Planner<'a> {
-    fn report_key(&mut self, reason: Reason, key: &str, why: String) {
+impl<'a> BindingPlanner<'a> {
+    fn report_key(&mut self, reason: BindingReason, key: &str, why: String) {
         self.refuse(Subject::key(reason, key), key, &why);
     }
 
@@ -192,7 +193,7 @@ impl<'a> Planner<'a> {
                 ));
             }
         }
-        unbindable.into_iter().for_each(|(key, why)| self.report_key(Reason::KeyNotBound, &key, why));
+        unbindable.into_iter().for_each(|(key, why)| self.report_key(BindingReason::KeyNotBound, &key, why));
     }
 
     /// Merges a key; `None` if it cannot be bound.
@@ -206,7 +207,7 @@ impl<'a> Planner<'a> {
         let longest = [value, data].into_iter().flatten().map(Bytes::len).max().unwrap_or_default();
         if longest > MAX_VALUE && value != data {
             let why = format!("it has {longest} bytes; a binding allows at most {MAX_VALUE}, so shorten it");
-            self.report_key(Reason::TooLong, key, why);
+            self.report_key(BindingReason::TooLong, key, why);
             return None;
         }
         let was = self.agreed.get(key).copied();
@@ -235,7 +236,7 @@ impl<'a> Planner<'a> {
             _ => return,
         };
         let why = format!("no key is added: {excess}; split the binding into several");
-        self.plan.problems.insert(Subject::caused(Cause::KeyCount, None), why);
+        self.plan.problems.insert(Subject::caused(ProblemCause::KeyCount, None), why);
         compared.retain(|comparison| !comparison.is_new());
     }
 
@@ -243,23 +244,24 @@ impl<'a> Planner<'a> {
     fn check_object(&mut self, compared: &[Compared<'a>]) {
         let copied = || compared.iter().filter(|comparison| comparison.comes_from(Side::Zookeeper));
         let written = || copied().filter(|read| read.znode.is_some() || !self.limits.holds_deletions);
-        let there: usize = self.object.iter().flat_map(|object| object.values.values()).map(Bytes::len).sum();
+        let current_bytes: usize =
+            self.object.iter().flat_map(|object| object.values.values()).map(Bytes::len).sum();
         let added: usize =
             written().filter_map(|written| written.znode).map(|(_, znode)| znode.data.len()).sum();
-        let bytes =
-            there + added - written().filter_map(|written| written.value).map(Bytes::len).sum::<usize>();
+        let bytes = current_bytes + added
+            - written().filter_map(|written| written.value).map(Bytes::len).sum::<usize>();
         let kind = self.binding.kind();
         let (reason, why) = match &self.refusals.object {
             _ if written().next().is_none() => return,
             Some(answer) => (
-                Reason::Rejected,
+                BindingReason::Rejected,
                 format!(
                     "Kubernetes refuses to change the {kind}: {answer}; if it is immutable, re-create it without \
                      that field, or else ask an administrator"
                 ),
             ),
             None if bytes > MAX_OBJECT => (
-                Reason::TooLong,
+                BindingReason::TooLong,
                 format!(
                     "the {kind} would have {bytes} bytes, and Kubernetes allows {MAX_OBJECT}; no value is written to it"
                 ),
@@ -274,7 +276,7 @@ impl<'a> Planner<'a> {
         let &Compared { key, value, znode, was, kubernetes, zookeeper, merged } = compared;
         let (from, now, other) = match merged {
             Merged::Foreign => {
-                self.plan.fates.insert(key.to_owned(), Fate::Foreign);
+                self.plan.fates.insert(key.to_owned(), KeyOutcome::Foreign);
                 return;
             }
             Merged::Undecided => return self.report_undecided(compared),
@@ -291,7 +293,8 @@ impl<'a> Planner<'a> {
         if from.is_some() && (is_exposed || self.is_blocked(compared, now, other.is_some())) {
             return;
         }
-        let fate = from.map_or(Fate::Equal, |from| Fate::Copied { from, replaces: other.is_some() });
+        let fate =
+            from.map_or(KeyOutcome::Equal, |from| KeyOutcome::Copied { from, replaces: other.is_some() });
         self.plan.fates.insert(key.to_owned(), fate);
         if from.is_none() && now == was {
             return;
@@ -340,7 +343,7 @@ impl<'a> Planner<'a> {
                 "another writer changed it in {place} after each of {ATTEMPTS} writes, so it is not written again \
                  until its value changes; give both writers the same value, or stop one of them"
             );
-            self.refuse(Subject::caused(Cause::OtherWriter, Some(key)), key, &why);
+            self.refuse(Subject::caused(ProblemCause::OtherWriter, Some(key)), key, &why);
             return true;
         }
         replaces && limits.awaits_event
@@ -356,7 +359,7 @@ impl<'a> Planner<'a> {
              ask an administrator to add the reader to acl, or to remove it from the znode's ACL",
             self.binding.path
         );
-        self.report_key(Reason::Exposed, key, why);
+        self.report_key(BindingReason::Exposed, key, why);
         true
     }
 
@@ -369,7 +372,7 @@ impl<'a> Planner<'a> {
                 "the {kind} has it and {path} does not, since ZooKeeper was restored or wiped; create the znode, or \
                  delete the key. If the key never came from ZooKeeper, remove the annotation zoobridge.io/binding"
             );
-            return self.refuse(Subject::caused(Cause::Orphaned, Some(key)), key, &why);
+            return self.refuse(Subject::caused(ProblemCause::Orphaned, Some(key)), key, &why);
         }
         let why = format!(
             "the {kind} and {path} differ since one of them was re-created or restored, and are not synced until \
@@ -377,23 +380,23 @@ impl<'a> Planner<'a> {
              both to an administrator"
         );
         let subject =
-            Subject { values: Some([kubernetes, zookeeper]), ..Subject::key(Reason::Undecided, key) };
+            Subject { values: Some([kubernetes, zookeeper]), ..Subject::key(BindingReason::Undecided, key) };
         self.refuse(subject, key, &why);
     }
 
     fn report_undecided(&mut self, &Compared { key, kubernetes, zookeeper, znode, .. }: &Compared<'a>) {
         let Binding { name, path: root, .. } = self.binding;
-        let there = match znode {
+        let existing = match znode {
             Some((path, znode)) => format!("{root}/{path} (version {})", znode.version),
             None => format!("{root}, where it was deleted"),
         };
         let version = self.object.map_or("", |object| &object.resource_version);
         let kind = self.binding.kind();
         let subject =
-            Subject { values: Some([kubernetes, zookeeper]), ..Subject::key(Reason::Undecided, key) };
+            Subject { values: Some([kubernetes, zookeeper]), ..Subject::key(BindingReason::Undecided, key) };
         let wins = if self.binding.is_requested() { "the annotation zoobridge.io/wins" } else { "wins" };
         let text = format!(
-            "key {key}: both the {kind} (resourceVersion {version}) and {there} have changed, and are not synced until \
+            "key {key}: both the {kind} (resourceVersion {version}) and {existing} have changed, and are not synced until \
              you make them equal, or set {wins} to kubernetes or zookeeper; `zoobridge config diff {name}` shows both \
              to an administrator"
         );
@@ -407,19 +410,23 @@ impl<'a> Planner<'a> {
         else {
             let is_path = znode_of(key, true).is_some();
             let remedy = if is_path { "use the form tree" } else { "rename the key" };
-            self.report_key(Reason::KeyNotBound, key, format!("it is not a valid znode name; {remedy}"));
+            self.report_key(
+                BindingReason::KeyNotBound,
+                key,
+                format!("it is not a valid znode name; {remedy}"),
+            );
             return false;
         };
         let directories = self.missing_directories(&path);
         let written = directories.iter().map(String::as_str).chain([&*path, ROOT]);
         if let Some(answer) = { written }.find_map(|path| self.refusals.znodes.get(path)) {
             let why = format!("ZooKeeper refuses to write {}/{path}: {answer}", self.binding.path);
-            self.report_key(Reason::Rejected, key, why);
+            self.report_key(BindingReason::Rejected, key, why);
             return false;
         }
         // A new key may be that of a directory.
-        let there = self.znodes.and_then(|znodes| znodes.get_key_value(&path));
-        let write = match (value, there) {
+        let existing = self.znodes.and_then(|znodes| znodes.get_key_value(&path));
+        let write = match (value, existing) {
             (None, None) => return true,
             (None, Some((_, znode))) if !znode.has_children => {
                 ZnodeWrite::Delete { path, version: znode.version }
@@ -429,7 +436,7 @@ impl<'a> Planner<'a> {
             (Some(value), Some((_, znode))) if value.is_empty() && znode.has_children => {
                 let why =
                     format!("{}/{path} has children, so it cannot have an empty value", self.binding.path);
-                self.report_key(Reason::KeyNotBound, key, why);
+                self.report_key(BindingReason::KeyNotBound, key, why);
                 return false;
             }
             (Some(value), Some((_, znode))) => {
@@ -441,12 +448,12 @@ impl<'a> Planner<'a> {
             Some(_) => ("change", Policy::CreateOnly),
             None => ("delete", Policy::UpsertOnly),
         };
-        if there.is_some() && self.terms.policy >= forbidden_from {
+        if existing.is_some() && self.terms.policy >= forbidden_from {
             let why = format!(
                 "the policy does not allow the bridge to {verb} znodes; give the key the znode's value again, or ask an \
                  administrator to {verb} the znode or to set policy: sync"
             );
-            self.report_key(Reason::Withheld, key, why);
+            self.report_key(BindingReason::Withheld, key, why);
             return false;
         }
         // A deletion may be followed by that of each directory above the znode.
@@ -459,7 +466,7 @@ impl<'a> Planner<'a> {
             return false;
         }
         self.bytes += bytes;
-        if let (ZnodeWrite::Delete { .. }, Some((path, _))) = (&write, there) {
+        if let (ZnodeWrite::Delete { .. }, Some((path, _))) = (&write, existing) {
             self.gone.insert(path);
         }
         if let ZnodeWrite::Create { path, .. } = &write {
@@ -513,13 +520,13 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn finish(mut self) -> Plan {
+    fn finish(mut self) -> BindingPlan {
         if self.znodes.is_none() && !self.plan.znodes.is_empty() {
             // In the same transaction: a path without its znodes would mean that the keys were deleted.
             self.plan.znodes.insert(0, ZnodeWrite::Create { path: ROOT.to_owned(), data: Bytes::new() });
         }
         self.delete_empty_directories();
-        let Planner { terms, agreed, object, keys, limits, mut plan, changes, write, .. } = self;
+        let BindingPlanner { terms, agreed, object, keys, limits, mut plan, changes, write, .. } = self;
         plan.object = (!write.is_empty()).then_some(write);
         if changes.is_empty() && !limits.needs_revision {
             return plan;
@@ -554,9 +561,9 @@ impl<'a> Planner<'a> {
         let bytes = serde_json::to_vec(&revision).map_or(usize::MAX, |json| json.len());
         if bytes > MAX_VALUE {
             let why = "there are too many keys for one binding; split it into several".to_owned();
-            return Plan {
-                problems: [(Subject::caused(Cause::KeyCount, None), why)].into(),
-                ..Plan::default()
+            return BindingPlan {
+                problems: [(Subject::caused(ProblemCause::KeyCount, None), why)].into(),
+                ..BindingPlan::default()
             };
         }
         plan.revision = Some(revision);

@@ -4,7 +4,7 @@ use super::digest::Digest;
 
 /// The kind of a problem: the reason of its Event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reason {
+pub enum BindingReason {
     /// No rule grants the binding.
     NotGranted,
     /// One side does not exist, or must not be read.
@@ -23,9 +23,9 @@ pub enum Reason {
     Exposed,
 }
 
-/// A kind of problem that is more specific than its [`Reason`].
+/// A kind of problem that is more specific than its [`BindingReason`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cause {
+pub enum ProblemCause {
     /// The deletion guard holds deletions.
     Held,
     /// Another writer keeps reverting a key.
@@ -58,28 +58,28 @@ pub enum Cause {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject {
     /// The kind.
-    pub reason: Reason,
+    pub reason: BindingReason,
     /// The key; `None` if it is about the whole binding.
     pub key: Option<String>,
     /// The values of both sides, if the problem is that they differ.
     pub(super) values: Option<[Option<Digest>; 2]>,
     /// The cause, if the reason alone does not name it.
-    pub cause: Option<Cause>,
+    pub cause: Option<ProblemCause>,
 }
 
-impl Reason {
+impl BindingReason {
     /// One word in CamelCase.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Reason::NotGranted => "NotGranted",
-            Reason::Missing => "Missing",
-            Reason::KeyNotBound => "KeyNotBound",
-            Reason::TooLong => "TooLong",
-            Reason::Undecided => "Undecided",
-            Reason::Rejected => "Rejected",
-            Reason::Withheld => "Withheld",
-            Reason::Exposed => "Exposed",
+            BindingReason::NotGranted => "NotGranted",
+            BindingReason::Missing => "Missing",
+            BindingReason::KeyNotBound => "KeyNotBound",
+            BindingReason::TooLong => "TooLong",
+            BindingReason::Undecided => "Undecided",
+            BindingReason::Rejected => "Rejected",
+            BindingReason::Withheld => "Withheld",
+            BindingReason::Exposed => "Exposed",
         }
     }
 }
@@ -87,25 +87,28 @@ impl Reason {
 impl Subject {
     /// The whole binding.
     #[must_use]
-    pub fn all(reason: Reason) -> Subject {
+    pub fn all(reason: BindingReason) -> Subject {
         Subject { reason, key: None, values: None, cause: None }
     }
 
     /// One key.
     #[must_use]
-    pub fn key(reason: Reason, key: &str) -> Subject {
+    pub fn key(reason: BindingReason, key: &str) -> Subject {
         Subject { reason, key: Some(key.to_owned()), values: None, cause: None }
     }
 
     /// One key, or the whole binding.
-    pub fn caused(cause: Cause, key: Option<&str>) -> Subject {
+    pub fn caused(cause: ProblemCause, key: Option<&str>) -> Subject {
         let reason = match cause {
-            Cause::Held => Reason::Withheld,
-            Cause::OtherWriter | Cause::Orphaned => Reason::Undecided,
-            Cause::KeyCount | Cause::OverBudget => Reason::TooLong,
-            Cause::Invalid | Cause::Overlap | Cause::Superseded | Cause::Ambiguous => Reason::NotGranted,
-            Cause::KeyNotGranted | Cause::Restricted => Reason::KeyNotBound,
-            Cause::Unreported | Cause::Failing => Reason::Rejected,
+            ProblemCause::Held => BindingReason::Withheld,
+            ProblemCause::OtherWriter | ProblemCause::Orphaned => BindingReason::Undecided,
+            ProblemCause::KeyCount | ProblemCause::OverBudget => BindingReason::TooLong,
+            ProblemCause::Invalid
+            | ProblemCause::Overlap
+            | ProblemCause::Superseded
+            | ProblemCause::Ambiguous => BindingReason::NotGranted,
+            ProblemCause::KeyNotGranted | ProblemCause::Restricted => BindingReason::KeyNotBound,
+            ProblemCause::Unreported | ProblemCause::Failing => BindingReason::Rejected,
         };
         Subject { reason, key: key.map(str::to_owned), values: None, cause: Some(cause) }
     }
@@ -113,18 +116,18 @@ impl Subject {
     /// The reason of its Event.
     pub fn name(&self) -> &'static str {
         match self.cause {
-            Some(Cause::Held) => "DeletionsHeld",
-            Some(Cause::OtherWriter) => "OtherWriter",
-            Some(Cause::Orphaned) => "Orphaned",
-            Some(Cause::Failing | Cause::Unreported) => "Failing",
-            Some(Cause::Invalid) => "BadAnnotation",
-            Some(Cause::Overlap) => "Overlap",
-            Some(Cause::Superseded) => "Superseded",
-            Some(Cause::Ambiguous) => "Ambiguous",
-            Some(Cause::OverBudget) => "OverBudget",
-            Some(Cause::Restricted) => "Restricted",
-            Some(Cause::KeyNotGranted) => "KeyNotGranted",
-            Some(Cause::KeyCount) | None => self.reason.name(),
+            Some(ProblemCause::Held) => "DeletionsHeld",
+            Some(ProblemCause::OtherWriter) => "OtherWriter",
+            Some(ProblemCause::Orphaned) => "Orphaned",
+            Some(ProblemCause::Failing | ProblemCause::Unreported) => "Failing",
+            Some(ProblemCause::Invalid) => "BadAnnotation",
+            Some(ProblemCause::Overlap) => "Overlap",
+            Some(ProblemCause::Superseded) => "Superseded",
+            Some(ProblemCause::Ambiguous) => "Ambiguous",
+            Some(ProblemCause::OverBudget) => "OverBudget",
+            Some(ProblemCause::Restricted) => "Restricted",
+            Some(ProblemCause::KeyNotGranted) => "KeyNotGranted",
+            Some(ProblemCause::KeyCount) | None => self.reason.name(),
         }
     }
 }

@@ -7,15 +7,15 @@ use super::budget::BindingSize;
 use super::checkpoint::{Checkpoint, Last, Target};
 use super::contention::Contention;
 use super::digest::Digest;
-use super::guard::{Debounce, Pending, Removal, Verdict};
-use super::planner::{Limits, has_too_many_keys, plan_within};
-use super::problem::{Cause, Reason, Subject};
+use super::guard::{Debounce, DeletionVerdict, Pending, Removal};
+use super::planner::{PlanRestrictions, has_too_many_keys, plan_within};
+use super::problem::{BindingReason, ProblemCause, Subject};
 use super::revision::{Agreed, Change, Revision};
 use super::spec::Spec;
-use super::state::{Object, Refusals, Znodes};
+use super::state::{Object, RefusedWrites, Znodes};
 use super::terms::Terms;
 use super::view::LeftOut;
-use super::{Fate, Plan, undo};
+use super::{BindingPlan, KeyOutcome, undo};
 use crate::guard::fingerprint;
 use crate::rules::Direction;
 
@@ -56,7 +56,7 @@ pub struct Observed<'a> {
 #[derive(Debug, Default)]
 pub struct Memory {
     /// The refused writes, until the next attempt.
-    pub refusals: Refusals,
+    pub refusals: RefusedWrites,
     /// Whether Kubernetes has also refused a write that only removes keys.
     pub are_removals_refused: bool,
     contention: Contention,
@@ -68,11 +68,11 @@ pub struct Memory {
 #[derive(Debug)]
 pub struct Decision {
     /// The writes.
-    pub plan: Plan,
+    pub plan: BindingPlan,
     /// To be stored with the plan's revision, or else with the last one.
     pub checkpoint: Checkpoint,
     /// The decision of the deletion guard.
-    pub verdict: Verdict,
+    pub verdict: DeletionVerdict,
     /// An accident that deserves an Event once the revision is recorded.
     pub accident: Option<Accident>,
     /// The changes that undo the other side's last change. They deserve an Event too.
@@ -94,7 +94,7 @@ impl Memory {
 
     /// Lets the next decision retry the refused writes.
     pub fn retry(&mut self) {
-        self.refusals = Refusals::default();
+        self.refusals = RefusedWrites::default();
         self.are_removals_refused = false;
     }
 }
@@ -189,11 +189,11 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     let agreed = observed.agreed();
     let stored = observed.last.map(|last| last.checkpoint.clone()).unwrap_or_default();
     if let Some(problem) = observed.invalid() {
-        let plan = Plan { problems: [problem].into(), ..Plan::default() };
+        let plan = BindingPlan { problems: [problem].into(), ..BindingPlan::default() };
         return Decision {
             plan,
             checkpoint: stored,
-            verdict: Verdict::Pass,
+            verdict: DeletionVerdict::Pass,
             accident: None,
             undoing: Vec::new(),
             is_split: false,
@@ -216,16 +216,16 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     let is_confirmed_on_object = observed.confirmation == Some(&token);
     let confirmed = if is_confirmed_on_object { Some(deletions.as_str()) } else { observed.confirmed };
     let verdict = match (pending.judge(removal, agreed.len(), confirmed, now_ms), wait) {
-        _ if is_edit && object.is_some_and(|object| !object.values.is_empty()) => Verdict::Pass,
+        _ if is_edit && object.is_some_and(|object| !object.values.is_empty()) => DeletionVerdict::Pass,
         // Differing keys are copied back at once, so they would not count after the wait.
-        (held @ Verdict::Hold(_), _) if pending.differing > 0 => held,
-        (_, Some(wait)) => Verdict::Wait(wait),
+        (held @ DeletionVerdict::Hold(_), _) if pending.differing > 0 => held,
+        (_, Some(wait)) => DeletionVerdict::Wait(wait),
         (verdict, None) => verdict,
     };
     memory.contention.expire(now_ms);
-    let limits = Limits {
-        holds_deletions: matches!(verdict, Verdict::Wait(_) | Verdict::Hold(_)),
-        defers_object: matches!(verdict, Verdict::Wait(_)),
+    let limits = PlanRestrictions {
+        holds_deletions: matches!(verdict, DeletionVerdict::Wait(_) | DeletionVerdict::Hold(_)),
+        defers_object: matches!(verdict, DeletionVerdict::Wait(_)),
         are_removals_refused: memory.are_removals_refused,
         awaits_event: stored.unreported.is_some(),
         needs_revision: both.is_some() && !(accidents.is_empty() && observed.inherited.is_empty()),
@@ -235,20 +235,20 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
         skipped: observed.skipped(),
     };
     let mut plan = plan_within(terms, &agreed, object, znodes, &memory.refusals, limits);
-    if !matches!(verdict, Verdict::Wait(_)) {
-        memory
-            .contention
-            .yielded(|key| plan.problems.contains_key(&Subject::caused(Cause::OtherWriter, Some(key))));
+    if !matches!(verdict, DeletionVerdict::Wait(_)) {
+        memory.contention.yielded(|key| {
+            plan.problems.contains_key(&Subject::caused(ProblemCause::OtherWriter, Some(key)))
+        });
     }
     let is_held_whole = observed.is_source()
         && !failpoints::is_active("edits-are-split")
         && hold_whole(&mut plan, &verdict, &agreed, object);
     forget_restricted(&mut plan, observed.restricted);
-    if let Verdict::Hold(held) = &verdict {
+    if let DeletionVerdict::Hold(held) = &verdict {
         let revision = observed.last_in_scope().filter(|_| !observed.spec.expands).map(|last| last.number);
         // Each token needs an Event of its own.
         let values = Some([Some(Digest::of(token.as_bytes())), None]);
-        let subject = Subject { values, ..Subject::caused(Cause::Held, None) };
+        let subject = Subject { values, ..Subject::caused(ProblemCause::Held, None) };
         plan.problems.insert(subject, held.describe(&terms.binding, revision, &token));
     }
     let changes = plan.revision.iter().flat_map(|revision| &revision.changes);
@@ -274,7 +274,7 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
             path_czxid: observed.path_czxid,
             removal: match verdict {
                 _ if is_held_whole => removal,
-                Verdict::Pass if is_edit => None,
+                DeletionVerdict::Pass if is_edit => None,
                 _ => pending.after(&verdict, removal, agreed.len(), deleted, now_ms),
             },
             unreported: stored.unreported,
@@ -291,8 +291,8 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     let edited = plan.revision.as_ref().filter(|_| has_edits);
     let undoing = edited.map(|revision| undo::record(&mut checkpoint.edits, revision)).unwrap_or_default();
     let is_routine = |accident: &Accident| observed.is_source() && *accident == Accident::ObjectRecreated;
-    let differs =
-        !plan.problems.is_empty() || plan.fates.values().any(|fate| matches!(fate, Fate::Copied { .. }));
+    let differs = !plan.problems.is_empty()
+        || plan.fates.values().any(|fate| matches!(fate, KeyOutcome::Copied { .. }));
     let accident = accidents.into_iter().find(|accident| differs && !is_routine(accident));
     plan.problems.extend(observed.left_out.clone());
     let is_split = observed.is_source() && is_split(&plan);
@@ -300,32 +300,37 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
 }
 
 /// Drops all writes if a part of the edit cannot be written. Returns whether it did.
-fn hold_whole(plan: &mut Plan, verdict: &Verdict, agreed: &Agreed, object: Option<&Object>) -> bool {
-    let mut is_held = matches!(verdict, Verdict::Hold(_));
+fn hold_whole(
+    plan: &mut BindingPlan,
+    verdict: &DeletionVerdict,
+    agreed: &Agreed,
+    object: Option<&Object>,
+) -> bool {
+    let mut is_held = matches!(verdict, DeletionVerdict::Hold(_));
     // A foreign znode can be too long as well.
     let is_owned =
         |key| agreed.contains_key(key) || object.is_some_and(|object| object.values.contains_key(key));
     for (subject, why) in &mut plan.problems {
         if subject.key.as_ref().is_some_and(is_owned)
-            && matches!(subject.reason, Reason::TooLong | Reason::Rejected)
+            && matches!(subject.reason, BindingReason::TooLong | BindingReason::Rejected)
         {
             *why += "; no other key is changed either, until you correct or revert this one";
             is_held = true;
-        } else if subject.cause == Some(Cause::KeyCount) && object.is_some_and(has_too_many_keys) {
+        } else if subject.cause == Some(ProblemCause::KeyCount) && object.is_some_and(has_too_many_keys) {
             *why += "; until then, no key is changed or deleted either";
             is_held = true;
         }
     }
     if is_held {
-        let Plan { problems, mut fates, .. } = std::mem::take(plan);
-        fates.retain(|_, fate| !matches!(fate, Fate::Copied { .. }));
-        *plan = Plan { problems, fates, ..Plan::default() };
+        let BindingPlan { problems, mut fates, .. } = std::mem::take(plan);
+        fates.retain(|_, fate| !matches!(fate, KeyOutcome::Copied { .. }));
+        *plan = BindingPlan { problems, fates, ..BindingPlan::default() };
     }
     is_held
 }
 
 /// Keeps the overwritten values of restricted znodes out of the history.
-fn forget_restricted(plan: &mut Plan, restricted: &BTreeSet<String>) {
+fn forget_restricted(plan: &mut BindingPlan, restricted: &BTreeSet<String>) {
     let Some(revision) = &mut plan.revision else { return };
     for change in revision.changes.iter_mut().filter(|change| restricted.contains(&change.key)) {
         let Some(lost) = change.lost.as_mut().and_then(|lost| lost.value.as_mut()) else { continue };
@@ -336,8 +341,8 @@ fn forget_restricted(plan: &mut Plan, restricted: &BTreeSet<String>) {
     }
 }
 
-fn is_split(plan: &Plan) -> bool {
-    let copied = plan.fates.values().filter(|fate| matches!(fate, Fate::Copied { .. })).count();
+fn is_split(plan: &BindingPlan) -> bool {
+    let copied = plan.fates.values().filter(|fate| matches!(fate, KeyOutcome::Copied { .. })).count();
     let written =
         |revision: &Revision| revision.changes.iter().filter(|change| change.from.is_some()).count();
     plan.revision.as_ref().is_some_and(|revision| written(revision) < copied)

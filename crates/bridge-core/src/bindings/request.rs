@@ -18,7 +18,7 @@ pub(super) const MAX_TEXT: usize = 1_024;
 
 /// The metadata of a labelled ConfigMap that decides its binding. Edits of its data do not change it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Request {
+pub struct BindingRequest {
     /// The ConfigMap's namespace.
     pub namespace: String,
     /// The ConfigMap's name.
@@ -32,7 +32,7 @@ pub struct Request {
     pub(super) annotations: BTreeMap<String, String>,
 }
 
-impl Request {
+impl BindingRequest {
     /// `None` if the ConfigMap has no label, or the label is `false`.
     pub fn new(
         namespace: String,
@@ -41,7 +41,7 @@ impl Request {
         created: i64,
         labels: &BTreeMap<String, String>,
         annotations: &BTreeMap<String, String>,
-    ) -> Option<Request> {
+    ) -> Option<BindingRequest> {
         let label = labels.get(LABEL).filter(|value| *value != "false")?.clone();
         let ours = annotations.iter().filter_map(|(key, value)| {
             let key = key.strip_prefix(ANNOTATION_PREFIX).filter(|key| *key != MARK)?;
@@ -49,7 +49,7 @@ impl Request {
         });
         // One more than there are valid ones, so that an unknown one remains.
         let annotations = ours.take(ANNOTATIONS.len() + 1).collect();
-        Some(Request { namespace, name, uid, created, label, annotations })
+        Some(BindingRequest { namespace, name, uid, created, label, annotations })
     }
 
     /// The name of its binding: `NAMESPACE.NAME`. Names in the configuration file have no dot.

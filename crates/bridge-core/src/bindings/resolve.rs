@@ -1,7 +1,7 @@
 //! Decides which bindings run: those of the configuration file, and those that ConfigMaps ask for.
 //!
 //! Of bindings that overlap, those of the file come first, then those that already write the path, and then the one
-//! with the oldest ConfigMap. The [`Resolver`] keeps its decisions, so a change costs time only for the bindings that
+//! with the oldest ConfigMap. The [`BindingResolver`] keeps its decisions, so a change costs time only for the bindings that
 //! have changed, and for those that they had blocked.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,8 +11,8 @@ use std::time::Duration;
 use super::binding::Binding;
 use super::claim::{PathClaim, PathClaims};
 use super::key_index::KeyIndex;
-use super::problem::Cause;
-use super::request::Request;
+use super::problem::ProblemCause;
+use super::request::BindingRequest;
 use super::spec::Spec;
 use super::succession::{Choice, RETURN_DELAY, Succession};
 use crate::queue::Deadlines;
@@ -21,7 +21,7 @@ use crate::rules::{Direction, Rules};
 /// What an ensemble does with the binding that a ConfigMap asks for, before rules apply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Placement {
+pub enum BindingPlacement {
     /// It may run here.
     Here,
     /// Another ensemble is responsible.
@@ -32,7 +32,7 @@ pub enum Placement {
 
 /// The bindings of one ensemble. Times are durations since the controller started.
 #[derive(Default)]
-pub struct Resolver {
+pub struct BindingResolver {
     rules: Rules,
     configured: BTreeMap<String, Arc<Spec>>,
     /// The objects that the file binds.
@@ -40,7 +40,7 @@ pub struct Resolver {
     /// The Secrets' bindings, which occupy their paths even without a grant.
     secrets: Vec<Arc<Spec>>,
     /// The labelled ConfigMaps, by their binding names.
-    requested: BTreeMap<String, (Vec<Arc<Request>>, Succession)>,
+    requested: BTreeMap<String, (Vec<Arc<BindingRequest>>, Succession)>,
     claims: PathClaims,
     /// When the claims of labelled bindings that have ended expire.
     expiries: BTreeMap<String, Duration>,
@@ -54,11 +54,11 @@ pub struct Resolver {
     returning: BTreeSet<String>,
 }
 
-/// The result of [`Resolver::resolve`].
+/// The result of [`BindingResolver::resolve`].
 #[derive(Debug, Default)]
-pub struct Resolution {
+pub struct ResolvedBindings {
     /// The bindings that may have changed, by their names.
-    pub bindings: BTreeMap<String, Resolved>,
+    pub bindings: BTreeMap<String, ResolvedBinding>,
     /// When to resolve again, even if nothing changes.
     pub next: Option<Duration>,
     /// The number of pairs of bindings whose keys were compared.
@@ -67,7 +67,7 @@ pub struct Resolution {
 
 /// The decision about one binding name.
 #[derive(Debug, Default)]
-pub struct Resolved {
+pub struct ResolvedBinding {
     /// The binding with its granted keys or its refusal; `None` if it has ended.
     pub spec: Option<Arc<Spec>>,
     /// The other ConfigMaps with this binding name, each with the reason why it is not bound.
@@ -79,7 +79,7 @@ const GRACE: Duration = Duration::from_secs(5);
 /// After this many comparisons, the further new bindings of a namespace wait for the next resolution.
 pub(super) const COMPARISONS_PER_NAMESPACE: usize = 1_000;
 
-impl Resolver {
+impl BindingResolver {
     /// Sets the bindings of the file and the rules. All bindings are resolved again.
     pub fn configure(&mut self, configured: Vec<Spec>, rules: &Rules) {
         self.dirty
@@ -106,7 +106,12 @@ impl Resolver {
     }
 
     /// Sets the ConfigMaps that have this binding name. `recorded` applies unless the succession is known.
-    pub fn set_candidates(&mut self, name: String, candidates: Vec<Arc<Request>>, recorded: Succession) {
+    pub fn set_candidates(
+        &mut self,
+        name: String,
+        candidates: Vec<Arc<BindingRequest>>,
+        recorded: Succession,
+    ) {
         let succession = self.requested.remove(&name).map_or(recorded, |(_, known)| known);
         if !candidates.is_empty() {
             self.requested.insert(name.clone(), (candidates, succession));
@@ -115,8 +120,8 @@ impl Resolver {
     }
 
     /// The former ConfigMaps that a resolution at this time would bind again. A watch that is stuck looks the same, so
-    /// the caller checks that each is still the only candidate, and otherwise calls [`Resolver::postpone`].
-    pub fn returning(&self, now: Duration) -> Vec<Arc<Request>> {
+    /// the caller checks that each is still the only candidate, and otherwise calls [`BindingResolver::postpone`].
+    pub fn returning(&self, now: Duration) -> Vec<Arc<BindingRequest>> {
         let waiting = self.returning.iter().filter_map(|name| self.requested.get(name));
         let due =
             waiting.filter(|(candidates, succession)| candidates.len() == 1 && succession.is_return_due(now));
@@ -136,9 +141,13 @@ impl Resolver {
     }
 
     /// Decides about the bindings that have changed.
-    pub fn resolve(&mut self, place: impl Fn(&Binding) -> Placement, now: Duration) -> Resolution {
+    pub fn resolve(
+        &mut self,
+        place: impl Fn(&Binding) -> BindingPlacement,
+        now: Duration,
+    ) -> ResolvedBindings {
         self.dirty.extend(std::iter::from_fn(|| self.timers.pop_due(now)));
-        let mut resolution = Resolution::default();
+        let mut resolution = ResolvedBindings::default();
         let mut contenders = Vec::new();
         while let Some(name) = self.dirty.pop_first() {
             resolution.bindings.entry(name).or_insert_with_key(|name| {
@@ -158,20 +167,26 @@ impl Resolver {
     }
 
     /// Resolves everything at once. Each binding comes before the other ConfigMaps with its name.
-    pub fn into_specs(mut self, place: impl Fn(&Binding) -> Placement) -> Vec<Spec> {
+    pub fn into_specs(mut self, place: impl Fn(&Binding) -> BindingPlacement) -> Vec<Spec> {
         let mut all = BTreeMap::new();
         while !self.dirty.is_empty() {
             all.extend(self.resolve(&place, Duration::ZERO).bindings);
         }
-        let specs = |Resolved { spec, others }| spec.map(Arc::unwrap_or_clone).into_iter().chain(others);
+        let specs =
+            |ResolvedBinding { spec, others }| spec.map(Arc::unwrap_or_clone).into_iter().chain(others);
         all.into_values().flat_map(specs).collect()
     }
 
     /// The binding with this name, before overlaps are considered.
-    fn choose(&mut self, name: &str, place: impl Fn(&Binding) -> Placement, now: Duration) -> Resolved {
+    fn choose(
+        &mut self,
+        name: &str,
+        place: impl Fn(&Binding) -> BindingPlacement,
+        now: Duration,
+    ) -> ResolvedBinding {
         self.returning.remove(name);
         let Some((candidates, succession)) = self.requested.get_mut(name) else {
-            return Resolved { spec: self.configured.get(name).cloned(), others: Vec::new() };
+            return ResolvedBinding { spec: self.configured.get(name).cloned(), others: Vec::new() };
         };
         let choice = succession.choose(candidates, now);
         let (chosen, due) = match choice {
@@ -181,17 +196,17 @@ impl Resolver {
         };
         self.timers.set(name.to_owned(), due);
         self.returning.extend(due.map(|_| name.to_owned()));
-        let mut resolved = Resolved::default();
+        let mut resolved = ResolvedBinding::default();
         for request in candidates.iter() {
             let mut spec = request.spec();
             match (place(&spec.binding), not_chosen(&choice, request, candidates.len())) {
-                (Placement::Elsewhere, _) => continue,
+                (BindingPlacement::Elsewhere, _) => continue,
                 (_, Some((cause, why))) => spec.refuse(cause, why),
                 _ if spec.refusal.is_some() => {}
-                (Placement::Invalid(why), _) => spec.refuse(Cause::Invalid, why),
+                (BindingPlacement::Invalid(why), _) => spec.refuse(ProblemCause::Invalid, why),
                 _ if self.in_file.contains(&spec.binding.object()) => {
                     let why = "the bridge's configuration already binds this ConfigMap; remove its label";
-                    spec.refuse(Cause::Overlap, why.to_owned());
+                    spec.refuse(ProblemCause::Overlap, why.to_owned());
                 }
                 _ => spec = spec.granted_by(&self.rules),
             }
@@ -216,7 +231,7 @@ impl Resolver {
                 return Some(Arc::clone(spec));
             }
             // A typo must not hand the znodes to another binding.
-            Some(spec) if !spec.is_refused_for(Cause::Overlap) => self.keep_claim(name),
+            Some(spec) if !spec.is_refused_for(ProblemCause::Overlap) => self.keep_claim(name),
             None if name.contains('.')
                 && self.claims.contains_key(name)
                 && expiry.is_none_or(|at| now < at) =>
@@ -235,7 +250,7 @@ impl Resolver {
     }
 
     /// Accepts or refuses each contender, in their order.
-    fn admit(&mut self, contenders: Vec<Arc<Spec>>, resolution: &mut Resolution) {
+    fn admit(&mut self, contenders: Vec<Arc<Spec>>, resolution: &mut ResolvedBindings) {
         let mut spent = BTreeMap::<_, usize>::new();
         for spec in &contenders {
             let Binding { name, namespace, .. } = &spec.binding;
@@ -252,8 +267,8 @@ impl Resolver {
             };
             // It loses its claim, since two bindings must be able to swap their paths.
             self.claims.remove(name);
-            if let Some(Resolved { spec: Some(spec), .. }) = resolution.bindings.get_mut(name) {
-                Arc::make_mut(spec).refuse(Cause::Overlap, why);
+            if let Some(ResolvedBinding { spec: Some(spec), .. }) = resolution.bindings.get_mut(name) {
+                Arc::make_mut(spec).refuse(ProblemCause::Overlap, why);
             }
         }
         resolution.comparisons = spent.into_values().sum();
@@ -325,8 +340,12 @@ fn writes(spec: &Spec) -> bool {
 }
 
 /// Why this one of `count` candidates is not bound.
-fn not_chosen(choice: &Choice<'_>, request: &Arc<Request>, count: usize) -> Option<(Cause, String)> {
-    let ambiguous = |why| Some((Cause::Ambiguous, why));
+fn not_chosen(
+    choice: &Choice<'_>,
+    request: &Arc<BindingRequest>,
+    count: usize,
+) -> Option<(ProblemCause, String)> {
+    let ambiguous = |why| Some((ProblemCause::Ambiguous, why));
     match choice {
         Choice::Live { request: live, .. } if live.name == request.name => None,
         Choice::Live { request: live, rivals } if rivals.iter().any(|rival| rival.name == request.name) => {
@@ -342,7 +361,7 @@ fn not_chosen(choice: &Choice<'_>, request: &Arc<Request>, count: usize) -> Opti
                  it; to bind both, give each its own zoobridge.io/binding-name",
                 live.name
             );
-            Some((Cause::Superseded, why))
+            Some((ProblemCause::Superseded, why))
         }
         Choice::Returning { .. } => ambiguous(format!(
             "its successor is gone, so it is bound again once it has been the only ConfigMap with this binding name \

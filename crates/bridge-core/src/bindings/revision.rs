@@ -92,14 +92,14 @@ impl Revision {
 
     /// Finds out whether the object was written. `mark` is this revision's.
     #[must_use]
-    pub fn written(&self, mark: &str, there: Option<&Object>) -> Written {
+    pub fn written(&self, mark: &str, existing: Option<&Object>) -> Written {
         if !self.writes_kubernetes() {
             return Written::Yes;
         }
-        let found = there.and_then(|there| there.mark.as_deref());
+        let found = existing.and_then(|existing| existing.mark.as_deref());
         if found == Some(mark) {
             Written::Yes
-        } else if there.map(|there| &there.resource_version) == self.resource_version.as_ref() {
+        } else if existing.map(|existing| &existing.resource_version) == self.resource_version.as_ref() {
             Written::No
         } else if found.is_some() && found == self.mark.as_deref() {
             // Another writer has changed it since.
@@ -111,7 +111,7 @@ impl Revision {
 
     /// The last agreed state, for the next decision.
     #[must_use]
-    pub fn agreed(&self, terms: &Terms, written: Written, there: Option<&Object>) -> Agreed {
+    pub fn agreed(&self, terms: &Terms, written: Written, existing: Option<&Object>) -> Agreed {
         if self.scope != terms.scope() {
             return Agreed::new();
         }
@@ -119,7 +119,8 @@ impl Revision {
         for Change { key, was, now, .. } in
             self.changes.iter().filter(|change| change.from == Some(Side::Zookeeper))
         {
-            let has = there.and_then(|there| there.values.get(key)).map(|value| terms.hasher.of(value));
+            let has =
+                existing.and_then(|existing| existing.values.get(key)).map(|value| terms.hasher.of(value));
             let before = match written {
                 Written::Yes => *now,
                 Written::No => *was,

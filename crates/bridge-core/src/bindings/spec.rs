@@ -7,8 +7,8 @@ use serde::Deserialize;
 
 use super::binding::{Binding, Form, ValidationError, Wins};
 use super::key_set::KeySet;
-use super::problem::{Cause, Subject};
-use super::request::Request;
+use super::problem::{ProblemCause, Subject};
+use super::request::BindingRequest;
 use crate::model::{EnsembleName, ZnodePath};
 use crate::rules::{Direction, Pattern, Rules};
 
@@ -28,7 +28,7 @@ pub struct Spec {
     /// Whether Spring's configuration files are expanded into properties.
     pub expands: bool,
     /// The ConfigMap that asks for it; `None` if it is in the configuration file.
-    pub request: Option<Arc<Request>>,
+    pub request: Option<Arc<BindingRequest>>,
     /// Why it must not run.
     pub refusal: Option<(Subject, String)>,
     /// See [`Checkpoint::former`](super::Checkpoint::former).
@@ -117,7 +117,7 @@ impl From<Entry> for Spec {
             wins,
         };
         Spec {
-            keys: KeySet { asked: entry.keys, granted: None },
+            keys: KeySet { requested: entry.keys, granted: None },
             is_tree: entry.form == Layout::Tree,
             expands: entry.expand,
             ..Spec::from(binding)
@@ -168,12 +168,12 @@ impl Spec {
     }
 
     /// Keeps it from running.
-    pub fn refuse(&mut self, cause: Cause, why: String) {
+    pub fn refuse(&mut self, cause: ProblemCause, why: String) {
         self.refusal = Some((Subject::caused(cause, None), why));
     }
 
     /// Whether it is refused for this cause.
-    pub fn is_refused_for(&self, cause: Cause) -> bool {
+    pub fn is_refused_for(&self, cause: ProblemCause) -> bool {
         self.refusal.as_ref().is_some_and(|(subject, _)| subject.cause == Some(cause))
     }
 
@@ -190,14 +190,16 @@ impl Spec {
                 "requires the form properties and the direction to-zookeeper",
             ));
         }
-        match self.keys.asked.as_deref() {
+        match self.keys.requested.as_deref() {
             Some([]) => Err(("keys", String::new(), "has no pattern; leave it out to bind all keys")),
-            asked => match asked.unwrap_or_default().iter().find(|pattern| pattern.text().contains('/')) {
-                Some(it) => {
-                    Err(("keys", it.text().to_owned(), "contains '/'; patterns name the path's children"))
+            requested => {
+                match requested.unwrap_or_default().iter().find(|pattern| pattern.text().contains('/')) {
+                    Some(it) => {
+                        Err(("keys", it.text().to_owned(), "contains '/'; patterns name the path's children"))
+                    }
+                    None => Ok(()),
                 }
-                None => Ok(()),
-            },
+            }
         }
     }
 
@@ -209,7 +211,7 @@ impl Spec {
                 let why = format!(
                     "no rule grants this path in this direction; use a granted one, or ask for a grant: {missing}"
                 );
-                self.refusal.get_or_insert((Subject::all(super::Reason::NotGranted), why));
+                self.refusal.get_or_insert((Subject::all(super::BindingReason::NotGranted), why));
             }
         }
         self

@@ -98,9 +98,12 @@ pub(super) fn expand_at(
         let invalid = |(line, reason)| Invalid { key: key.clone(), line, reason };
         let is_properties = key.ends_with(".properties");
         let read = if is_properties { properties::read } else { yaml::read };
-        let mut notes =
-            Notes { garbled: properties::garbled_line(bytes).filter(|_| is_properties), ..Notes::default() };
-        for document in read(bytes, Budget(max_bytes.min(MAX_BYTES))).map_err(invalid)?.iter().rev() {
+        let mut notes = AffectedLines {
+            garbled: properties::garbled_line(bytes).filter(|_| is_properties),
+            ..AffectedLines::default()
+        };
+        for document in read(bytes, ExpansionBudget(max_bytes.min(MAX_BYTES))).map_err(invalid)?.iter().rev()
+        {
             let (conditions, properties): (Vec<_>, Vec<_>) =
                 document.iter().partition(|property| is_condition(property));
             if let Some(Property { line, .. }) = conditions.first() {
@@ -223,7 +226,7 @@ fn profile_of_file(key: &str) -> Option<&str> {
 
 /// The lines of a file that do not reach ZooKeeper as they were meant.
 #[derive(Default)]
-struct Notes {
+struct AffectedLines {
     /// Documents with a condition, each with the path at which it would apply.
     conditional: Vec<(usize, Option<String>)>,
     /// Properties without a valid name.
@@ -231,7 +234,7 @@ struct Notes {
     garbled: Option<usize>,
 }
 
-impl Notes {
+impl AffectedLines {
     fn describe(&self) -> Option<String> {
         let more = |count: usize| if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
         let documents = self.conditional.iter().min().map(|(line, path)| {
@@ -261,11 +264,11 @@ impl Notes {
 }
 
 /// The work that one file may still cause, in bytes. Aliases and long names multiply the size of a file.
-struct Budget(usize);
+struct ExpansionBudget(usize);
 
-impl Budget {
+impl ExpansionBudget {
     /// Accounts for one item with this much text.
-    fn spend(&mut self, bytes: usize, line: usize) -> Result<(), Error> {
+    fn charge_item(&mut self, bytes: usize, line: usize) -> Result<(), Error> {
         let left = self.0.checked_sub(64 + bytes);
         self.0 = left.ok_or_else(|| (line, TOO_LARGE.to_owned()))?;
         Ok(())

@@ -23,14 +23,14 @@ pub struct Object {
 
 /// The recently refused writes, with the error responses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Refusals {
+pub struct RefusedWrites {
     /// Znodes, relative to the binding's path, that ZooKeeper does not let the bridge write.
     pub znodes: BTreeMap<String, String>,
     /// Why Kubernetes rejects a change of the object.
     pub object: Option<String>,
 }
 
-impl Refusals {
+impl RefusedWrites {
     /// Whether nothing was refused.
     #[must_use]
     pub fn is_empty(&self) -> bool {

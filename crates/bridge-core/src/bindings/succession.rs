@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::checkpoint::Checkpoint;
-use super::request::Request;
+use super::request::BindingRequest;
 use crate::guard::fingerprint;
 
 /// Which ConfigMap of a binding is live, and which were before it.
@@ -32,9 +32,9 @@ pub struct Succession {
 /// The result of [`Succession::choose`].
 pub(super) enum Choice<'r> {
     /// This one is bound. If several others were never live, they are its `rivals`.
-    Live { request: &'r Arc<Request>, rivals: Vec<&'r Arc<Request>> },
+    Live { request: &'r Arc<BindingRequest>, rivals: Vec<&'r Arc<BindingRequest>> },
     /// This former one is bound at that time, if it is still the only candidate.
-    Returning { request: &'r Arc<Request>, at: Duration },
+    Returning { request: &'r Arc<BindingRequest>, at: Duration },
     /// None is bound.
     Ambiguous,
 }
@@ -72,7 +72,7 @@ impl Succession {
     }
 
     /// Chooses, and records the choice.
-    pub(super) fn choose<'r>(&mut self, candidates: &'r [Arc<Request>], now: Duration) -> Choice<'r> {
+    pub(super) fn choose<'r>(&mut self, candidates: &'r [Arc<BindingRequest>], now: Duration) -> Choice<'r> {
         let (live, others): (Vec<_>, Vec<_>) =
             candidates.iter().partition(|request| self.live.as_ref() == Some(&request.name));
         if let Some(until) = self.former_until.take() {
@@ -104,7 +104,11 @@ impl Succession {
         }
     }
 
-    fn take_over<'r>(&mut self, request: &'r Arc<Request>, candidates: &[Arc<Request>]) -> Choice<'r> {
+    fn take_over<'r>(
+        &mut self,
+        request: &'r Arc<BindingRequest>,
+        candidates: &[Arc<BindingRequest>],
+    ) -> Choice<'r> {
         self.former.extend(self.live.replace(request.name.clone()).as_deref().map(hash));
         let existing: BTreeSet<_> = candidates.iter().map(|request| hash(&request.name)).collect();
         let live = hash(&request.name);

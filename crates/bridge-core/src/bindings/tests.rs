@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    fn plan(&self, seen: &Seen) -> Plan {
+    fn plan(&self, seen: &Seen) -> BindingPlan {
         let agreed = match self.revisions.last() {
             None => Agreed::new(),
             Some(last) => {
@@ -138,17 +138,17 @@ impl World {
                 last.agreed(&self.terms, last.written(&mark, Some(&seen.object)), Some(&seen.object))
             }
         };
-        plan(&self.terms, &agreed, Some(&seen.object), Some(&seen.znodes), &Refusals::default())
+        plan(&self.terms, &agreed, Some(&seen.object), Some(&seen.znodes), &RefusedWrites::default())
     }
 
     /// One transaction: it succeeds atomically if all versions are unchanged.
-    fn commit(&mut self, plan: &Plan, seen: &Seen) -> bool {
+    fn commit(&mut self, plan: &BindingPlan, seen: &Seen) -> bool {
         let is_as_seen = |write: &ZnodeWrite| {
-            let there = cell(&self.zookeeper, write.path()).value;
+            let existing = cell(&self.zookeeper, write.path()).value;
             match write {
-                ZnodeWrite::Create { .. } => there.is_none(),
+                ZnodeWrite::Create { .. } => existing.is_none(),
                 ZnodeWrite::Set { version, .. } | ZnodeWrite::Delete { version, .. } => {
-                    there.is_some() && self.versions[write.path()] == *version
+                    existing.is_some() && self.versions[write.path()] == *version
                 }
             }
         };
@@ -184,7 +184,7 @@ impl World {
         true
     }
 
-    fn patch(&mut self, plan: &Plan, seen: &Seen) -> bool {
+    fn patch(&mut self, plan: &BindingPlan, seen: &Seen) -> bool {
         let Some(write) = &plan.object else { return true };
         if seen.object.resource_version != self.resource_version.to_string() {
             return false;
@@ -261,8 +261,10 @@ impl World {
         }
         for Subject { reason, .. } in plan.problems.keys() {
             match reason {
-                Reason::Withheld => assert_ne!(self.terms.policy, Policy::Sync),
-                _ => assert_eq!((*reason, self.terms.binding.wins()), (Reason::Undecided, Wins::Nobody)),
+                BindingReason::Withheld => assert_ne!(self.terms.policy, Policy::Sync),
+                _ => {
+                    assert_eq!((*reason, self.terms.binding.wins()), (BindingReason::Undecided, Wins::Nobody))
+                }
             }
         }
     }
@@ -335,11 +337,11 @@ fn a_recreated_path_never_looks_as_if_keys_were_deleted() {
     let object =
         Object { values: KEYS.map(|key| (key.to_owned(), half.clone())).into(), ..Object::default() };
     let agreed = KEYS.map(|key| (key.to_owned(), Digest::of(&half))).into();
-    let first = plan(&terms, &agreed, Some(&object), None, &Refusals::default());
+    let first = plan(&terms, &agreed, Some(&object), None, &RefusedWrites::default());
     assert_eq!(first.znodes.iter().map(ZnodeWrite::path).collect::<Vec<_>>(), [ROOT, "a"]);
     let znodes = [("a".to_owned(), Znode { data: half, ..Znode::default() })].into();
     let agreed = first.revision.map_or(agreed, |revision| revision.values);
-    let second = plan(&terms, &agreed, Some(&object), Some(&znodes), &Refusals::default());
+    let second = plan(&terms, &agreed, Some(&object), Some(&znodes), &RefusedWrites::default());
     assert!(second.object.is_none());
     assert_eq!(second.znodes.iter().map(ZnodeWrite::path).collect::<Vec<_>>(), ["b.c"]);
 }

@@ -7,7 +7,7 @@ use zk_wire::path::validate_component;
 use super::binding::Form;
 use super::form::{Znodes, new_znode};
 use super::key::name_of;
-use super::problem::{Cause, Reason, Subject};
+use super::problem::{BindingReason, ProblemCause, Subject};
 use super::spec::Spec;
 use super::spring;
 use super::state::Object;
@@ -37,7 +37,7 @@ impl Spec {
     pub fn project_within(&self, object: &mut Object, max_bytes: usize) -> Option<LeftOut> {
         let mut left_out = LeftOut::new();
         let mut not_bound = |key: &str, why: &str| {
-            left_out.insert(Subject::key(Reason::KeyNotBound, key), format!("key {key}: {why}"));
+            left_out.insert(Subject::key(BindingReason::KeyNotBound, key), format!("key {key}: {why}"));
         };
         let is_source = self.binding.direction != Direction::ToKubernetes;
         if self.expands {
@@ -52,7 +52,7 @@ impl Spec {
                 Err(invalid) if invalid.is_too_large() && max_bytes < spring::MAX_BYTES => return None,
                 Err(invalid) => {
                     let why = format!("{invalid}; no znode is changed until you correct it");
-                    return Some([(Subject::all(Reason::KeyNotBound), why)].into());
+                    return Some([(Subject::all(BindingReason::KeyNotBound), why)].into());
                 }
             }
         } else if self.binding.form == Form::Properties && is_source {
@@ -78,9 +78,9 @@ impl Spec {
         };
         if self.keys.grants(name) {
             let why =
-                format!("key {key}: it matches none of the binding's keys ({})", list(&self.keys.asked));
+                format!("key {key}: it matches none of the binding's keys ({})", list(&self.keys.requested));
             return (
-                Subject::key(Reason::KeyNotBound, key),
+                Subject::key(BindingReason::KeyNotBound, key),
                 format!("{why}; add a pattern, or delete the key"),
             );
         }
@@ -89,7 +89,7 @@ impl Spec {
         let why = format!(
             "key {key}: the rules grant only {granted} in {path}; ask for a grant, or delete the key"
         );
-        (Subject::caused(Cause::KeyNotGranted, Some(key)), why)
+        (Subject::caused(ProblemCause::KeyNotGranted, Some(key)), why)
     }
 
     /// Reports the znodes that cannot be copied to the object, unless the binding never does that.
@@ -105,7 +105,7 @@ impl Spec {
                 _ => return None,
             };
             // No key ends with a slash, so that of the znode's own data stays bound.
-            let subject = Subject::key(Reason::KeyNotBound, &format!("{path}/"));
+            let subject = Subject::key(BindingReason::KeyNotBound, &format!("{path}/"));
             Some((subject, format!("{why}, or exclude it with the binding's keys")))
         })
         .collect()

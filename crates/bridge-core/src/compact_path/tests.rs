@@ -22,7 +22,7 @@ fn set(paths: &[ZnodePath]) -> BTreeSet<CompactPath> {
 
 /// How many paths are stored whole.
 fn bases(paths: &[ZnodePath]) -> usize {
-    set(paths).iter().filter(|path| matches!(path.0, Stored::Whole(_))).count()
+    set(paths).iter().filter(|path| matches!(path.0, PathEncoding::Whole(_))).count()
 }
 
 #[test]

@@ -7,7 +7,7 @@ use super::partition::members;
 use super::registrations::WhyUnusable;
 use super::{Grants, PodSlice, Registration, RegistrationRoots, Registrations};
 use crate::format::{Export, Format, shortened};
-use crate::model::{Holds, PodId, ServiceKey, ZnodePath};
+use crate::model::{PodId, RequiredContent, ServiceKey, ZnodePath};
 use crate::publish::{Desired, ExportProblem, Roots};
 
 /// The Services whose endpoints register themselves, and those registrations.
@@ -28,11 +28,11 @@ struct Listed {
 }
 
 /// Each difference, with the names of the exports that have it.
-type Differences<'a> = BTreeMap<(Change, String), BTreeSet<&'a str>>;
+type Differences<'a> = BTreeMap<(ExportChange, String), BTreeSet<&'a str>>;
 
 /// What happens when a pod stops registering. The most harmful comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Change {
+enum ExportChange {
     Unlisted,
     Lost,
     Changed,
@@ -185,7 +185,7 @@ impl Comparison {
             let mut changes = match counterpart(theirs.format) {
                 Some(ours) => changes_between(theirs, ours),
                 None if theirs.is_disabled || is_listed_elsewhere() => Vec::new(),
-                None => vec![(Change::Unlisted, format!("{} at port {}", theirs.format, theirs.port))],
+                None => vec![(ExportChange::Unlisted, format!("{} at port {}", theirs.format, theirs.port))],
             };
             // An application that serves its metadata itself has the same settings there as in its URLs.
             if theirs.format == Format::Dubbo && !has_metadata {
@@ -207,7 +207,7 @@ fn exports_at(addresses: &BTreeSet<IpAddr>, plan: &Desired, roots: &Roots) -> BT
     let readable = RegistrationRoots::real(roots);
     let mut all = BTreeMap::<_, Vec<_>>::new();
     let contents = plan.companions.iter().filter_map(|shared_znode| match &shared_znode.holds {
-        Holds::Content { data, .. } => Some((&shared_znode.path, &data[..])),
+        RequiredContent::Content { data, .. } => Some((&shared_znode.path, &data[..])),
         _ => None,
     });
     let contents: BTreeMap<_, _> = contents.collect();
@@ -247,7 +247,7 @@ pub(crate) fn behavior(export: &Export) -> BTreeMap<String, String> {
 }
 
 /// The names of the settings that differ. Values are never reported, since they may be secret.
-fn changes_between(theirs: &Export, ours: &Export) -> Vec<(Change, String)> {
+fn changes_between(theirs: &Export, ours: &Export) -> Vec<(ExportChange, String)> {
     if theirs == ours {
         return Vec::new();
     }
@@ -256,10 +256,10 @@ fn changes_between(theirs: &Export, ours: &Export) -> Vec<(Change, String)> {
     let change = |name: &String| match (theirs.get(name), ours.get(name)) {
         (theirs, ours) if theirs == ours => None,
         // These have a default.
-        _ if name == "protocol" || name == "path" => Some(Change::Changed),
-        (Some(_), Some(_)) => Some(Change::Changed),
-        (Some(_), None) => Some(Change::Lost),
-        (None, _) => (!ADDED.contains(&name.trim_start_matches(METADATA))).then_some(Change::Added),
+        _ if name == "protocol" || name == "path" => Some(ExportChange::Changed),
+        (Some(_), Some(_)) => Some(ExportChange::Changed),
+        (Some(_), None) => Some(ExportChange::Lost),
+        (None, _) => (!ADDED.contains(&name.trim_start_matches(METADATA))).then_some(ExportChange::Added),
     };
     theirs.keys().chain(ours.keys()).filter_map(|name| Some((change(name)?, name.clone()))).collect()
 }
@@ -271,10 +271,10 @@ fn message(differences: &Differences<'_>) -> Option<String> {
         let first = shortened(names.first()?);
         let names = if names.len() > 1 { format!("{first} and {} more", names.len() - 1) } else { first };
         parts.push(match change {
-            Change::Unlisted => format!("{names} ({what}) would not be published"),
-            Change::Lost => format!("{what} of {names} would be lost"),
-            Change::Changed => format!("{what} of {names} would change"),
-            Change::Added => format!("{what} would be added to {names}"),
+            ExportChange::Unlisted => format!("{names} ({what}) would not be published"),
+            ExportChange::Lost => format!("{what} of {names} would be lost"),
+            ExportChange::Changed => format!("{what} of {names} would change"),
+            ExportChange::Added => format!("{what} would be added to {names}"),
         });
     }
     if differences.len() > NAMED {

@@ -8,7 +8,7 @@ use crate::format::{Export, Format};
 use crate::model::{AddressKind, Nodes, Service, Texts};
 use crate::publish::overlay::{registered_as, requested};
 use crate::publish::source::registers_at_nodes;
-use crate::publish::{Asked, Overlay, Refusal, read_one};
+use crate::publish::{Overlay, Refusal, Requested, read_one};
 use crate::rules::Rules;
 
 /// Whether each name is granted.
@@ -77,7 +77,7 @@ impl<'a> Grants<'a> {
 
     /// Why `new` would be withheld where `old` is published. Empty if it would not be.
     pub(super) fn against_replacing(&self, old: &Arc<Export>, new: &Arc<Export>) -> Vec<Refusal> {
-        let read = |export: &Arc<Export>| -> Vec<Asked> {
+        let read = |export: &Arc<Export>| -> Vec<Requested> {
             let Some(overlay) = Overlay::of_exports(&[export], Some).pop() else { return Vec::new() };
             let views = requested(&self.annotations, export.format).into_iter();
             views.map(|viewed| read_one(self.service, &overlay, self.rules, &viewed)).collect()

@@ -8,18 +8,18 @@ use super::Tracker;
 use crate::format::shortened;
 use crate::model::{ChosenPort, Nodes, PodId, Protocol, Service, Slice, SliceEndpoint};
 use crate::publish::overlay::requested;
-use crate::publish::{Annotations, ExportProblem, Overlay, Refusal, Source};
+use crate::publish::{Annotations, ExportProblem, ExportSource, Overlay, Refusal};
 use crate::rules::Rules;
 
 /// A slice, and the pod of each of its endpoints.
 pub type PodSlice<'a> = (&'a Slice, &'a [Option<PodId>]);
 
 /// Endpoints, by the index of their slice and their index in it.
-pub(super) type Members = BTreeMap<(usize, usize), Place>;
+pub(super) type CohortMembers = BTreeMap<(usize, usize), PodEndpoint>;
 
 /// The pod of an endpoint, and the address at which it is published.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct PodEndpoint {
     pub(super) pod: PodId,
     pub(super) ip: IpAddr,
     /// Whether the pod should get calls, whatever the Service's `readiness` is.
@@ -29,13 +29,13 @@ pub(super) struct Place {
 /// The cohorts of a Service.
 #[derive(Debug)]
 pub struct Partition {
-    pub(super) source: Source,
+    pub(super) source: ExportSource,
     /// The largest comes first. `None` stands for all endpoints.
-    pub(super) cohorts: Vec<(Overlay, Option<Members>)>,
+    pub(super) cohorts: Vec<(Overlay, Option<CohortMembers>)>,
     /// The endpoints whose exports are not known.
-    pub(super) unknown: Members,
+    pub(super) unknown: CohortMembers,
     /// The endpoints with exports that are in no cohort, by the reason.
-    pub(super) withheld: BTreeMap<String, Members>,
+    pub(super) withheld: BTreeMap<String, CohortMembers>,
     pub(super) problems: BTreeSet<Refusal>,
 }
 
@@ -68,7 +68,7 @@ pub(super) fn members<'a>(slices: &[PodSlice<'a>]) -> Vec<Member<'a>> {
 }
 
 /// Copies of the slices with only these endpoints.
-pub(super) fn subset(slices: &[&Slice], members: &Members) -> Vec<Slice> {
+pub(super) fn subset(slices: &[&Slice], members: &CohortMembers) -> Vec<Slice> {
     let copy = |(number, slice): (usize, &&Slice)| {
         let indices = members.range((number, 0)..(number + 1, 0));
         let endpoints = indices
@@ -97,11 +97,11 @@ impl Member<'_> {
         self.in_family(nodes.get(self.endpoint.placement.node.as_ref()?)?.addresses.iter().copied())
     }
 
-    fn at(&self, ip: IpAddr) -> Place {
+    fn at(&self, ip: IpAddr) -> PodEndpoint {
         let conditions = self.endpoint.conditions;
         let is_ready =
             (conditions.ready && conditions.serving || conditions.awaits_bridge) && !conditions.terminating;
-        Place { pod: self.id(), ip, is_ready }
+        PodEndpoint { pod: self.id(), ip, is_ready }
     }
 
     /// The number of the Service's port that leads to this port of the endpoint.
@@ -116,14 +116,14 @@ impl Member<'_> {
 impl Partition {
     /// One cohort with the Service's own annotations.
     pub fn whole() -> Self {
-        Partition { cohorts: vec![(Overlay::None, None)], ..Partition::empty(Source::Service) }
+        Partition { cohorts: vec![(Overlay::None, None)], ..Partition::empty(ExportSource::Service) }
     }
 
-    fn empty(source: Source) -> Self {
+    fn empty(source: ExportSource) -> Self {
         Partition {
             source,
             cohorts: Vec::new(),
-            unknown: Members::new(),
+            unknown: CohortMembers::new(),
             withheld: BTreeMap::new(),
             problems: BTreeSet::new(),
         }
@@ -131,8 +131,8 @@ impl Partition {
 
     /// Cohorts by the annotations of pods. `annotations` returns `None` for a pod that is not known.
     pub fn of_pods(slices: &[PodSlice<'_>], annotations: impl Fn(PodId) -> Option<Arc<Annotations>>) -> Self {
-        let mut cohorts = BTreeMap::<_, Members>::new();
-        let mut unknown = Members::new();
+        let mut cohorts = BTreeMap::<_, CohortMembers>::new();
+        let mut unknown = CohortMembers::new();
         for member in members(slices) {
             let place = member.at(member.endpoint.ip);
             match member.pod.map_or_else(|| Some(Arc::default()), &annotations) {
@@ -143,9 +143,9 @@ impl Partition {
             };
         }
         if cohorts.is_empty() {
-            cohorts.insert(Overlay::Pod(Arc::default()), Members::new());
+            cohorts.insert(Overlay::Pod(Arc::default()), CohortMembers::new());
         }
-        Partition { cohorts: by_size(cohorts), unknown, ..Partition::empty(Source::Pod) }
+        Partition { cohorts: by_size(cohorts), unknown, ..Partition::empty(ExportSource::Pod) }
     }
 
     /// Cohorts by the registrations of pods. A pod is in one cohort for Dubbo, and in one for each other registration.
@@ -156,7 +156,7 @@ impl Partition {
         tracker: &Tracker,
     ) -> Self {
         let annotations = rules.complete(service).annotations;
-        let mut partition = Partition::empty(Source::Registration);
+        let mut partition = Partition::empty(ExportSource::Registration);
         let mut groups = BTreeMap::new();
         for member in members(slices) {
             let Some(pod) = tracker.pod(&service.key, member.id()) else {
@@ -164,7 +164,7 @@ impl Partition {
                 continue;
             };
             let Some(ip) = member.in_family(pod.node.or(Some(member.endpoint.ip))) else { continue };
-            let own = Members::from([(member.position, member.at(ip))]);
+            let own = CohortMembers::from([(member.position, member.at(ip))]);
             if pod.is_revoked {
                 partition
                     .withhold("none of a pod's registrations counts any more; see `zoobridge explain`", &own);
@@ -178,12 +178,12 @@ impl Partition {
             let addresses: Vec<_> = pod.exports().map(Arc::as_ptr).collect();
             groups
                 .entry((member.position.0, addresses))
-                .or_insert((member, pod, Members::new()))
+                .or_insert((member, pod, CohortMembers::new()))
                 .2
                 .extend(own);
         }
-        let mut cohorts = BTreeMap::<_, Members>::new();
-        let mut unpublished = BTreeMap::<_, (&str, Members)>::new();
+        let mut cohorts = BTreeMap::<_, CohortMembers>::new();
+        let mut unpublished = BTreeMap::<_, (&str, CohortMembers)>::new();
         for (first, pod, group) in groups.values() {
             let wanted: Vec<_> =
                 pod.exports().filter(|export| !requested(&annotations, export.format).is_empty()).collect();
@@ -192,7 +192,7 @@ impl Partition {
                 for port in export.ssl_port.into_iter().chain([export.port]) {
                     if service_port(port).is_none() && !tracker.has_port(first, port) {
                         let (name, members) =
-                            unpublished.entry(port).or_insert((&export.name, Members::new()));
+                            unpublished.entry(port).or_insert((&export.name, CohortMembers::new()));
                         *name = (*name).min(&export.name);
                         members.extend(group);
                     }
@@ -219,7 +219,7 @@ impl Partition {
         partition
     }
 
-    fn withhold(&mut self, reason: impl ToString, members: &Members) {
+    fn withhold(&mut self, reason: impl ToString, members: &CohortMembers) {
         self.withheld.entry(reason.to_string()).or_default().extend(members);
     }
 
@@ -235,7 +235,7 @@ impl Partition {
     }
 }
 
-fn by_size(cohorts: BTreeMap<Overlay, Members>) -> Vec<(Overlay, Option<Members>)> {
+fn by_size(cohorts: BTreeMap<Overlay, CohortMembers>) -> Vec<(Overlay, Option<CohortMembers>)> {
     let mut cohorts = Vec::from_iter(cohorts);
     cohorts.sort_by_key(|(_, members)| std::cmp::Reverse(members.len()));
     cohorts.into_iter().map(|(overlay, members)| (overlay, Some(members))).collect()

@@ -52,7 +52,7 @@ pub(super) enum WhyUnusable {
 /// All registrations. Paths are long, so only their hashes are kept.
 #[derive(Debug, Default)]
 pub struct Registrations {
-    by_address: HashMap<IpAddr, Vec<Stored>>,
+    by_address: HashMap<IpAddr, Vec<StoredRegistration>>,
     /// By address and path.
     unusable: BTreeMap<(IpAddr, u64), Unusable>,
     /// The address in each znode, and the number of the last full read that has seen it.
@@ -67,7 +67,7 @@ pub struct Registrations {
 
 /// A registration at a known address.
 #[derive(Debug)]
-pub(super) struct Stored {
+pub(super) struct StoredRegistration {
     path: u64,
     pub(super) session: SessionId,
     pub(super) modified: Zxid,
@@ -223,7 +223,12 @@ impl Registrations {
             }
             self.bytes += export.bytes();
             let export = self.exports.intern(export);
-            self.by_address.entry(ip).or_default().push(Stored { path, session, modified, export });
+            self.by_address.entry(ip).or_default().push(StoredRegistration {
+                path,
+                session,
+                modified,
+                export,
+            });
         }
         changed
     }
@@ -244,7 +249,7 @@ impl Registrations {
         self.unusable.range((ip, 0)..=(ip, u64::MAX)).map(|(_, unusable)| unusable)
     }
 
-    pub(super) fn at(&self, ip: IpAddr) -> &[Stored] {
+    pub(super) fn at(&self, ip: IpAddr) -> &[StoredRegistration] {
         self.by_address.get(&ip).map_or(&[], Vec::as_slice)
     }
 }

@@ -5,14 +5,15 @@ mod pods;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use super::partition::{Members, Partition, subset};
+use super::partition::{CohortMembers, Partition, subset};
 use crate::format::{BadValue, Registered};
 use crate::model::{AddressKind, Host, Service, Slice, ZnodePath, ready_hosts};
 use crate::publish::budget::{Measured, Share, measure};
 use crate::publish::overlay::registered_as;
 use crate::publish::{
-    Asked, Desired, Explained, ExportProblem, FirstReady, KeepReason, KeptPublications, LastGood, Overlay,
-    PlanContext, Publication, Refusal, Resolved, Resolver, Roots, Source, WarmUp, desired_share, explain_for,
+    Desired, Explained, ExportProblem, ExportSource, FirstReady, KeepReason, KeptPublications, LastGood,
+    Overlay, PlanContext, Publication, PublicationResolver, Refusal, Requested, ResolvedPublications, Roots,
+    WarmUp, desired_share, explain_for,
 };
 use crate::rules::PublicationKey;
 
@@ -21,18 +22,18 @@ pub use pods::PodExports;
 /// The publications of all cohorts of a Service.
 #[derive(Debug)]
 pub struct Resolution {
-    source: Source,
+    source: ExportSource,
     cohorts: Vec<Cohort>,
-    unknown: Members,
-    withheld: BTreeMap<String, Members>,
+    unknown: CohortMembers,
+    withheld: BTreeMap<String, CohortMembers>,
     problems: BTreeSet<Refusal>,
-    /// See [`Resolved::kept`].
+    /// See [`ResolvedPublications::kept`].
     kept: BTreeMap<(PublicationKey, String), KeepReason>,
     /// The new record.
     pub last_good: LastGood,
-    /// See [`Resolved::published`].
+    /// See [`ResolvedPublications::published`].
     pub published: usize,
-    /// See [`Resolved::withdrawn`].
+    /// See [`ResolvedPublications::withdrawn`].
     pub withdrawn: usize,
 }
 
@@ -41,8 +42,8 @@ pub struct Resolution {
 struct Cohort {
     overlay: Overlay,
     /// `None` stands for all endpoints.
-    members: Option<Members>,
-    asked: Asked,
+    members: Option<CohortMembers>,
+    requested: Requested,
     /// Whether any publication comes from an earlier request, or from earlier rules.
     keeps_any: bool,
     /// Whether it has the last granted annotations of pods, and so only keeps leaves that exist.
@@ -50,7 +51,11 @@ struct Cohort {
 }
 
 /// Calls `with` on the slices of a cohort.
-fn with_slices<T>(slices: &[&Slice], members: Option<&Members>, with: impl FnOnce(&[&Slice]) -> T) -> T {
+fn with_slices<T>(
+    slices: &[&Slice],
+    members: Option<&CohortMembers>,
+    with: impl FnOnce(&[&Slice]) -> T,
+) -> T {
     match members {
         None => with(slices),
         Some(members) => with(&Vec::from_iter(&subset(slices, members))),
@@ -60,7 +65,7 @@ fn with_slices<T>(slices: &[&Slice], members: Option<&Members>, with: impl FnOnc
 impl Resolution {
     /// Resolves each cohort. The overlay of `resolver` is not used.
     pub fn new(
-        resolver: Resolver<'_>,
+        resolver: PublicationResolver<'_>,
         Partition { source, cohorts, unknown, withheld, problems }: Partition,
     ) -> Self {
         let last_good = LastGood::default();
@@ -80,25 +85,26 @@ impl Resolution {
         let has_pods =
             cohorts.iter().any(|(_, members)| members.as_ref().is_some_and(|member| !member.is_empty()));
         for (overlay, members) in cohorts {
-            let Resolved { mut asked, kept, last_good, published, withdrawn } =
+            let ResolvedPublications { mut requested, kept, last_good, published, withdrawn } =
                 with_slices(resolver.slices, members.as_ref(), |slices| {
-                    Resolver { slices, overlay: &overlay, ..resolver }.resolve()
+                    PublicationResolver { slices, overlay: &overlay, ..resolver }.resolve()
                 });
-            if source != Source::Service && !has_pods {
+            if source != ExportSource::Service && !has_pods {
                 // Options of the Service may be for formats that only its pods request.
-                asked.refusals.retain(|refusal| {
+                requested.refusals.retain(|refusal| {
                     !matches!(
                         refusal,
                         Refusal::BadAnnotation { reason: BadValue::Alone(_) | BadValue::EmptyView(_), .. }
                     )
                 });
             }
-            asked.refusals = asked
+            requested.refusals = requested
                 .refusals
                 .into_iter()
                 .map(|refusal| locate(refusal, &overlay, resolver.service))
                 .collect();
-            let cohort = Cohort { overlay, members, asked, keeps_any: !kept.is_empty(), is_fallback: false };
+            let cohort =
+                Cohort { overlay, members, requested, keeps_any: !kept.is_empty(), is_fallback: false };
             if cohort.lacks_parameter() {
                 all.add_fallback(resolver, &cohort);
             }
@@ -108,7 +114,7 @@ impl Resolution {
             all.withdrawn += withdrawn;
             all.cohorts.push(cohort);
         }
-        if source != Source::Service && !has_pods {
+        if source != ExportSource::Service && !has_pods {
             all.last_good.keep_missing(resolver.last_good, source);
         }
         all.compare_tokens();
@@ -117,23 +123,23 @@ impl Resolution {
 
     /// Lets running pods keep what an edit of their annotations would withhold. A new pod gets nothing of it, since it may
     /// need the parameter.
-    fn add_fallback(&mut self, resolver: Resolver<'_>, cohort: &Cohort) {
+    fn add_fallback(&mut self, resolver: PublicationResolver<'_>, cohort: &Cohort) {
         let overlay = Overlay::Pod(resolver.last_good.pod_annotations().into());
-        let Resolved { asked, last_good, .. } =
+        let ResolvedPublications { requested, last_good, .. } =
             with_slices(resolver.slices, cohort.members.as_ref(), |slices| {
-                Resolver { slices, overlay: &overlay, ..resolver }.resolve()
+                PublicationResolver { slices, overlay: &overlay, ..resolver }.resolve()
             });
         let denied: BTreeSet<_> =
-            cohort.asked.denied.iter().map(|(format, target)| (*format, target.identity())).collect();
-        let mut wanted = asked.wanted;
+            cohort.requested.denied.iter().map(|(format, target)| (*format, target.identity())).collect();
+        let mut wanted = requested.wanted;
         wanted.retain(|old| denied.contains(&(old.viewed.format, old.target.identity())));
         if !wanted.is_empty() {
             self.last_good.merge(last_good);
-            let asked = Asked { wanted, ..Asked::default() };
+            let requested = Requested { wanted, ..Requested::default() };
             self.cohorts.push(Cohort {
                 overlay,
                 members: cohort.members.clone(),
-                asked,
+                requested,
                 keeps_any: true,
                 is_fallback: true,
             });
@@ -142,13 +148,13 @@ impl Resolution {
 
     /// The addresses at which ready pods are published. They include those of nodes that pods have registered.
     pub(super) fn ready_addresses(&self) -> impl Iterator<Item = Host> {
-        let places = self.cohorts.iter().flat_map(|cohort| &cohort.members).flat_map(Members::values);
+        let places = self.cohorts.iter().flat_map(|cohort| &cohort.members).flat_map(CohortMembers::values);
         places.filter(|place| place.is_ready).map(|place| Host::Ip(place.ip))
     }
 
     /// The publications of all cohorts.
     pub fn wanted(&self) -> impl Iterator<Item = &Publication> {
-        self.cohorts.iter().flat_map(|cohort| &cohort.asked.wanted)
+        self.cohorts.iter().flat_map(|cohort| &cohort.requested.wanted)
     }
 
     /// The publications at addresses that lead to several pods.
@@ -219,9 +225,9 @@ impl Resolution {
         context: &PlanContext<'_>,
     ) -> Measured {
         let mut measured = Measured::default();
-        for Cohort { members, asked, .. } in &self.cohorts {
+        for Cohort { members, requested, .. } in &self.cohorts {
             with_slices(slices, members.as_ref(), |slices| {
-                measure(service, slices, &asked.wanted, context, &mut measured);
+                measure(service, slices, &requested.wanted, context, &mut measured);
             });
         }
         measured
@@ -239,9 +245,9 @@ impl Resolution {
         let mut places = HashSet::new();
         // Each cohort would otherwise read the names of all leaves in each directory.
         let cache = RefCell::new(HashMap::<ZnodePath, FirstReady>::new());
-        for Cohort { members, asked, is_fallback, .. } in self.cohorts {
+        for Cohort { members, requested, is_fallback, .. } in self.cohorts {
             let mut desired = with_slices(slices, members.as_ref(), |slices| {
-                let there = |directory: &ZnodePath| {
+                let first_ready = |directory: &ZnodePath| {
                     if members.is_none() || shares_addresses {
                         return (context.warm_up.there)(directory);
                     }
@@ -253,10 +259,10 @@ impl Resolution {
                     hosts.filter_map(|host| Some((host.clone(), *all.get(&host)?))).collect()
                 };
                 // A new closure, because the lifetime in its result cannot be shortened otherwise.
-                let beside = |directory: &ZnodePath| (context.beside)(directory);
-                let warm_up = WarmUp { there: &there, ..context.warm_up };
-                let context = PlanContext { warm_up, beside: &beside, ..*context };
-                desired_share(service, slices.iter().copied(), asked, &context, &mut share)
+                let directory_state = |directory: &ZnodePath| (context.beside)(directory);
+                let warm_up = WarmUp { there: &first_ready, ..context.warm_up };
+                let context = PlanContext { warm_up, beside: &directory_state, ..*context };
+                desired_share(service, slices.iter().copied(), requested, &context, &mut share)
             });
             if is_fallback {
                 desired.leaves.retain(|path, _| (context.is_there)(path));
@@ -292,12 +298,12 @@ impl Resolution {
     ) -> Vec<Explained> {
         let mut all = Vec::<Explained>::new();
         let mut indices = BTreeMap::new();
-        for Cohort { overlay, members, asked, .. } in &self.cohorts {
+        for Cohort { overlay, members, requested, .. } in &self.cohorts {
             let service = overlay.apply(service, context.rules);
             let explained = with_slices(slices, members.as_ref(), |slices| {
-                explain_for(&service, slices, &asked.wanted, context, desired)
+                explain_for(&service, slices, &requested.wanted, context, desired)
             });
-            for (publication, explained) in asked.wanted.iter().zip(explained) {
+            for (publication, explained) in requested.wanted.iter().zip(explained) {
                 let key = (&publication.viewed, publication.target.identity());
                 match *indices.entry(key).or_insert(all.len()) {
                     index if index < all.len() => all[index].endpoints.extend(explained.endpoints),
@@ -312,7 +318,7 @@ impl Resolution {
 /// Keeps the existing leaves of ready endpoints whose exports are unknown, in the formats that rules still grant.
 fn keep_unknown(
     desired: &mut Desired,
-    source: Source,
+    source: ExportSource,
     service: &Service,
     unknown: &[Slice],
     context: &PlanContext<'_>,
@@ -328,7 +334,7 @@ fn keep_unknown(
         return;
     }
     for format in context.rules.formats_of(service) {
-        if source == Source::Pod || registered_as(format).is_some() {
+        if source == ExportSource::Pod || registered_as(format).is_some() {
             let kept = desired.undetermined.entry(context.roots.representative(format)).or_default();
             kept.hosts.extend(hosts.iter().cloned());
         }

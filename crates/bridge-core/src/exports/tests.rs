@@ -17,10 +17,11 @@ use super::tracker::SESSION_EXPIRY;
 use super::tracker::pod::SETTLE;
 use super::*;
 use crate::format::{Export, Format};
-use crate::model::{AddressKind, Holds, Nodes, PodId, Point, Service, ServicePort, Slice};
+use crate::model::{AddressKind, Nodes, PodId, Point, RequiredContent, Service, ServicePort, Slice};
 use crate::publish::tests::{roots, slice};
 use crate::publish::{
-    Annotations, Beside, Desired, Drains, LastGood, Overlay, PlanContext, Resolver, Source, WarmUp,
+    Annotations, Desired, DirectoryState, Drains, ExportSource, LastGood, Overlay, PlanContext,
+    PublicationResolver, WarmUp,
 };
 use crate::rules::Rules;
 
@@ -137,8 +138,8 @@ impl Shop {
         let pods: Vec<_> = self.pods.values().map(|(uid, _)| Some(PodId::of(uid))).collect();
         let Shop { service, rules, previous, last_good, tracker, .. } = self;
         let slices = [(&slice, &pods[..])];
-        let source = Source::of(service, rules, last_good);
-        if source == Source::Registration {
+        let source = ExportSource::of(service, rules, last_good);
+        if source == ExportSource::Registration {
             let grants = Grants::new(service, rules, previous.as_ref(), Some(&self.nodes));
             for (name, data) in tracker.update(&grants, &slices, self.now).0 {
                 match data {
@@ -149,14 +150,21 @@ impl Shop {
             self.ignored = tracker.ignored(&grants, &slices).into_iter().map(|one| one.because).collect();
         }
         let partition = || match source {
-            Source::Service => Partition::whole(),
-            Source::Pod => Partition::of_pods(&slices, |pod| self.annotations.get(&pod).cloned()),
-            Source::Registration => Partition::of_registrations(service, rules, &slices, tracker),
+            ExportSource::Service => Partition::whole(),
+            ExportSource::Pod => Partition::of_pods(&slices, |pod| self.annotations.get(&pod).cloned()),
+            ExportSource::Registration => Partition::of_registrations(service, rules, &slices, tracker),
         };
         let overlay = &Overlay::None;
         let previous = previous.as_ref();
-        let resolver =
-            Resolver { service, overlay, slices: &[&slice], nodes: None, rules, previous, last_good };
+        let resolver = PublicationResolver {
+            service,
+            overlay,
+            slices: &[&slice],
+            nodes: None,
+            rules,
+            previous,
+            last_good,
+        };
         let resolution = Resolution::new(resolver, partition());
         let for_gates = Resolution::new(resolver, partition());
         *last_good = serde_json::from_slice(&serde_json::to_vec(&resolution.last_good).unwrap()).unwrap();
@@ -168,7 +176,7 @@ impl Shop {
             now: self.now,
             warm_up: WarmUp::unknown(),
             is_there: &|path| self.leaves.contains(path),
-            beside: &|_| Beside::nobody(),
+            beside: &|_| DirectoryState::nobody(),
         };
         let desired = resolution.desired(service, &[&slice], &context);
         self.exports = for_gates.pods(&desired, &roots());
@@ -319,7 +327,7 @@ fn a_rollout_publishes_each_pod_with_its_own_annotations() {
         desired
             .companions
             .iter()
-            .filter(|shared_znode| matches!(shared_znode.holds, Holds::Content { .. }))
+            .filter(|shared_znode| matches!(shared_znode.holds, RequiredContent::Content { .. }))
             .count(),
         2
     );

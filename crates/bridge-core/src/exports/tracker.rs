@@ -18,8 +18,8 @@ use super::registrations::Registrations;
 use crate::format::Export;
 use crate::model::{PodId, ServiceKey};
 use crate::publish::ExportProblem;
-use attribution::Sessions;
-use pod::Pod;
+use attribution::PodSessions;
+use pod::TrackedPod;
 
 pub use attribution::IgnoredRegistration;
 
@@ -42,7 +42,7 @@ pub type RecordChange = (String, Option<Bytes>);
 
 #[derive(Debug, Default)]
 struct Tracked {
-    pods: BTreeMap<PodId, Pod>,
+    pods: BTreeMap<PodId, TrackedPod>,
     addresses: BTreeSet<IpAddr>,
     /// The Service's target ports.
     ports: BTreeSet<u16>,
@@ -97,7 +97,7 @@ impl Tracker {
         for (&id, PodRecord { set, sessions, node }) in &tracked.index {
             let pod = PodId::from_bits(id);
             let exports = sets.get(&**set).cloned().unwrap_or_default();
-            tracked.pods.insert(pod, Pod::restored(&exports, *node));
+            tracked.pods.insert(pod, TrackedPod::restored(&exports, *node));
             for &(ip, session) in sessions {
                 self.owners.insert((ip, SessionId(session)), Ownership { pod, contested: None });
             }
@@ -141,7 +141,7 @@ impl Tracker {
     }
 
     /// The exports of a pod, as of the last update.
-    pub(super) fn pod(&self, key: &ServiceKey, pod: PodId) -> Option<&Pod> {
+    pub(super) fn pod(&self, key: &ServiceKey, pod: PodId) -> Option<&TrackedPod> {
         self.services.get(key)?.pods.get(&pod)
     }
 
@@ -252,14 +252,14 @@ impl Tracker {
     /// Updates the pod that has these endpoints, and returns its record. Adds to `wake` when to update it again.
     fn update_pod(
         &mut self,
-        pod: &mut Pod,
+        pod: &mut TrackedPod,
         members: &[Member<'_>],
         grants: &Grants<'_>,
         now: Duration,
         wake: &mut Vec<Duration>,
     ) -> PodRecord {
         let addresses = self.addresses_of(pod, members, grants);
-        let mut sessions = Sessions::default();
+        let mut sessions = PodSessions::default();
         let has_own_address = pod.has_exports() && pod.node.is_none();
         for address in &addresses {
             // If a pod registers its own address, what is at its node's belongs to another pod.

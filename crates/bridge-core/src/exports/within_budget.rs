@@ -38,7 +38,7 @@ impl Resolution {
         let are_static = wanted.size.session_bytes == 0;
         let mean_data = wanted.data / wanted.leaves;
         let mut size: Size = staying.map(|path| Size::of_leaf(&path, mean_data, are_static)).sum();
-        let allowance = allowance.having(size);
+        let allowance = allowance.with_existing(size);
         let limit = allowance.limit();
         let formats: BTreeSet<_> = self.wanted().map(|publication| publication.viewed.format).collect();
         if wanted.size.fits_in(limit) {

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use zk_wire::path::PathError;
 
 use super::curator_options::{InstanceOptions, UriSpec, json_option, normalized};
-use super::definition::{Asking, BadAnnotation, Claim, Definition, NoIpv6, Target};
+use super::definition::{BadAnnotation, Definition, FormatRequest, NameClaim, NoIpv6, Target};
 use super::registered::{Registered, Unreadable, integer, json, member_host, member_port};
 use super::{Drain, Instance, Leaf, ServiceExport};
 use crate::model::{Endpoint, Host, PortChoice, ZnodePath};
@@ -74,22 +74,22 @@ impl Definition for Format {
         &[Drain::Disable]
     }
 
-    fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        self.targets_with(asked, &[])
+    fn targets(&self, request: &FormatRequest<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        self.targets_with(request, &[])
     }
 
     fn targets_with(
         &self,
-        asked: &Asking<'_>,
+        request: &FormatRequest<'_>,
         registered: &[ServiceExport],
     ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        let payload = json_option::<Option<Box<RawValue>>>(asked, PAYLOAD, "JSON", registered);
+        let payload = json_option::<Option<Box<RawValue>>>(request, PAYLOAD, "JSON", registered);
         match (
             payload.map(|payload| payload.as_deref().map(normalized)),
-            InstanceOptions::of(asked, SSL_PORT, URI_SPEC),
+            InstanceOptions::of(request, SSL_PORT, URI_SPEC),
         ) {
             (Ok(payload), Ok(options)) => {
-                asked.single_with(ANNOTATION, registered, |name| Curator { name, payload, options })
+                request.single_with(ANNOTATION, registered, |name| Curator { name, payload, options })
             }
             (Err(error), _) | (_, Err(error)) => vec![Err(error)],
         }
@@ -113,8 +113,9 @@ impl Target for Curator {
         root.child(&self.name)
     }
 
-    fn claimed_parameters(&self) -> Vec<Claim<'_>> {
-        let payload = self.payload.is_some().then_some(Claim { name: "payload", annotation: Some(PAYLOAD) });
+    fn claimed_parameters(&self) -> Vec<NameClaim<'_>> {
+        let payload =
+            self.payload.is_some().then_some(NameClaim { name: "payload", annotation: Some(PAYLOAD) });
         payload.into_iter().chain(self.options.claim).collect()
     }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::definition::{Asking, BadAnnotation, Claim};
+use super::definition::{BadAnnotation, FormatRequest, NameClaim};
 use super::{BadValue, ServiceExport, shortened};
 use crate::model::PortChoice;
 
@@ -17,7 +17,7 @@ pub(super) struct InstanceOptions {
     pub(super) ssl_port: Option<PortChoice>,
     uri_spec: Option<UriSpec>,
     /// The grant that `uri_spec` needs, since a template can name any host.
-    pub(super) claim: Option<Claim<'static>>,
+    pub(super) claim: Option<NameClaim<'static>>,
 }
 
 /// Curator's `UriSpec`.
@@ -41,19 +41,19 @@ const MAX_URI_SPEC_BYTES: usize = 255;
 impl InstanceOptions {
     /// Reads the annotations with these names.
     pub(super) fn of(
-        asked: &Asking<'_>,
+        request: &FormatRequest<'_>,
         ssl_port: &'static str,
         uri_spec: &'static str,
     ) -> Result<Self, BadAnnotation> {
         let mut options = InstanceOptions::default();
-        match asked.option(ssl_port) {
+        match request.option(ssl_port) {
             Some("") => return Err(BadAnnotation { annotation: ssl_port, reason: BadValue::NoPort }),
             port => options.ssl_port = port.map(PortChoice::parse),
         }
-        if let Some(text) = asked.option(uri_spec).filter(|text| *text != DEFAULT_URI_SPEC) {
+        if let Some(text) = request.option(uri_spec).filter(|text| *text != DEFAULT_URI_SPEC) {
             let expected = "a template like {scheme}://{address}:{port}/api, of at most 255 bytes";
             options.uri_spec = Some(UriSpec::parse(text).ok_or_else(|| syntax(uri_spec, text, expected))?);
-            options.claim = Some(Claim { name: "uriSpec", annotation: Some(uri_spec) });
+            options.claim = Some(NameClaim { name: "uriSpec", annotation: Some(uri_spec) });
         }
         Ok(options)
     }
@@ -91,12 +91,12 @@ impl UriSpec {
 
 /// Reads an annotation whose value is JSON. Without the annotation, the result is the default.
 pub(super) fn json_option<T: DeserializeOwned + Default>(
-    asked: &Asking<'_>,
+    request: &FormatRequest<'_>,
     annotation: &'static str,
     expected: &'static str,
     registered: &[ServiceExport],
 ) -> Result<T, BadAnnotation> {
-    let Some(text) = asked.option(annotation) else { return Ok(T::default()) };
+    let Some(text) = request.option(annotation) else { return Ok(T::default()) };
     let invalid = |message| BadAnnotation { annotation, reason: BadValue::Unparsable(message) };
     let mut settings = registered.iter().flat_map(|one| &one.export.settings);
     if text.len() > MAX_JSON_BYTES && !settings.any(|(_, value)| **value == *text) {

@@ -19,7 +19,7 @@ pub(super) trait Definition: Sync {
 
     /// The format whose root also holds shared znodes of this format's leaves; `None` if all shared znodes are below
     /// the format's own root.
-    fn beside(&self) -> Option<super::Format> {
+    fn shared_root_format(&self) -> Option<super::Format> {
         None
     }
 
@@ -81,15 +81,15 @@ pub(super) trait Definition: Sync {
     }
 
     /// The directories in which a Service wants to be published.
-    fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>>;
+    fn targets(&self, request: &FormatRequest<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>>;
 
     /// Like `targets`, for pods with these registrations. What they say is not checked for typos.
     fn targets_with(
         &self,
-        asked: &Asking<'_>,
+        request: &FormatRequest<'_>,
         _registered: &[ServiceExport],
     ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        self.targets(asked)
+        self.targets(request)
     }
 
     /// The address or name that the name of a leaf contains; `None` if the bridge would not have written such a name in
@@ -137,7 +137,7 @@ pub trait Target: fmt::Debug + Send + Sync {
 
     /// Every name that a rule must grant, because a Service that is published under it can receive calls meant for
     /// others. The first one is [`Target::name`].
-    fn claims(&self) -> Vec<Claim<'_>> {
+    fn claims(&self) -> Vec<NameClaim<'_>> {
         vec![self.name().into()]
     }
 
@@ -147,7 +147,7 @@ pub trait Target: fmt::Debug + Send + Sync {
     }
 
     /// Parameters in other annotations that a rule must grant, each with the annotation that sets it.
-    fn claimed_parameters(&self) -> Vec<Claim<'_>> {
+    fn claimed_parameters(&self) -> Vec<NameClaim<'_>> {
         Vec::new()
     }
 
@@ -195,14 +195,14 @@ pub trait Target: fmt::Debug + Send + Sync {
     fn directory(&self, root: &ZnodePath) -> Result<ZnodePath, PathError>;
 
     /// The shared znodes that consumers need besides the directory and its leaves, for instances on these ports. They
-    /// are below `beside`, the root of the format that `Definition::beside` names.
+    /// are below `shared_root`, the root of the format that `Definition::shared_root_format` names.
     ///
     /// # Errors
     /// ZooKeeper does not accept a path.
     fn companions(
         &self,
         _directory: &ZnodePath,
-        _beside: &ZnodePath,
+        _shared_root: &ZnodePath,
         _ports: &BTreeSet<u16>,
     ) -> Result<Vec<SharedZnode>, PathError> {
         Ok(Vec::new())
@@ -225,7 +225,7 @@ pub trait Target: fmt::Debug + Send + Sync {
 
 /// A name that a rule must grant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Claim<'a> {
+pub struct NameClaim<'a> {
     /// The name.
     pub name: &'a str,
     /// The annotation that sets the name, if it is not the format's own. If a Service does not have that annotation,
@@ -233,10 +233,10 @@ pub struct Claim<'a> {
     pub annotation: Option<&'static str>,
 }
 
-impl<'a> From<&'a str> for Claim<'a> {
+impl<'a> From<&'a str> for NameClaim<'a> {
     /// A name that the format's own annotation sets.
     fn from(name: &'a str) -> Self {
-        Claim { name, annotation: None }
+        NameClaim { name, annotation: None }
     }
 }
 
@@ -255,7 +255,7 @@ pub struct BadAnnotation {
 
 /// A Service and its annotation for one format.
 #[derive(Debug, Clone, Copy)]
-pub struct Asking<'a> {
+pub struct FormatRequest<'a> {
     /// The value of the format's annotation; empty if the Service is published without that annotation.
     pub value: &'a str,
     /// The Service.
@@ -276,7 +276,7 @@ fn check_one(value: &str) -> Result<(), BadValue> {
     Ok(())
 }
 
-impl<'a> Asking<'a> {
+impl<'a> FormatRequest<'a> {
     /// The value of another annotation, as this view inherits or sets it.
     pub(super) fn option(&self, annotation: &str) -> Option<&'a str> {
         self.view.said(&self.service.annotations, annotation).map(|said| said.value)

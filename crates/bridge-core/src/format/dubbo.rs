@@ -21,7 +21,7 @@ use bytes::Bytes;
 use percent_encoding::{percent_decode_str, percent_encode_byte};
 use zk_wire::path::PathError;
 
-use super::definition::{Asking, BadAnnotation, Claim, Definition, NoIpv6, Target};
+use super::definition::{BadAnnotation, Definition, FormatRequest, NameClaim, NoIpv6, Target};
 use super::dubbo_entry::{Location, own_parameters, protocol};
 use super::dubbo_parameters::Parameters;
 use super::dubbo_providers::Defaults;
@@ -155,7 +155,7 @@ pub enum TextError {
 
 /// The annotation that has the error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum InvalidAnnotation {
     /// The annotation with interface, version and group.
     Key,
     /// The annotation with the application.
@@ -275,17 +275,17 @@ impl Definition for Format {
         true
     }
 
-    fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        self.targets_with(asked, &[])
+    fn targets(&self, request: &FormatRequest<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        self.targets_with(request, &[])
     }
 
     fn targets_with(
         &self,
-        asked: &Asking<'_>,
+        request: &FormatRequest<'_>,
         registered: &[ServiceExport],
     ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
         let mut targets = Vec::new();
-        let ipv6 = match asked.option(IPV6) {
+        let ipv6 = match request.option(IPV6) {
             None | Some("false") => false,
             Some("true") => true,
             Some(other) => {
@@ -294,13 +294,13 @@ impl Definition for Format {
                 false
             }
         };
-        let protocol = match protocol(asked, PROTOCOL) {
+        let protocol = match protocol(request, PROTOCOL) {
             Ok(protocol) => protocol,
             Err(error) => return vec![Err(error)],
         };
-        let parameters = asked.option(PARAMETERS).unwrap_or_default();
-        let providers = Defaults { application: asked.option(APPLICATION), parameters, protocol }
-            .providers(asked, registered);
+        let parameters = request.option(PARAMETERS).unwrap_or_default();
+        let providers = Defaults { application: request.option(APPLICATION), parameters, protocol }
+            .providers(request, registered);
         if providers.len() > MAX_KEYS {
             let reason = BadValue::Interfaces(providers.len());
             targets.push(Err(BadAnnotation { annotation: ANNOTATION, reason }));
@@ -308,7 +308,7 @@ impl Definition for Format {
         targets.extend(providers.take(MAX_KEYS).map(|provided| match provided {
             Ok((_, provider)) => Ok(Box::new(Dubbo { provider, ipv6 }) as Box<dyn Target>),
             Err(reason) => Err(BadAnnotation {
-                annotation: Part::with(&reason).of(ANNOTATION, APPLICATION, PARAMETERS),
+                annotation: InvalidAnnotation::with(&reason).of(ANNOTATION, APPLICATION, PARAMETERS),
                 reason,
             }),
         }));
@@ -353,30 +353,30 @@ impl DubboError {
     }
 
     /// The annotation that has the error. A URL that is too long is blamed on the parameters, even if there are none.
-    pub(super) fn part(&self) -> Part {
+    pub(super) fn part(&self) -> InvalidAnnotation {
         match self {
             DubboError::Interface(_)
             | DubboError::Entry { .. }
             | DubboError::Sibling(_)
-            | DubboError::Key { part: KeyPart::Version | KeyPart::Group, .. } => Part::Key,
-            DubboError::Key { part: KeyPart::Application, .. } => Part::Application,
+            | DubboError::Key { part: KeyPart::Version | KeyPart::Group, .. } => InvalidAnnotation::Key,
+            DubboError::Key { part: KeyPart::Application, .. } => InvalidAnnotation::Application,
             DubboError::Malformed(_)
             | DubboError::Name { .. }
             | DubboError::Value { .. }
             | DubboError::Number { .. }
             | DubboError::Stripped(_)
             | DubboError::Reserved(_)
-            | DubboError::TooLong(_) => Part::Parameters,
+            | DubboError::TooLong(_) => InvalidAnnotation::Parameters,
         }
     }
 }
 
-impl Part {
+impl InvalidAnnotation {
     /// The part that has this error.
-    pub(super) fn with(reason: &BadValue) -> Part {
+    pub(super) fn with(reason: &BadValue) -> InvalidAnnotation {
         match reason {
             BadValue::Dubbo(error) => error.part(),
-            _ => Part::Key,
+            _ => InvalidAnnotation::Key,
         }
     }
 
@@ -388,15 +388,15 @@ impl Part {
         parameters: &'static str,
     ) -> &'static str {
         match self {
-            Part::Key => key,
-            Part::Application => application,
-            Part::Parameters => parameters,
+            InvalidAnnotation::Key => key,
+            InvalidAnnotation::Application => application,
+            InvalidAnnotation::Parameters => parameters,
         }
     }
 }
 
 /// The directories `mapping` and `metadata` below this root.
-pub(super) fn beside(root: &ZnodePath) -> Result<[ZnodePath; 2], PathError> {
+pub(super) fn shared_directories(root: &ZnodePath) -> Result<[ZnodePath; 2], PathError> {
     Ok([root.child(MAPPING)?, root.child(METADATA)?])
 }
 
@@ -409,7 +409,7 @@ impl Target for Dubbo {
         &self.provider.shared.to_be_granted
     }
 
-    fn claimed_parameters(&self) -> Vec<Claim<'_>> {
+    fn claimed_parameters(&self) -> Vec<NameClaim<'_>> {
         self.provider.claimed_parameters().collect()
     }
 
@@ -553,9 +553,9 @@ impl Provider {
     }
 
     /// The interface's own parameters that a rule must grant. Other protocols than Dubbo's own load other decoders.
-    pub(super) fn claimed_parameters(&self) -> impl Iterator<Item = Claim<'_>> {
+    pub(super) fn claimed_parameters(&self) -> impl Iterator<Item = NameClaim<'_>> {
         let own = self.shared.own_to_be_granted.iter().map(String::as_str);
-        own.chain(self.location.needs_grant().then_some("protocol")).map(Claim::from)
+        own.chain(self.location.needs_grant().then_some("protocol")).map(NameClaim::from)
     }
 
     /// The token that consumers must present.

@@ -20,14 +20,14 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 use zk_wire::path::PathError;
 
-use super::definition::{Asking, BadAnnotation, Claim, Definition, NoIpv6, Target};
-use super::dubbo::{self, Part, Provider};
+use super::definition::{BadAnnotation, Definition, FormatRequest, NameClaim, NoIpv6, Target};
+use super::dubbo::{self, InvalidAnnotation, Provider};
 use super::dubbo_entry::protocol;
 use super::dubbo_providers::Defaults;
 use super::dubbo_text::MAX_KEYS;
 use super::registered::{Registered, Unreadable, json, member_port};
 use super::{BadValue, Instance, Leaf, ServiceExport, curator, shortened};
-use crate::model::{Holds, Host, PortChoice, SharedZnode, ZnodePath};
+use crate::model::{Host, PortChoice, RequiredContent, SharedZnode, ZnodePath};
 
 /// Dubbo 3, by application.
 pub(super) struct Format;
@@ -44,16 +44,16 @@ struct Dubbo3 {
 }
 
 #[derive(Serialize)]
-struct Payload<'a> {
+struct Dubbo3Payload<'a> {
     #[serde(rename = "@class")]
     class: &'static str,
     id: &'a str,
     name: &'a str,
-    metadata: Metadata<'a>,
+    metadata: InstanceMetadata<'a>,
 }
 
 #[derive(Serialize)]
-struct Metadata<'a> {
+struct InstanceMetadata<'a> {
     #[serde(rename = "dubbo.endpoints")]
     endpoints: String,
     #[serde(rename = "dubbo.metadata.revision")]
@@ -105,7 +105,7 @@ impl Definition for Format {
         "/services"
     }
 
-    fn beside(&self) -> Option<super::Format> {
+    fn shared_root_format(&self) -> Option<super::Format> {
         Some(super::Format::Dubbo)
     }
 
@@ -137,21 +137,21 @@ impl Definition for Format {
         first_ready(data)
     }
 
-    fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        self.targets_with(asked, &[])
+    fn targets(&self, request: &FormatRequest<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        self.targets_with(request, &[])
     }
 
     /// An invalid interface is left out. Any other invalid value concerns the whole application.
     fn targets_with(
         &self,
-        asked: &Asking<'_>,
+        request: &FormatRequest<'_>,
         registered: &[ServiceExport],
     ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
         let mut bad = Vec::new();
-        let protocol = protocol(asked, PROTOCOL).map_err(|error| bad.push(error)).unwrap_or("dubbo");
-        let parameters = asked.option(PARAMETERS).unwrap_or_default();
-        let providers = Defaults { application: asked.option(APPLICATION), parameters, protocol }
-            .providers(asked, registered);
+        let protocol = protocol(request, PROTOCOL).map_err(|error| bad.push(error)).unwrap_or("dubbo");
+        let parameters = request.option(PARAMETERS).unwrap_or_default();
+        let providers = Defaults { application: request.option(APPLICATION), parameters, protocol }
+            .providers(request, registered);
         if providers.len() > MAX_KEYS {
             let reason = BadValue::Interfaces(providers.len());
             return vec![Err(BadAnnotation { annotation: ANNOTATION, reason })];
@@ -165,8 +165,8 @@ impl Definition for Format {
                     instances.entry((application, port)).or_default().insert(provider.key(), provider);
                 }
                 Err(reason) => {
-                    let part = Part::with(&reason);
-                    let list = if part == Part::Key { &mut bad_keys } else { &mut bad };
+                    let part = InvalidAnnotation::with(&reason);
+                    let list = if part == InvalidAnnotation::Key { &mut bad_keys } else { &mut bad };
                     list.push(BadAnnotation {
                         annotation: part.of(ANNOTATION, APPLICATION, PARAMETERS),
                         reason,
@@ -175,7 +175,7 @@ impl Definition for Format {
             }
         }
         for &(application, _) in instances.keys() {
-            let is_registered = !registered.is_empty() && asked.option(APPLICATION) != Some(application);
+            let is_registered = !registered.is_empty() && request.option(APPLICATION) != Some(application);
             bad.extend(check_application(application, is_registered).err());
         }
         instances.retain(|_, _| bad.is_empty());
@@ -222,7 +222,7 @@ fn metadata<'r>(record: &'r Map<String, Value>, name: &str) -> Option<&'r Value>
 /// The znode with the metadata of an instance, below Dubbo's root. `None` if the data is no instance of Dubbo 3.
 pub(crate) fn metadata_path(root: &ZnodePath, application: &str, data: &[u8]) -> Option<ZnodePath> {
     let record = json(data).ok()?;
-    let [_, all] = dubbo::beside(root).ok()?;
+    let [_, all] = dubbo::shared_directories(root).ok()?;
     all.child(application).ok()?.child(metadata(&record, REVISION)?.as_str()?).ok()
 }
 
@@ -262,7 +262,7 @@ impl Target for Dubbo3 {
         self.providers.values().next().map_or(&[], |provider| &provider.shared.to_be_granted)
     }
 
-    fn claimed_parameters(&self) -> Vec<Claim<'_>> {
+    fn claimed_parameters(&self) -> Vec<NameClaim<'_>> {
         let mut all: Vec<_> = self.providers.values().flat_map(Provider::claimed_parameters).collect();
         all.sort_by_key(|claim| claim.name);
         all.dedup();
@@ -295,9 +295,9 @@ impl Target for Dubbo3 {
 
     /// An application in the mapping of an interface receives calls to that interface, and an instance of an
     /// application receives calls to the application. So a rule must grant both names.
-    fn claims(&self) -> Vec<Claim<'_>> {
-        let application = Claim { name: &self.application, annotation: Some(APPLICATION) };
-        let interfaces = self.providers.values().map(|provider| Claim::from(&*provider.interface));
+    fn claims(&self) -> Vec<NameClaim<'_>> {
+        let application = NameClaim { name: &self.application, annotation: Some(APPLICATION) };
+        let interfaces = self.providers.values().map(|provider| NameClaim::from(&*provider.interface));
         std::iter::once(application).chain(interfaces).collect()
     }
 
@@ -308,37 +308,37 @@ impl Target for Dubbo3 {
     fn companions(
         &self,
         directory: &ZnodePath,
-        beside: &ZnodePath,
+        shared_root: &ZnodePath,
         ports: &BTreeSet<u16>,
     ) -> Result<Vec<SharedZnode>, PathError> {
-        let mut companions = Vec::new();
-        let [mapping, metadata] = dubbo::beside(beside)?;
+        let mut shared_znodes = Vec::new();
+        let [mapping, metadata] = dubbo::shared_directories(shared_root)?;
         let interfaces: BTreeSet<_> = self.providers.values().map(|provider| &provider.interface).collect();
         for interface in interfaces {
-            let holds = Holds::Item { item: self.application.clone(), leaves: directory.clone() };
-            companions.push(SharedZnode { path: mapping.child(interface)?, holds });
+            let holds = RequiredContent::Item { item: self.application.clone(), leaves: directory.clone() };
+            shared_znodes.push(SharedZnode { path: mapping.child(interface)?, holds });
         }
         let metadata = metadata.child(&self.application)?;
         for &port in ports {
             let revision = self.revision(port);
             let data = self.metadata(port, &revision).into();
-            let holds = Holds::Content { data, needed_below: directory.clone() };
-            companions.push(SharedZnode { path: metadata.child(&revision)?, holds });
+            let holds = RequiredContent::Content { data, needed_below: directory.clone() };
+            shared_znodes.push(SharedZnode { path: metadata.child(&revision)?, holds });
         }
-        Ok(companions)
+        Ok(shared_znodes)
     }
 
     fn leaf(&self, instance: &Instance<'_>) -> Result<Leaf, NoIpv6> {
         let endpoint = instance.endpoint;
         let id = &curator::id(endpoint);
         let name = &self.application;
-        let metadata = Metadata {
+        let metadata = InstanceMetadata {
             endpoints: self.endpoints(endpoint.port),
             revision: &self.revision(endpoint.port),
             storage_type: "remote",
             timestamp: instance.first_ready_ms.unwrap_or(instance.created_ms).to_string(),
         };
-        let payload = Payload { class: CLASS, id, name, metadata };
+        let payload = Dubbo3Payload { class: CLASS, id, name, metadata };
         Ok(curator::record(name, instance, endpoint.host.to_string(), payload, curator::Optional::default()))
     }
 }
@@ -420,7 +420,7 @@ mod tests {
     fn targets(annotations: &[(&str, &str)]) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
         let service = Service::sample(annotations, vec![]);
         let value = service.annotations.get(ANNOTATION).map_or("", String::as_str);
-        Format.targets(&Asking { value, service: &service, view: &ViewName::UNNAMED })
+        Format.targets(&FormatRequest { value, service: &service, view: &ViewName::UNNAMED })
     }
 
     fn target(annotations: &[(&str, &str)]) -> Box<dyn Target> {
@@ -437,7 +437,7 @@ mod tests {
         target.leaf(&Instance::new(&Endpoint::tcp("10.1.2.3", port), created_ms)).unwrap()
     }
 
-    fn companions(target: &dyn Target, ports: &[u16]) -> Vec<SharedZnode> {
+    fn shared_znodes_of(target: &dyn Target, ports: &[u16]) -> Vec<SharedZnode> {
         let ports = ports.iter().copied().collect();
         target.companions(&path("/services/orders"), &path("/dubbo"), &ports).unwrap()
     }
@@ -495,13 +495,13 @@ mod tests {
             assert_eq!(leaf.name, format!("10.1.2.3:{port}"));
             assert_eq!(std::str::from_utf8(&leaf.data).unwrap(), instance, "{release}");
             let recorded: Value = serde_json::from_str(metadata).unwrap();
-            let [mapping, written] = &*companions(&*target, &[port]) else { panic!("{release}") };
+            let [mapping, written] = &*shared_znodes_of(&*target, &[port]) else { panic!("{release}") };
             assert_eq!(mapping.path.as_str(), "/dubbo/mapping/com.acme.OrderService");
             let leaves = path("/services/orders");
-            assert_eq!(mapping.holds, Holds::Item { item: "orders".to_owned(), leaves });
+            assert_eq!(mapping.holds, RequiredContent::Item { item: "orders".to_owned(), leaves });
             let revision = recorded["revision"].as_str().unwrap();
             assert_eq!(written.path.as_str(), format!("/dubbo/metadata/orders/{revision}"));
-            let Holds::Content { data, needed_below } = &written.holds else { panic!("{release}") };
+            let RequiredContent::Content { data, needed_below } = &written.holds else { panic!("{release}") };
             assert_eq!(needed_below.as_str(), "/services/orders");
             // The bytes are equal except for the order of the parameters, which this parser sorts.
             assert_eq!(data, &recorded.to_string(), "{release}");
@@ -518,8 +518,10 @@ mod tests {
         assert_eq!(target.name(), "shop.orders");
         let claims: Vec<_> = target.claims().iter().map(|claim| claim.name.to_owned()).collect();
         assert_eq!(claims, ["shop.orders", "com.acme.B", "com.acme.A"]);
-        let all = companions(&*target, &[50051]);
-        let [.., SharedZnode { path, holds: Holds::Content { data, .. } }] = &*all else { panic!("{all:?}") };
+        let all = shared_znodes_of(&*target, &[50051]);
+        let [.., SharedZnode { path, holds: RequiredContent::Content { data, .. } }] = &*all else {
+            panic!("{all:?}")
+        };
         assert_eq!(path.name(), "72def103d259dbbf868d4b956d08a754");
         let expected = r#"{"app":"shop.orders","revision":"72def103d259dbbf868d4b956d08a754","services":{"com.acme.B:tri":{"name":"com.acme.B","params":{"application":"shop.orders","deprecated":"false","dubbo":"2.0.2","dynamic":"true","generic":"false","interface":"com.acme.B","side":"provider"},"path":"com.acme.B","port":50051,"protocol":"tri"},"g1/com.acme.A:1.0.0:tri":{"group":"g1","name":"com.acme.A","params":{"application":"shop.orders","deprecated":"false","dubbo":"2.0.2","dynamic":"true","generic":"false","group":"g1","interface":"com.acme.A","side":"provider","version":"1.0.0"},"path":"com.acme.A","port":50051,"protocol":"tri","version":"1.0.0"}}}"#;
         assert_eq!(std::str::from_utf8(data).unwrap(), expected);
@@ -541,8 +543,8 @@ mod tests {
     #[test]
     fn each_port_has_its_revision() {
         let target = target(&[("dubbo3", "a.B")]);
-        assert_eq!(companions(&*target, &[]).len(), 1);
-        let all = companions(&*target, &[1, 2]);
+        assert_eq!(shared_znodes_of(&*target, &[]).len(), 1);
+        let all = shared_znodes_of(&*target, &[1, 2]);
         let revisions: BTreeSet<_> = all[1..].iter().map(|shared_znode| shared_znode.path.name()).collect();
         assert_eq!(revisions.len(), 2);
         for port in [1, 2] {

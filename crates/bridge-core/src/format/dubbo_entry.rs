@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
 
-use super::definition::{Asking, BadAnnotation};
+use super::definition::{BadAnnotation, FormatRequest};
 use super::dubbo::DubboError;
 use super::dubbo_parameters::Parameters;
 use super::{BadValue, MAX_NAME_BYTES, shortened};
@@ -43,8 +43,11 @@ pub(super) fn is_provider_protocol(protocol: &str) -> bool {
 }
 
 /// The protocol that this annotation sets for all interfaces.
-pub(super) fn protocol(asked: &Asking<'_>, annotation: &'static str) -> Result<&'static str, BadAnnotation> {
-    let named = asked.option(annotation).unwrap_or(PROTOCOLS[0]);
+pub(super) fn protocol(
+    request: &FormatRequest<'_>,
+    annotation: &'static str,
+) -> Result<&'static str, BadAnnotation> {
+    let named = request.option(annotation).unwrap_or(PROTOCOLS[0]);
     PROTOCOLS.into_iter().find(|protocol| *protocol == named).ok_or_else(|| {
         let reason = BadValue::NoneOf { value: shortened(named), allowed: PROTOCOLS.join(", ") };
         BadAnnotation { annotation, reason }

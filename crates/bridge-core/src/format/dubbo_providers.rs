@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::definition::Asking;
+use super::definition::FormatRequest;
 use super::dubbo::{DubboError, Provider};
 use super::dubbo_entry::{Location, is_provider_protocol};
 use super::dubbo_parameters::Parameters;
@@ -27,14 +27,14 @@ impl<'a> Defaults<'a> {
     /// The providers in the registrations, or without any, those in the annotation. Each is read on demand.
     pub(super) fn providers(
         self,
-        asked: &Asking<'a>,
+        request: &FormatRequest<'a>,
         registered: &'a [ServiceExport],
     ) -> Box<dyn ExactSizeIterator<Item = Result<Provided<'a>, BadValue>> + 'a> {
-        let service: &str = &asked.service.key.name;
+        let service: &str = &request.service.key.name;
         let Some(first) = registered.first() else {
             let application = self.application.unwrap_or(service);
             let shared = Parameters::new(application, self.parameters).map(Arc::new);
-            let entries = keys(asked.value).into_iter();
+            let entries = keys(request.value).into_iter();
             return Box::new(
                 entries.map(move |entry| Ok((application, Provider::with(&entry?, self.protocol, &shared)?))),
             );

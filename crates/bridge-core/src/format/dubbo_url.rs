@@ -63,8 +63,8 @@ impl<'u> Url<'u> {
     /// The value of a parameter. Releases up to 2.6 write the defaults of all services of a provider with `default.` in
     /// front, and consumers of every release read them.
     pub(super) fn parameter(&self, name: &str) -> Option<&'u str> {
-        let given = |name: &str| self.parameters.get(name).copied().filter(|value| !value.is_empty());
-        given(name).or_else(|| given(&format!("default.{name}")))
+        let non_empty = |name: &str| self.parameters.get(name).copied().filter(|value| !value.is_empty());
+        non_empty(name).or_else(|| non_empty(&format!("default.{name}")))
     }
 
     /// All parameters that have a value.
@@ -129,8 +129,8 @@ pub(crate) fn former_dubbo_service(interface: &str, name: &str) -> Option<String
     }
     let url = decoded(name).ok()?;
     let url = Url::of(&url).ok()?;
-    let given = |name| url.parameters.get(name).copied().filter(|value| !value.is_empty());
-    unambiguous_key(interface, given("version"), given("group")).ok()
+    let non_empty = |name| url.parameters.get(name).copied().filter(|value| !value.is_empty());
+    unambiguous_key(interface, non_empty("version"), non_empty("group")).ok()
 }
 
 /// The parameters that [`is_ready`] reads.

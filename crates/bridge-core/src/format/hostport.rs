@@ -3,7 +3,7 @@
 
 use zk_wire::path::PathError;
 
-use super::definition::{Asking, BadAnnotation, Definition, NoIpv6, Target};
+use super::definition::{BadAnnotation, Definition, FormatRequest, NoIpv6, Target};
 use super::name::below;
 use super::registered::{self, MAX_RECORD_BYTES, Registered, Unreadable};
 use super::{Instance, Leaf};
@@ -26,8 +26,8 @@ impl Definition for Format {
         "/hosts"
     }
 
-    fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        asked.nested(ANNOTATION, |path| Hostport { path })
+    fn targets(&self, request: &FormatRequest<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        request.nested(ANNOTATION, |path| Hostport { path })
     }
 
     fn host(&self, leaf: &str) -> Option<Host> {

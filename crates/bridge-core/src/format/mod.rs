@@ -42,7 +42,7 @@ use bytes::Bytes;
 pub use bad_value::BadValue;
 pub use custom::{Custom, CustomFormat, InvalidFormat};
 use definition::Definition;
-pub use definition::{Asking, BadAnnotation, Claim, NoIpv6, Target};
+pub use definition::{BadAnnotation, FormatRequest, NameClaim, NoIpv6, Target};
 pub use dubbo::{DubboError, HARMLESS as HARMLESS_DUBBO_PARAMETERS};
 pub use dubbo_overrides::Overrides;
 pub(crate) use dubbo_url::former_dubbo_service;
@@ -142,8 +142,14 @@ impl Format {
 
     /// The format whose root holds the shared znodes that are not below this format's own root.
     #[must_use]
+    pub fn shared_root_format(self) -> Format {
+        self.definition().shared_root_format().unwrap_or(self)
+    }
+
+    /// The former name of [`Self::shared_root_format`].
+    #[must_use]
     pub fn beside(self) -> Format {
-        self.definition().beside().unwrap_or(self)
+        self.shared_root_format()
     }
 
     /// Whether this format and `other` may have the same root. Then the leaves of both must have the same structure,
@@ -186,17 +192,17 @@ impl Format {
 
     /// The directories in which a Service wants to be published.
     #[must_use]
-    pub fn targets(self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        self.definition().targets(asked)
+    pub fn targets(self, request: &FormatRequest<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        self.definition().targets(request)
     }
 
     /// Like [`Format::targets`], for pods with these registrations.
     pub(crate) fn targets_with(
         self,
-        asked: &Asking<'_>,
+        request: &FormatRequest<'_>,
         registered: &[ServiceExport],
     ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        self.definition().targets_with(asked, registered)
+        self.definition().targets_with(request, registered)
     }
 
     /// Whether an export is withheld if this parameter has no grant. Otherwise only the parameter is omitted.

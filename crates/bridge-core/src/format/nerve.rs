@@ -14,7 +14,7 @@ use serde::Serialize;
 use sha1::{Digest, Sha1};
 use zk_wire::path::PathError;
 
-use super::definition::{Asking, BadAnnotation, Definition, NoIpv6, Target};
+use super::definition::{BadAnnotation, Definition, FormatRequest, NoIpv6, Target};
 use super::name::below;
 use super::registered::{Registered, Unreadable, integer, json, member_host, member_port};
 use super::{Instance, Leaf};
@@ -31,7 +31,7 @@ struct Nerve {
 }
 
 #[derive(Serialize)]
-struct Backend<'a> {
+struct NerveBackend<'a> {
     host: &'a Host,
     port: u16,
     /// A prefix for the names of HAProxy's servers.
@@ -54,8 +54,8 @@ impl Definition for Format {
         true
     }
 
-    fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        asked.nested(ANNOTATION, |path| Nerve { path })
+    fn targets(&self, request: &FormatRequest<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        request.nested(ANNOTATION, |path| Nerve { path })
     }
 
     fn host(&self, leaf: &str) -> Option<Host> {
@@ -105,7 +105,7 @@ impl Target for Nerve {
         let name = self.path.rsplit('/').next().unwrap_or(&self.path);
         let labels = instance.topology.iter().map(|(name, value)| (*name, value.as_str())).collect();
         // Serializing a struct of strings and numbers never fails.
-        let data = serde_json::to_vec(&Backend { host, port, name, labels }).unwrap_or_default().into();
+        let data = serde_json::to_vec(&NerveBackend { host, port, name, labels }).unwrap_or_default().into();
         let labels = match instance.topology_digits() {
             none if none.is_empty() => none,
             digits => format!("-{digits}"),

@@ -15,7 +15,7 @@ use serde::Serialize;
 use serde_json::Value;
 use zk_wire::path::PathError;
 
-use super::definition::{Asking, BadAnnotation, Definition, NoIpv6, Target};
+use super::definition::{BadAnnotation, Definition, FormatRequest, NoIpv6, Target};
 use super::instance::TOPOLOGY_DIGITS;
 use super::name::below;
 use super::registered::{Registered, Unreadable, json, member_host, member_port};
@@ -34,7 +34,7 @@ struct Serverset {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Member<'a> {
+struct ServerSetMember<'a> {
     service_endpoint: Address<'a>,
     /// The first generation of readers fails if this member is absent.
     additional_endpoints: BTreeMap<&'static str, Address<'a>>,
@@ -70,8 +70,8 @@ impl Definition for Format {
         true
     }
 
-    fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        asked.nested(ANNOTATION, |path| Serverset { path })
+    fn targets(&self, request: &FormatRequest<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        request.nested(ANNOTATION, |path| Serverset { path })
     }
 
     fn host(&self, leaf: &str) -> Option<Host> {
@@ -128,7 +128,7 @@ impl Target for Serverset {
             Host::Ip(IpAddr::V6(ip)) => format!("{:0IPV6_DIGITS$}", ip.to_bits()),
             Host::Name(name) => name_digits(name, !instance.topology.is_empty()),
         };
-        let member = Member {
+        let member = ServerSetMember {
             service_endpoint: Address { host, port },
             additional_endpoints: BTreeMap::new(),
             status: "ALIVE",

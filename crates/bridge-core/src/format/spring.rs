@@ -10,7 +10,7 @@ use serde::Serialize;
 use zk_wire::path::PathError;
 
 use super::curator_options::{InstanceOptions, json_option};
-use super::definition::{Asking, BadAnnotation, Claim, Definition, NoIpv6, Target};
+use super::definition::{BadAnnotation, Definition, FormatRequest, NameClaim, NoIpv6, Target};
 use super::dubbo_parameters::is_essential;
 use super::registered::{Registered, Unreadable};
 use super::{Drain, Instance, Leaf, ServiceExport, curator};
@@ -30,7 +30,7 @@ struct Spring {
 }
 
 #[derive(Serialize)]
-struct Payload<'a> {
+struct SpringPayload<'a> {
     #[serde(rename = "@class")]
     class: &'static str,
     id: &'a str,
@@ -67,20 +67,20 @@ impl Definition for Format {
         Some(super::Format::Curator)
     }
 
-    fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        self.targets_with(asked, &[])
+    fn targets(&self, request: &FormatRequest<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        self.targets_with(request, &[])
     }
 
     fn targets_with(
         &self,
-        asked: &Asking<'_>,
+        request: &FormatRequest<'_>,
         registered: &[ServiceExport],
     ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
         let metadata =
-            json_option(asked, METADATA, r#"a JSON object of strings, like {"version": "2"}"#, registered);
-        match (metadata, InstanceOptions::of(asked, SSL_PORT, URI_SPEC)) {
+            json_option(request, METADATA, r#"a JSON object of strings, like {"version": "2"}"#, registered);
+        match (metadata, InstanceOptions::of(request, SSL_PORT, URI_SPEC)) {
             (Ok(metadata), Ok(options)) => {
-                asked.single_with(ANNOTATION, registered, |name| Spring { name, metadata, options })
+                request.single_with(ANNOTATION, registered, |name| Spring { name, metadata, options })
             }
             (Err(error), _) | (_, Err(error)) => vec![Err(error)],
         }
@@ -104,8 +104,8 @@ impl Target for Spring {
         root.child(&self.name)
     }
 
-    fn claimed_parameters(&self) -> Vec<Claim<'_>> {
-        let keys = self.metadata.keys().map(|name| Claim { name, annotation: Some(METADATA) });
+    fn claimed_parameters(&self) -> Vec<NameClaim<'_>> {
+        let keys = self.metadata.keys().map(|name| NameClaim { name, annotation: Some(METADATA) });
         keys.chain(self.options.claim).collect()
     }
 
@@ -140,7 +140,7 @@ impl Spring {
         let topology = instance.topology.iter().map(|(name, value)| (*name, value.as_str()));
         let own = self.metadata.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let metadata = topology.chain(own).chain([(STATUS, status)]).collect();
-        let payload = Payload { class: CLASS, id: name, name, metadata };
+        let payload = SpringPayload { class: CLASS, id: name, name, metadata };
         let address = match &instance.endpoint.host {
             Host::Ip(IpAddr::V6(ip)) => format!("[{ip}]"),
             other => other.to_string(),

@@ -14,7 +14,7 @@ fn service() -> Service {
 /// The only directory for this value of the format's annotation.
 fn target(format: Format, value: &str) -> Box<dyn Target> {
     let service = service();
-    let mut targets = format.targets(&Asking { value, service: &service, view: &ViewName::UNNAMED });
+    let mut targets = format.targets(&FormatRequest { value, service: &service, view: &ViewName::UNNAMED });
     assert_eq!(targets.len(), 1);
     targets.remove(0).unwrap()
 }
@@ -150,7 +150,7 @@ proptest! {
     fn no_annotation_panics(value in any::<String>()) {
         let service = service();
         let root = ZnodePath::new("/root").unwrap();
-        let asking = Asking { value: &value, service: &service, view: &ViewName::UNNAMED };
+        let asking = FormatRequest { value: &value, service: &service, view: &ViewName::UNNAMED };
         for format in Format::ALL {
             for target in format.targets(&asking).into_iter().flatten() {
                 prop_assert!(target.directory(&root).is_ok_and(|directory| directory.is_below(&root)));

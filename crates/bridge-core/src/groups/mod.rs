@@ -177,8 +177,8 @@ impl Groups {
                 desired.leaves.extend(leaves.into_iter().map(|(_, leaf)| leaf));
                 continue;
             };
-            let is_there = || leaves.iter().any(|(_, (path, _))| (context.is_there)(path));
-            let sign = uncertainty.sign(context.signs.get(&id), is_there, context.now);
+            let exists = || leaves.iter().any(|(_, (path, _))| (context.is_there)(path));
+            let sign = uncertainty.sign(context.signs.get(&id), exists, context.now);
             for (group, leaf) in leaves {
                 let keep_for =
                     if failpoints::is_active("no-keep-for") { Duration::ZERO } else { group.keep_for };
@@ -197,12 +197,12 @@ impl Groups {
 }
 
 impl Uncertainty {
-    fn sign(&self, before: Option<&Sign>, is_there: impl Fn() -> bool, now: Duration) -> Sign {
+    fn sign(&self, before: Option<&Sign>, exists: impl Fn() -> bool, now: Duration) -> Sign {
         let mark = self.mark;
         match before {
             Some(before) if before.mark == mark => *before,
             Some(_) => Sign { mark, last_seen: Some(now) },
-            None => Sign { mark, last_seen: (self.is_recent || is_there()).then_some(now) },
+            None => Sign { mark, last_seen: (self.is_recent || exists()).then_some(now) },
         }
     }
 }

@@ -10,29 +10,29 @@ const LEASE: &str = "[{path: /l, lease: shop/payments, keepFor: 10s}]";
 struct World {
     groups: Groups,
     signs: Signs,
-    there: BTreeSet<ZnodePath>,
+    existing: BTreeSet<ZnodePath>,
     answers_since: u64,
 }
 
 impl World {
     fn new(groups: &str) -> World {
         let groups = Groups(serde_saphyr::from_str(groups).unwrap());
-        World { groups, signs: Signs::new(), there: BTreeSet::new(), answers_since: 0 }
+        World { groups, signs: Signs::new(), existing: BTreeSet::new(), answers_since: 0 }
     }
 
     /// The leaves after this many seconds, and when the next plan is due.
     fn at(&mut self, second: u64, members: Members<'_>) -> (Vec<String>, Option<u64>) {
         let source = self.groups.sources().pop_first().unwrap();
-        let given = GroupsContext {
+        let context = GroupsContext {
             signs: &self.signs,
             now: Duration::from_secs(second),
             answers_since: Duration::from_secs(self.answers_since),
             now_ms: i64::try_from(second).unwrap() * 1_000,
-            is_there: &|path| self.there.contains(path),
+            is_there: &|path| self.existing.contains(path),
         };
-        let (desired, signs) = self.groups.desired(&source, members, &given);
+        let (desired, signs) = self.groups.desired(&source, members, &context);
         self.signs = signs;
-        self.there = desired.leaves.keys().cloned().collect();
+        self.existing = desired.leaves.keys().cloned().collect();
         let data = |data: &Bytes| String::from_utf8(data.to_vec()).unwrap();
         let leaves = desired.leaves.iter().map(|(path, leaf)| format!("{path} {}", data(leaf)));
         (leaves.collect(), desired.wake.map(|wake| wake.as_secs()))
@@ -105,14 +105,14 @@ fn the_holder_is_a_member_while_it_renews_the_lease() {
     assert_eq!(at(&mut world, 130, None), [""; 0]);
     // A new leader of the bridge finds the member of the previous leader.
     let mut world = World::new(LEASE);
-    world.there = [ZnodePath::new("/l/a").unwrap()].into();
+    world.existing = [ZnodePath::new("/l/a").unwrap()].into();
     assert_eq!(at(&mut world, 100, Some(lease("a", 50))), member("a"));
     assert_eq!(at(&mut world, 125, Some(lease("a", 50))), [""; 0]);
 }
 
-struct There(Fingerprint);
+struct OwnedLeaf(Fingerprint);
 
-impl Held for There {
+impl Held for OwnedLeaf {
     fn fingerprint(&self) -> Option<Fingerprint> {
         Some(self.0)
     }
@@ -127,7 +127,7 @@ impl Held for There {
 fn a_new_holder_replaces_the_old_one_in_one_transaction() {
     let world = World::new(LEASE);
     let source = world.groups.sources().pop_first().unwrap();
-    let given = GroupsContext {
+    let context = GroupsContext {
         signs: &Signs::new(),
         now: Duration::ZERO,
         answers_since: Duration::ZERO,
@@ -136,8 +136,8 @@ fn a_new_holder_replaces_the_old_one_in_one_transaction() {
     };
     let roots = Roots([(Format::Curator, ZnodePath::new("/services").unwrap())].into());
     let ops = |holder: &str, old: &str| {
-        let (desired, _) = world.groups.desired(&source, Members::Lease(Some(&lease(holder, 0))), &given);
-        let held = [(ZnodePath::new(old).unwrap(), There(Fingerprint::of(b"")))].into();
+        let (desired, _) = world.groups.desired(&source, Members::Lease(Some(&lease(holder, 0))), &context);
+        let held = [(ZnodePath::new(old).unwrap(), OwnedLeaf(Fingerprint::of(b"")))].into();
         let steps = steps(diff(&Known::Known(desired), &held, &roots, |_| true)).steps;
         steps.into_iter().flat_map(|step| step.ops).collect::<Vec<_>>()
     };

@@ -15,11 +15,11 @@ pub struct DeletionBreaker {
     /// The number of leaves when the window began.
     all: usize,
     window_ends: Duration,
-    state: State,
+    state: BreakerState,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum State {
+enum BreakerState {
     /// The breaker never trips. Used in a dry run, which has no clock.
     #[default]
     Off,
@@ -54,7 +54,7 @@ pub fn is_mass_deletion(gone: usize, all: usize) -> bool {
 impl DeletionBreaker {
     /// An enabled breaker.
     pub fn ready() -> Self {
-        DeletionBreaker { state: State::Ready, ..DeletionBreaker::default() }
+        DeletionBreaker { state: BreakerState::Ready, ..DeletionBreaker::default() }
     }
 
     /// Sets the time.
@@ -64,7 +64,7 @@ impl DeletionBreaker {
 
     /// Whether the breaker is tripped.
     pub fn holds(&self) -> bool {
-        matches!(self.state, State::Holding(_))
+        matches!(self.state, BreakerState::Holding(_))
     }
 
     /// Records the creation of `count` leaves. A rolling update deletes as many, and is not a mass deletion.
@@ -74,14 +74,18 @@ impl DeletionBreaker {
 
     /// Requests the deletion of `gone` out of `all` leaves. An error means that the deletions must wait; the first
     /// error of a mass deletion also has the counts.
-    pub fn ask(&mut self, gone: usize, all: impl FnOnce() -> usize) -> Result<(), Option<MassDeletion>> {
+    pub fn request_deletion(
+        &mut self,
+        gone: usize,
+        all: impl FnOnce() -> usize,
+    ) -> Result<(), Option<MassDeletion>> {
         if failpoints::is_active("no-breaker") {
             return Ok(());
         }
         match self.state {
-            State::Off => return Ok(()),
-            State::Holding(_) => return Err(None),
-            State::Ready => {}
+            BreakerState::Off => return Ok(()),
+            BreakerState::Holding(_) => return Err(None),
+            BreakerState::Ready => {}
         }
         if self.now >= self.window_ends {
             self.gone = 0;
@@ -90,7 +94,7 @@ impl DeletionBreaker {
         }
         let gone = self.gone + gone;
         if is_mass_deletion(gone, self.all) {
-            self.state = State::Holding(self.now);
+            self.state = BreakerState::Holding(self.now);
             self.window_ends = Duration::ZERO;
             return Err(Some(MassDeletion { gone, all: self.all }));
         }
@@ -102,7 +106,7 @@ impl DeletionBreaker {
     pub fn release(&mut self) -> bool {
         let held = self.holds();
         if held {
-            self.state = State::Ready;
+            self.state = BreakerState::Ready;
         }
         held
     }
@@ -110,7 +114,7 @@ impl DeletionBreaker {
     /// Whether deletions have waited long enough. The API server must have responded meanwhile, at `answered`: a relist
     /// is impossible while it is unavailable.
     pub fn has_lasted(&self, answered: Duration) -> bool {
-        matches!(self.state, State::Holding(since) if self.now >= since + RELIST_TIMEOUT && answered >= since)
+        matches!(self.state, BreakerState::Holding(since) if self.now >= since + RELIST_TIMEOUT && answered >= since)
     }
 }
 
@@ -134,7 +138,7 @@ mod tests {
             (150_000, 50_000, true),
         ] {
             let mut breaker = DeletionBreaker::ready();
-            let answer = breaker.ask(gone, || all);
+            let answer = breaker.request_deletion(gone, || all);
             assert_eq!(answer, if waits { Err(Some(MassDeletion { gone, all })) } else { Ok(()) });
             assert_eq!(breaker.holds(), waits, "{gone} of {all}");
         }
@@ -144,15 +148,19 @@ mod tests {
     fn deletions_count_together_for_ten_seconds() {
         let mut breaker = DeletionBreaker::ready();
         for _ in 0..20 {
-            assert_eq!(breaker.ask(10, || 1_000), Ok(()));
+            assert_eq!(breaker.request_deletion(10, || 1_000), Ok(()));
         }
         breaker.at(second(9));
-        assert_eq!(breaker.ask(1, || 800), Err(Some(MassDeletion { gone: 201, all: 1_000 })));
-        assert_eq!(breaker.ask(1, || 800), Err(None), "it is reported once");
+        assert_eq!(breaker.request_deletion(1, || 800), Err(Some(MassDeletion { gone: 201, all: 1_000 })));
+        assert_eq!(breaker.request_deletion(1, || 800), Err(None), "it is reported once");
         let mut slow = DeletionBreaker::ready();
         for window in 0..5 {
             slow.at(second(window * 10));
-            assert_eq!(slow.ask(150, || 1_000 - 150), Ok(()), "a rolling restart is not a mass deletion");
+            assert_eq!(
+                slow.request_deletion(150, || 1_000 - 150),
+                Ok(()),
+                "a rolling restart is not a mass deletion"
+            );
         }
     }
 
@@ -161,29 +169,29 @@ mod tests {
         let mut breaker = DeletionBreaker::ready();
         for _ in 0..1_000 {
             breaker.created(3);
-            assert_eq!(breaker.ask(3, || 60), Ok(()));
+            assert_eq!(breaker.request_deletion(3, || 60), Ok(()));
         }
         // Earlier creations do not offset later deletions.
         breaker.created(1_000);
-        assert!(breaker.ask(60, || 60).is_err());
+        assert!(breaker.request_deletion(60, || 60).is_err());
     }
 
     #[test]
     fn breaker_times_out_after_five_seconds_if_the_api_server_is_available() {
         let mut breaker = DeletionBreaker::ready();
         breaker.at(second(3));
-        assert!(breaker.ask(900, || 1_000).is_err());
+        assert!(breaker.request_deletion(900, || 1_000).is_err());
         breaker.at(second(7));
         assert!(!breaker.has_lasted(second(7)));
         breaker.at(second(8));
         assert!(breaker.has_lasted(second(3)));
         assert!(!breaker.has_lasted(second(2)), "nobody has answered since then");
         assert!(breaker.release() && !breaker.release() && !breaker.has_lasted(second(8)));
-        assert!(breaker.ask(900, || 1_000).is_err(), "it works again at once");
+        assert!(breaker.request_deletion(900, || 1_000).is_err(), "it works again at once");
     }
 
     #[test]
     fn a_dry_run_never_trips_the_breaker() {
-        assert_eq!(DeletionBreaker::default().ask(1_000, || 1_000), Ok(()));
+        assert_eq!(DeletionBreaker::default().request_deletion(1_000, || 1_000), Ok(()));
     }
 }

@@ -8,9 +8,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use super::change::{Change, SliceWanted};
+use super::change::{ObjectChange, SliceWanted};
 use super::instance::{Backend, Backends};
-use super::state::{EndpointsThere, State, Version};
+use super::state::{ObservedEndpoints, State, Version};
 use crate::model::ServiceKey;
 use crate::queue;
 
@@ -60,7 +60,7 @@ pub struct WriteBackoff {
 #[derive(Debug, Default)]
 pub struct Admitted {
     /// The changes that may be written now.
-    pub changes: Vec<Change>,
+    pub changes: Vec<ObjectChange>,
     /// When the first of the other changes may be written.
     pub retry: Option<Duration>,
 }
@@ -143,7 +143,13 @@ impl ProblemKind {
 impl WriteBackoff {
     /// Selects the changes of a plan for `state` that may be written now. If there are any, call [`WriteBackoff::answered`]
     /// afterwards.
-    pub fn admit(&mut self, key: &ServiceKey, plan: Vec<Change>, state: &State, now: Duration) -> Admitted {
+    pub fn admit(
+        &mut self,
+        key: &ServiceKey,
+        plan: Vec<ObjectChange>,
+        state: &State,
+        now: Duration,
+    ) -> Admitted {
         self.sweep(now);
         let mut history = self.services.remove(key).unwrap_or_default();
         let admitted = history.admit(plan, state, now);
@@ -238,7 +244,7 @@ impl RecentWrites {
         self.failures.is_empty() && self.written.is_empty() && self.sent.is_empty()
     }
 
-    fn admit(&mut self, plan: Vec<Change>, state: &State, now: Duration) -> Admitted {
+    fn admit(&mut self, plan: Vec<ObjectChange>, state: &State, now: Duration) -> Admitted {
         let plan: Vec<_> = plan.into_iter().map(|change| (Write::of(&change), change)).collect();
         let planned: BTreeMap<_, _> = plan.iter().map(|(write, _)| (&write.object, write.verb)).collect();
         self.failures.retain(|(object, verb), _| {
@@ -255,19 +261,21 @@ impl RecentWrites {
             let retry = failed.or_else(|| self.after_repeat(&write, now));
             admitted.wait(retry);
             let is_blocked = match &change {
-                Change::Slice { slice, .. } if retry.is_some() => {
+                ObjectChange::Slice { slice, .. } if retry.is_some() => {
                     delayed.extend(
                         slice.members.iter().map(|(ip, ready)| (SocketAddr::new(*ip, slice.port), *ready)),
                     );
                     is_port_renamed |=
-                        state.slices.get(&slice.name).is_some_and(|there| there.names != slice.names);
+                        state.slices.get(&slice.name).is_some_and(|existing| existing.names != slice.names);
                     false
                 }
                 // The slices need the new name of a port before the Service has it.
-                Change::Service { .. } => is_port_renamed,
-                Change::DeleteSlice { name, .. } => state.slices.get(name).is_some_and(|there| {
-                    let mut ips = there.members.iter().flat_map(BTreeMap::keys);
-                    ips.any(|ip| delayed.contains_key(&SocketAddr::new(*ip, there.port.unwrap_or_default())))
+                ObjectChange::Service { .. } => is_port_renamed,
+                ObjectChange::DeleteSlice { name, .. } => state.slices.get(name).is_some_and(|existing| {
+                    let mut ips = existing.members.iter().flat_map(BTreeMap::keys);
+                    ips.any(|ip| {
+                        delayed.contains_key(&SocketAddr::new(*ip, existing.port.unwrap_or_default()))
+                    })
                 }),
                 _ => false,
             };
@@ -329,20 +337,22 @@ impl WriteTarget {
 }
 
 impl Write {
-    fn of(change: &Change) -> Write {
+    fn of(change: &ObjectChange) -> Write {
         let applied = |object, was: &Option<Version>, content| (object, Verb::Apply, was.clone(), content);
         let deleted = |object, was: &Version| (object, Verb::Delete, Some(was.clone()), was.uid.to_string());
         let (object, verb, was, content) = match change {
-            Change::Service { was, service } => applied(WriteTarget::Service, was, format!("{service:?}")),
-            Change::Slice { was, slice } => {
+            ObjectChange::Service { was, service } => {
+                applied(WriteTarget::Service, was, format!("{service:?}"))
+            }
+            ObjectChange::Slice { was, slice } => {
                 applied(WriteTarget::Slice(slice.name.clone()), was, format!("{slice:?}"))
             }
-            Change::Endpoints { was, backends, service_uid } => {
+            ObjectChange::Endpoints { was, backends, service_uid } => {
                 applied(WriteTarget::Endpoints, was, format!("{service_uid} {backends:?}"))
             }
-            Change::DeleteService { was } => deleted(WriteTarget::Service, was),
-            Change::DeleteSlice { was, name } => deleted(WriteTarget::Slice(name.clone()), was),
-            Change::DeleteEndpoints { was } => deleted(WriteTarget::Endpoints, was),
+            ObjectChange::DeleteService { was } => deleted(WriteTarget::Service, was),
+            ObjectChange::DeleteSlice { was, name } => deleted(WriteTarget::Slice(name.clone()), was),
+            ObjectChange::DeleteEndpoints { was } => deleted(WriteTarget::Endpoints, was),
         };
         let mut hasher = DefaultHasher::new();
         content.hash(&mut hasher);
@@ -360,41 +370,49 @@ fn with_jitter(delay: Duration, key: &ServiceKey, failures: u32) -> Duration {
 
 /// The part of a change that removes endpoints or makes them not ready, if it has one. `wanted` are the endpoints of the
 /// delayed slices, with their readiness.
-fn removal(change: &Change, state: &State, wanted: &BTreeMap<SocketAddr, bool>) -> Option<Change> {
+fn removal(
+    change: &ObjectChange,
+    state: &State,
+    wanted: &BTreeMap<SocketAddr, bool>,
+) -> Option<ObjectChange> {
     match change {
-        Change::Slice { slice: SliceWanted { name, .. }, .. } | Change::DeleteSlice { name, .. } => {
-            let there = state.slices.get(name)?;
-            let port = there.port?;
-            let members = there.members.as_ref()?;
+        ObjectChange::Slice { slice: SliceWanted { name, .. }, .. }
+        | ObjectChange::DeleteSlice { name, .. } => {
+            let existing = state.slices.get(name)?;
+            let port = existing.port?;
+            let members = existing.members.as_ref()?;
             let stays = |(ip, ready): (&IpAddr, &bool)| {
                 Some((*ip, *wanted.get(&SocketAddr::new(*ip, port))? && *ready))
             };
             let slice = SliceWanted {
                 name: name.clone(),
-                import: there.import.clone(),
-                family: there.family,
+                import: existing.import.clone(),
+                family: existing.family,
                 port,
-                names: there.names.clone(),
+                names: existing.names.clone(),
                 members: members.iter().filter_map(stays).collect(),
-                service_uid: there.service_uid.clone()?,
+                service_uid: existing.service_uid.clone()?,
             };
-            (slice.members != *members).then(|| Change::Slice { was: Some(there.version.clone()), slice })
+            (slice.members != *members)
+                .then(|| ObjectChange::Slice { was: Some(existing.version.clone()), slice })
         }
-        Change::Endpoints { was, backends, service_uid } => {
-            let Some(EndpointsThere::Ours(_, Some(there))) = &state.endpoints else { return None };
-            let stays = there.iter().filter_map(|(address, backend)| {
+        ObjectChange::Endpoints { was, backends, service_uid } => {
+            let Some(ObservedEndpoints::Ours(_, Some(existing))) = &state.endpoints else { return None };
+            let stays = existing.iter().filter_map(|(address, backend)| {
                 Some((
                     *address,
                     Backend { ready: backends.get(address)?.ready && backend.ready, ..backend.clone() },
                 ))
             });
             let backends: Backends = stays.collect();
-            (backends != *there).then(|| Change::Endpoints {
+            (backends != *existing).then(|| ObjectChange::Endpoints {
                 was: was.clone(),
                 backends,
                 service_uid: service_uid.clone(),
             })
         }
-        Change::Service { .. } | Change::DeleteService { .. } | Change::DeleteEndpoints { .. } => None,
+        ObjectChange::Service { .. }
+        | ObjectChange::DeleteService { .. }
+        | ObjectChange::DeleteEndpoints { .. } => None,
     }
 }

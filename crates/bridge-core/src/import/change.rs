@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::instance::{Backends, Source};
-use super::pack::Members;
+use super::pack::SliceMembers;
 use super::ports::Ports;
 use super::state::Version;
 use crate::model::Family;
 
 /// One write. It is applied only if the object still has the version in `was`, or does not exist if `was` is `None`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
+pub enum ObjectChange {
     /// Create or update the Service.
     Service {
         /// The version to replace.
@@ -96,7 +96,7 @@ pub struct SliceWanted {
     /// The names of its port.
     pub names: BTreeSet<String>,
     /// Its endpoints.
-    pub members: Members,
+    pub members: SliceMembers,
     /// The Service's uid.
     pub service_uid: Arc<str>,
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::config::Import;
 use super::event::{CachedService, ClusterEvent, ObjectEvent, WatchedObject};
-use super::state::{EndpointsThere, OurService, ServiceThere, SliceThere, State, Version};
+use super::state::{ObservedEndpoints, ObservedService, ObservedSlice, OurService, State, Version};
 use crate::model::{ServiceKey, ZnodePath};
 
 /// The state of the cluster, as far as the watches have reported it.
@@ -16,11 +16,11 @@ pub struct Cluster {
     services: Cache<CachedService>,
     imported: ImportedIndex,
     virtual_ips: VirtualIps,
-    slices: Cache<(ServiceKey, SliceThere)>,
+    slices: Cache<(ServiceKey, ObservedSlice)>,
     by_service: BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
     /// The number of endpoints in our slices.
     members: usize,
-    endpoints: BTreeMap<String, Cache<EndpointsThere>>,
+    endpoints: BTreeMap<String, Cache<ObservedEndpoints>>,
 }
 
 /// The Services that we have written.
@@ -115,8 +115,8 @@ impl Cluster {
                 }
                 let changed = self.services.observe(event, is_answer);
                 for (name, before) in &changed {
-                    let now = self.services.get(name).map(|now| &now.there);
-                    self.imported.change(name, before.as_ref().map(|before| &before.there), now);
+                    let now = self.services.get(name).map(|now| &now.observed);
+                    self.imported.change(name, before.as_ref().map(|before| &before.observed), now);
                 }
                 names(changed)
             }
@@ -132,9 +132,9 @@ impl Cluster {
     }
 
     /// Updates the index for changed slices. Returns their previous and current Services.
-    fn index(&mut self, slices: Changed<(ServiceKey, SliceThere)>) -> BTreeSet<ServiceKey> {
+    fn index(&mut self, slices: Changed<(ServiceKey, ObservedSlice)>) -> BTreeSet<ServiceKey> {
         let mut changed = BTreeSet::new();
-        let members = |slice: &SliceThere| slice.members.as_ref().map_or(0, BTreeMap::len);
+        let members = |slice: &ObservedSlice| slice.members.as_ref().map_or(0, BTreeMap::len);
         for (name, before) in slices {
             if let Some((service, slice)) = before {
                 self.members -= members(&slice);
@@ -171,18 +171,18 @@ impl Cluster {
     }
 
     /// A foreign Service counts as released if it owns one of our slices, or asks for an import.
-    pub fn service(&self, key: &ServiceKey) -> Option<ServiceThere> {
-        let CachedService { there, ports, requested_import, has_selector, is_terminating, .. } =
+    pub fn service(&self, key: &ServiceKey) -> Option<ObservedService> {
+        let CachedService { observed, ports, requested_import, has_selector, is_terminating, .. } =
             self.services.get(key)?;
-        let ServiceThere::Foreign(version) = there else { return Some(there.clone()) };
+        let ObservedService::Foreign(version) = observed else { return Some(observed.clone()) };
         let mut slices =
             self.by_service.get(key).into_iter().flatten().filter_map(|name| self.slices.get(name));
         if requested_import.is_none()
             && !slices.any(|(_, slice)| slice.service_uid.as_ref() == Some(&version.uid))
         {
-            return Some(there.clone());
+            return Some(observed.clone());
         }
-        Some(ServiceThere::Elsewhere(OurService {
+        Some(ObservedService::Elsewhere(OurService {
             has_selector: *has_selector,
             is_terminating: *is_terminating,
             ..OurService::released(version.clone(), ports.clone(), requested_import.clone())
@@ -219,8 +219,8 @@ impl Cluster {
 
     /// The import that a Service belongs to, if it is ours.
     pub(super) fn import_of(&self, key: &ServiceKey) -> Option<&str> {
-        match self.services.get(key).map(|service| &service.there) {
-            Some(ServiceThere::Ours(ours)) => Some(&ours.import),
+        match self.services.get(key).map(|service| &service.observed) {
+            Some(ObservedService::Ours(ours)) => Some(&ours.import),
             _ => None,
         }
     }
@@ -269,9 +269,9 @@ impl Cluster {
 
 impl ImportedIndex {
     /// Updates the index for a changed Service.
-    fn change(&mut self, name: &ServiceKey, before: Option<&ServiceThere>, now: Option<&ServiceThere>) {
-        let ours = |service: Option<&ServiceThere>| match service {
-            Some(ServiceThere::Ours(ours)) => {
+    fn change(&mut self, name: &ServiceKey, before: Option<&ObservedService>, now: Option<&ObservedService>) {
+        let ours = |service: Option<&ObservedService>| match service {
+            Some(ObservedService::Ours(ours)) => {
                 Some((ours.import.clone(), ours.source.as_ref().map(|source| source.directory.clone())))
             }
             _ => None,

@@ -11,9 +11,9 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use self::keys::ImportKeys;
-use super::Reason;
+use super::ImportReason;
 use super::annotations::{APP_PROTOCOL, HEADLESS, app_protocols};
-use super::instance::Instance;
+use super::instance::AdmittedInstance;
 use super::names;
 use super::naming::NameTemplate;
 use super::ports::{ServicePorts, port_name};
@@ -100,13 +100,13 @@ pub enum Inadmissible {
 impl Inadmissible {
     /// The kind of refusal.
     #[must_use]
-    pub fn reason(&self) -> Reason {
+    pub fn reason(&self) -> ImportReason {
         match self {
-            Inadmissible::Never(_) => Reason::UnusableAddress,
-            Inadmissible::Name(_) => Reason::HostName,
-            Inadmissible::Address(_) => Reason::AddressNotAllowed,
-            Inadmissible::Port(_) => Reason::PortNotAllowed,
-            Inadmissible::Static => Reason::NotEphemeral,
+            Inadmissible::Never(_) => ImportReason::UnusableAddress,
+            Inadmissible::Name(_) => ImportReason::HostName,
+            Inadmissible::Address(_) => ImportReason::AddressNotAllowed,
+            Inadmissible::Port(_) => ImportReason::PortNotAllowed,
+            Inadmissible::Static => ImportReason::NotEphemeral,
         }
     }
 }
@@ -173,7 +173,7 @@ impl Import {
         registered: Registered,
         protocols: BTreeMap<u16, String>,
         is_static: bool,
-    ) -> Result<Instance, Inadmissible> {
+    ) -> Result<AdmittedInstance, Inadmissible> {
         let mut ports = BTreeMap::new();
         let mut refused = self.check_endpoint(&registered.host, registered.port, is_static).err();
         if protocols.is_empty() && refused.is_none() {
@@ -187,7 +187,7 @@ impl Import {
         }
         match refused {
             Some(reason) if ports.is_empty() => Err(reason),
-            _ => Ok(Instance { registered, ports }),
+            _ => Ok(AdmittedInstance { registered, ports }),
         }
     }
 

@@ -22,12 +22,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::change::{Change, SliceWanted};
-use super::instance::{Backends, Leaf};
-use super::pack::Members;
+use super::change::{ObjectChange, SliceWanted};
+use super::instance::{Backends, CandidateLeaf};
+use super::pack::SliceMembers;
 use super::ports::PortLayout;
 use super::slices::deleted;
-use super::state::{EndpointsThere, SliceThere, State};
+use super::state::{ObservedEndpoints, ObservedSlice, State};
 use crate::model::{Family, ServiceKey};
 
 /// What libraries write in front of the sequence number.
@@ -36,7 +36,7 @@ const MARKERS: [&str; 3] = ["latch-", "__lock__", "lock-"];
 const DIGITS: usize = 10;
 
 /// The participant that leads, with the name of its znode. All other znodes are ignored.
-pub(super) fn leader(leaves: &BTreeMap<String, Leaf>) -> Option<(&String, &Leaf)> {
+pub(super) fn leader(leaves: &BTreeMap<String, CandidateLeaf>) -> Option<(&String, &CandidateLeaf)> {
     let marked = leaves.iter().filter_map(|(name, leaf)| Some((sequence(name)?, (name, leaf))));
     let first = marked.min_by_key(|(sequence, _)| *sequence).map(|(_, leader)| leader);
     let unmarked =
@@ -78,9 +78,11 @@ fn has_another(state: &State, leader: &Backends) -> bool {
     });
     in_slices
         || match &state.endpoints {
-            Some(EndpointsThere::Ours(_, Some(there))) => !there.keys().all(|address| is_leader(*address)),
-            Some(EndpointsThere::Ours(_, None)) => true,
-            Some(EndpointsThere::Foreign) | None => false,
+            Some(ObservedEndpoints::Ours(_, Some(existing))) => {
+                !existing.keys().all(|address| is_leader(*address))
+            }
+            Some(ObservedEndpoints::Ours(_, None)) => true,
+            Some(ObservedEndpoints::Foreign) | None => false,
         }
 }
 
@@ -91,34 +93,37 @@ pub(super) fn slices(
     layout: &PortLayout,
     leader: &Backends,
     state: &State,
-) -> Vec<Change> {
+) -> Vec<ObjectChange> {
     let name = format!("{}-leader", key.name);
     // Slices from before the import became an election.
     let others = state.slices.iter().filter(|(other, _)| **other != name);
     let mut changes: Vec<_> = deleted(others).collect();
-    let there = state.slices.get(&name);
-    let (family, port, names, members) = match (leader.first_key_value(), there) {
+    let existing = state.slices.get(&name);
+    let (family, port, names, members) = match (leader.first_key_value(), existing) {
         (Some((address, backend)), _) => {
             let family = if address.is_ipv4() { Family::Ipv4 } else { Family::Ipv6 };
-            let members = Members::from([(address.ip(), backend.ready)]);
+            let members = SliceMembers::from([(address.ip(), backend.ready)]);
             (family, address.port(), layout.names(&backend.protocol), members)
         }
-        (None, Some(SliceThere { family, port: Some(port), names, .. })) => {
-            (*family, *port, names.clone(), Members::new())
+        (None, Some(ObservedSlice { family, port: Some(port), names, .. })) => {
+            (*family, *port, names.clone(), SliceMembers::new())
         }
-        (None, there) => {
-            changes.extend(deleted(there.map(|slice| (&name, slice)).into_iter()));
+        (None, existing) => {
+            changes.extend(deleted(existing.map(|slice| (&name, slice)).into_iter()));
             return changes;
         }
     };
     let import = None;
     let service_uid = Arc::clone(uid);
     let slice = SliceWanted { name: name.clone(), import, family, port, names, members, service_uid };
-    match there {
+    match existing {
         // The address family of a slice cannot be changed. The next plan creates another one.
-        Some(there) if there.family != family => changes.extend(deleted([(&name, there)].into_iter())),
-        Some(there) if there.is(&slice) => {}
-        _ => changes.push(Change::Slice { was: there.map(|there| there.version.clone()), slice }),
+        Some(existing) if existing.family != family => {
+            changes.extend(deleted([(&name, existing)].into_iter()))
+        }
+        Some(existing) if existing.is(&slice) => {}
+        _ => changes
+            .push(ObjectChange::Slice { was: existing.map(|existing| existing.version.clone()), slice }),
     }
     changes
 }
@@ -131,7 +136,7 @@ mod tests {
 
     /// The leader among znodes that were created in this order.
     fn leader_of(names: &[&str]) -> Option<String> {
-        let leaf = |czxid| Leaf { owner: SessionId(1), czxid: Zxid(czxid), instance: None };
+        let leaf = |czxid| CandidateLeaf { owner: SessionId(1), czxid: Zxid(czxid), instance: None };
         let leaves = (1..).zip(names).map(|(czxid, name)| ((*name).to_owned(), leaf(czxid))).collect();
         leader(&leaves).map(|(name, _)| name.clone())
     }

@@ -10,7 +10,7 @@ use zk_wire::ids::Zxid;
 use super::dubbo_rules::DubboRules;
 use super::ports::Ports;
 use super::registry::Finding;
-use super::state::{EndpointsThere, ServiceThere, SliceThere, Version};
+use super::state::{ObservedEndpoints, ObservedService, ObservedSlice, Version};
 use crate::model::{ServiceKey, ZnodePath};
 
 /// What the watcher reports. An import is identified by its position.
@@ -53,9 +53,9 @@ pub enum ClusterEvent {
     /// An event of any Service.
     Service(ObjectEvent<CachedService>),
     /// An event of an EndpointSlice, with the name of its Service.
-    Slice(ObjectEvent<(ServiceKey, SliceThere)>),
+    Slice(ObjectEvent<(ServiceKey, ObservedSlice)>),
     /// An event of the `Endpoints` in this namespace.
-    Endpoints(String, ObjectEvent<EndpointsThere>),
+    Endpoints(String, ObjectEvent<ObservedEndpoints>),
 }
 
 /// An event of one watch, as in kube's `watcher`.
@@ -86,7 +86,7 @@ pub struct WatchedObject<T> {
 #[derive(Clone, PartialEq)]
 pub struct CachedService {
     /// Whose Service it is, by its labels.
-    pub there: ServiceThere,
+    pub observed: ObservedService,
     /// Its TCP ports.
     pub ports: Ports,
     /// Its virtual addresses.

@@ -20,7 +20,7 @@ use crate::model::ServiceKey;
 
 /// The holds of all imports of one ensemble.
 #[derive(Debug, Default)]
-pub struct Guard {
+pub struct ImportGuard {
     protected: BTreeMap<ServiceKey, Protected>,
     /// Imports whose hold has changed since it was last reported.
     changed: BTreeSet<String>,
@@ -76,7 +76,7 @@ pub struct ImportHold {
     pub until: Duration,
 }
 
-impl Guard {
+impl ImportGuard {
     /// Protects a Service. One that is protected already keeps its endpoints and its deadline.
     pub fn protect(&mut self, key: &ServiceKey, last_good: WrittenEndpoints, protection: Protection) {
         if last_good.is_empty() || failpoints::is_active("no-import-hold") {

@@ -71,7 +71,7 @@ pub(super) fn holder<'c>(
     if claims.is_unresolved(key, &claim) {
         return Holder::Is(claim, None, None);
     }
-    let Known::Known(is_there) = registry.exists(&claim.source.directory) else { return Holder::Unknown };
+    let Known::Known(exists) = registry.exists(&claim.source.directory) else { return Holder::Unknown };
     if let Some(next) = with_instances() {
         return next;
     }
@@ -87,7 +87,7 @@ pub(super) fn holder<'c>(
     let backends = claims.renamed(import, registry.import(), ours).map(|(_, backends)| backends);
     let renamed = backends.is_some() || name != *key;
     // Many frameworks delete the directory with its last instance and create it again with the next one.
-    let is_deletable = renamed || !is_there || registry.has_other_than(&claim.source);
+    let is_deletable = renamed || !exists || registry.has_other_than(&claim.source);
     if is_deletable && is_over(keep_for) {
         Holder::Nobody
     } else {

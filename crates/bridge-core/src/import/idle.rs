@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::change::Change;
-use super::service::Plan;
+use super::change::ObjectChange;
+use super::service::ImportPlan;
 use crate::model::ServiceKey;
 
 /// Tracks the idle Services, and the waiting ones that could replace them.
@@ -43,7 +43,7 @@ impl IdleServices {
     pub fn record_plan(
         &mut self,
         key: &ServiceKey,
-        plan: &Plan,
+        plan: &ImportPlan,
         is_unclaimed: bool,
         now: Duration,
     ) -> Option<Duration> {
@@ -57,7 +57,8 @@ impl IdleServices {
             is_deletable: false,
             is_evicted: false,
         });
-        let is_deleted = plan.changes.iter().any(|change| matches!(change, Change::DeleteService { .. }));
+        let is_deleted =
+            plan.changes.iter().any(|change| matches!(change, ObjectChange::DeleteService { .. }));
         // A deletable Service may just have lost its last endpoints, which makes it a candidate for eviction.
         self.has_changed |= is_deletable || idle.is_evicted && !is_deleted;
         idle.is_deletable = is_deletable;

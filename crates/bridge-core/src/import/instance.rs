@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use zk_wire::ids::{SessionId, Zxid};
 
-use super::reason::Reason;
+use super::reason::ImportReason;
 use crate::format::Registered;
 use crate::model::ZnodePath;
 
@@ -33,7 +33,7 @@ pub struct Backend {
 
 /// An instance that the import admits.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Instance {
+pub struct AdmittedInstance {
     /// What is registered.
     pub registered: Registered,
     /// Its ports, each with its protocol; see [`Backend::protocol`].
@@ -42,13 +42,13 @@ pub struct Instance {
 
 /// A znode that may be an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Leaf {
+pub struct CandidateLeaf {
     /// The session that holds it; zero if it is not ephemeral.
     pub owner: SessionId,
     /// The transaction that created it.
     pub czxid: Zxid,
     /// The instance, or the reason why it is not imported. `None` for a directory.
-    pub instance: Option<Result<Instance, Denied>>,
+    pub instance: Option<Result<AdmittedInstance, Denied>>,
 }
 
 /// Why an instance is not imported.
@@ -57,7 +57,7 @@ pub struct Denied {
     /// The service that it would belong to.
     pub service: String,
     /// The kind of refusal.
-    pub reason: Reason,
+    pub reason: ImportReason,
     /// The full message.
     pub why: String,
 }

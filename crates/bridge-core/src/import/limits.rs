@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use super::Refused;
+use super::ImportRefusal;
 use super::instance::{Backend, Backends, Source};
 use super::state::State;
 
@@ -19,22 +19,22 @@ pub(super) fn fitting(
     limit: usize,
     state: &State,
     is_virtual: impl Fn(IpAddr) -> bool,
-) -> (Backends, Vec<Refused>) {
+) -> (Backends, Vec<ImportRefusal>) {
     let mut refused = Vec::new();
     let mut fitting = backends.clone();
     if let Some(ip) = backends.keys().map(SocketAddr::ip).find(|ip| is_virtual(*ip)) {
-        refused.push(Refused::Virtual { what: what.clone(), ip });
+        refused.push(ImportRefusal::Virtual { what: what.clone(), ip });
         fitting.retain(|address, _| !is_virtual(address.ip()));
     }
     if let Some(few) = on_few_ports(&fitting, state) {
-        refused.push(Refused::TooManyPorts { what: what.clone(), limit: PORTS });
+        refused.push(ImportRefusal::TooManyPorts { what: what.clone(), limit: PORTS });
         fitting = few;
     }
     if fitting.len() > limit {
-        refused.push(Refused::TooManyEndpoints { what: what.clone(), limit });
+        refused.push(ImportRefusal::TooManyEndpoints { what: what.clone(), limit });
         let mut order: Vec<_> = fitting.into_iter().collect();
-        let there: BTreeSet<_> = state.addresses().collect();
-        order.sort_by_cached_key(|(address, _)| !there.contains(address));
+        let existing: BTreeSet<_> = state.addresses().collect();
+        order.sort_by_cached_key(|(address, _)| !existing.contains(address));
         fitting = order.into_iter().take(limit).collect();
     }
     (fitting, refused)
@@ -47,9 +47,9 @@ fn on_few_ports(backends: &Backends, state: &State) -> Option<Backends> {
     if ports.len() <= PORTS {
         return None;
     }
-    let there: BTreeSet<_> = state.slices.values().filter_map(|slice| slice.port).collect();
+    let existing: BTreeSet<_> = state.slices.values().filter_map(|slice| slice.port).collect();
     let mut order: Vec<_> = ports.into_iter().collect();
-    order.sort_by_key(|(port, _)| !there.contains(port));
+    order.sort_by_key(|(port, _)| !existing.contains(port));
     let few: BTreeSet<_> = order.into_iter().take(PORTS).collect();
     let few = backends.iter().filter(|one| few.contains(&port(*one)));
     Some(few.map(|(address, backend)| (*address, backend.clone())).collect())

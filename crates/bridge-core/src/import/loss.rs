@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use super::claims::Claims;
 use super::instance::{Backend, Source};
-use super::place::Znode;
+use super::place::ZnodeKind;
 use super::registry::Registry;
-use super::state::{ServiceThere, SliceThere, State};
+use super::state::{ObservedService, ObservedSlice, State};
 use crate::model::{Known, ServiceKey};
 
 /// The endpoints of a Service.
@@ -53,7 +53,7 @@ impl KeptEndpoints {
 
 /// The endpoints in the slices of a Service.
 pub fn written(state: &State) -> WrittenEndpoints {
-    let Some(ServiceThere::Ours(service) | ServiceThere::Elsewhere(service)) = &state.service else {
+    let Some(ObservedService::Ours(service) | ObservedService::Elsewhere(service)) = &state.service else {
         return WrittenEndpoints::new();
     };
     state.slices.values().flat_map(|slice| endpoints(slice, &service.import)).collect()
@@ -61,7 +61,7 @@ pub fn written(state: &State) -> WrittenEndpoints {
 
 /// The endpoints of a slice whose Service belongs to the import `owner`.
 fn endpoints<'s>(
-    slice: &'s SliceThere,
+    slice: &'s ObservedSlice,
     owner: &'s str,
 ) -> impl Iterator<Item = (SocketAddr, WrittenEndpoint)> {
     let import = slice.import.as_deref().unwrap_or(owner);
@@ -90,8 +90,8 @@ impl Loss {
         let LossContext { claims, registries, is_elsewhere, is_inherited } = context;
         let mut loss = Loss::default();
         let (service, is_ours) = match &state.service {
-            Some(ServiceThere::Ours(service)) => (service, true),
-            Some(ServiceThere::Elsewhere(service)) => (service, false),
+            Some(ObservedService::Ours(service)) => (service, true),
+            Some(ObservedService::Elsewhere(service)) => (service, false),
             _ => return loss,
         };
         if service.is_terminating {
@@ -155,7 +155,9 @@ impl Loss {
 fn is_excluded(index: usize, source: &Source, context: &LossContext<'_>) -> bool {
     let import = context.registries[index].import();
     match import.znode(&source.directory) {
-        Some(Znode::Directory(place) | Znode::Leaf(_, Some(place))) if import.wants(&place.service) => {
+        Some(ZnodeKind::Directory(place) | ZnodeKind::Leaf(_, Some(place)))
+            if import.wants(&place.service) =>
+        {
             context.claims.has_refused(index, source)
         }
         _ => true,

@@ -51,7 +51,7 @@ pub use cluster::{Cluster, endpoints_namespaces};
 pub use departures::{Departures, have_most_hosts_vanished};
 pub use dubbo_rules::{DUBBO_MAPPING, DUBBO_RULES, DubboRules};
 pub use event::{Backup, CachedService, ClusterEvent, ObjectEvent, RegistryEvent, WatchedObject};
-pub use guard::{Guard, HoldCause, ImportHold, Protection};
+pub use guard::{HoldCause, ImportGuard, ImportHold, Protection};
 pub use idle::IdleServices;
 pub use loss::{KeptEndpoints, Loss, LossContext, WrittenEndpoint, WrittenEndpoints, written};
 pub use planner::ImportPlanner;
@@ -63,25 +63,25 @@ pub use shape::headless_caveat;
 pub use status::{ImportStatus, Obstacle};
 pub use takeover::IMPORT_ANNOTATION;
 
-pub use change::{Change, ServiceWanted, SliceWanted};
+pub use change::{ObjectChange, ServiceWanted, SliceWanted};
 pub use claims::{Claim, Claims};
 pub use config::{Import, Inadmissible, PortError, PortRange};
-pub use instance::{Backend, Backends, Denied, Instance, Leaf, Source};
+pub use instance::{AdmittedInstance, Backend, Backends, CandidateLeaf, Denied, Source};
 pub use names::{service_name, slice_name};
 pub use naming::{NameTemplate, NameTemplateError};
 pub use pace::Pace;
-pub use pack::{Members, SLICE_ENDPOINTS, pack};
-pub use place::{Place, Znode};
+pub use pack::{SLICE_ENDPOINTS, SliceMembers, pack};
+pub use place::{Place, ZnodeKind};
 pub use ports::{Ports, ServicePorts};
-pub use reason::Reason;
+pub use reason::ImportReason;
 pub use registry::{Directory, Finding, Registry};
-pub use resolved::Resolved;
-pub use service::{Plan, PlanContext, plan};
-pub use state::{EndpointsThere, OurService, ServiceThere, SliceThere, State, Version};
+pub use resolved::ResolvedNames;
+pub use service::{ImportContext, ImportPlan, plan};
+pub use state::{ObservedEndpoints, ObservedService, ObservedSlice, OurService, State, Version};
 
 /// Why something that is registered is not imported.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-pub enum Refused {
+pub enum ImportRefusal {
     /// A foreign Service has that name.
     #[error(
         "{0} is not imported: this Service has its name, and does not belong to zoobridge; \
@@ -160,31 +160,35 @@ pub enum Refused {
     },
 }
 
-impl Refused {
+impl ImportRefusal {
     /// The source that is refused, as a whole or in part.
     #[must_use]
     pub fn what(&self) -> &Source {
         match self {
-            Refused::Foreign(what) | Refused::ForeignEndpoints(what) | Refused::Selector(what) => what,
-            Refused::Taken { what, .. }
-            | Refused::Elsewhere { what, .. }
-            | Refused::Virtual { what, .. }
-            | Refused::TooManyServices { what, .. }
-            | Refused::TooManyPorts { what, .. }
-            | Refused::TooManyEndpoints { what, .. } => what,
+            ImportRefusal::Foreign(what)
+            | ImportRefusal::ForeignEndpoints(what)
+            | ImportRefusal::Selector(what) => what,
+            ImportRefusal::Taken { what, .. }
+            | ImportRefusal::Elsewhere { what, .. }
+            | ImportRefusal::Virtual { what, .. }
+            | ImportRefusal::TooManyServices { what, .. }
+            | ImportRefusal::TooManyPorts { what, .. }
+            | ImportRefusal::TooManyEndpoints { what, .. } => what,
         }
     }
 
     /// The kind of refusal.
     #[must_use]
-    pub fn reason(&self) -> Reason {
+    pub fn reason(&self) -> ImportReason {
         match self {
-            Refused::Foreign(_) | Refused::ForeignEndpoints(_) => Reason::NotOurs,
-            Refused::Taken { .. } | Refused::Elsewhere { .. } => Reason::NameTaken,
-            Refused::Selector(_) => Reason::HasSelector,
-            Refused::Virtual { .. } => Reason::ServiceAddress,
-            Refused::TooManyServices { .. } => Reason::TooManyServices,
-            Refused::TooManyEndpoints { .. } | Refused::TooManyPorts { .. } => Reason::TooManyEndpoints,
+            ImportRefusal::Foreign(_) | ImportRefusal::ForeignEndpoints(_) => ImportReason::NotOurs,
+            ImportRefusal::Taken { .. } | ImportRefusal::Elsewhere { .. } => ImportReason::NameTaken,
+            ImportRefusal::Selector(_) => ImportReason::HasSelector,
+            ImportRefusal::Virtual { .. } => ImportReason::ServiceAddress,
+            ImportRefusal::TooManyServices { .. } => ImportReason::TooManyServices,
+            ImportRefusal::TooManyEndpoints { .. } | ImportRefusal::TooManyPorts { .. } => {
+                ImportReason::TooManyEndpoints
+            }
         }
     }
 }

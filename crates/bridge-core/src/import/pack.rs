@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// The addresses in one slice, each with its readiness.
-pub type Members = BTreeMap<IpAddr, bool>;
+pub type SliceMembers = BTreeMap<IpAddr, bool>;
 
 /// The maximum number of endpoints in one slice. Kubernetes' own controller has the same default
 /// (`--max-endpoints-per-slice`).
@@ -21,13 +21,13 @@ pub const SLICE_ENDPOINTS: usize = 100;
 ///   set and there are no endpoints; that is the first slice.
 #[must_use]
 pub fn pack(
-    slices: &BTreeMap<String, Members>,
-    endpoints: &Members,
+    slices: &BTreeMap<String, SliceMembers>,
+    endpoints: &SliceMembers,
     keep: bool,
     names: impl IntoIterator<Item = String>,
-) -> BTreeMap<String, Members> {
+) -> BTreeMap<String, SliceMembers> {
     let mut placed = BTreeSet::new();
-    let mut packed: BTreeMap<String, Members> = BTreeMap::new();
+    let mut packed: BTreeMap<String, SliceMembers> = BTreeMap::new();
     for (slice, members) in slices {
         let stay = members.keys().filter_map(|ip| Some((*ip, *endpoints.get(ip)?)));
         let stay = stay.filter(|(ip, _)| placed.insert(*ip)).take(SLICE_ENDPOINTS).collect();
@@ -43,7 +43,7 @@ pub fn pack(
     let mut names = names.into_iter().filter(|name| !slices.contains_key(name));
     while !new.is_empty() {
         let count = new.len().min(SLICE_ENDPOINTS);
-        let has_room = |members: &Members| members.len() + count <= SLICE_ENDPOINTS;
+        let has_room = |members: &SliceMembers| members.len() + count <= SLICE_ENDPOINTS;
         let unchanged = packed.iter().filter(|(slice, members)| slices.get(*slice) == Some(members));
         let fullest =
             unchanged.filter(|(_, members)| has_room(members)).max_by_key(|(_, members)| members.len());
@@ -62,7 +62,7 @@ mod tests {
 
     use super::*;
 
-    fn members(addresses: impl IntoIterator<Item = u16>) -> Members {
+    fn members(addresses: impl IntoIterator<Item = u16>) -> SliceMembers {
         addresses.into_iter().map(|n| ([10, 0, (n >> 8) as u8, n as u8].into(), true)).collect()
     }
 
@@ -70,7 +70,7 @@ mod tests {
         (0..).map(|number| format!("s-{number}"))
     }
 
-    fn touched(before: &BTreeMap<String, Members>, after: &BTreeMap<String, Members>) -> usize {
+    fn touched(before: &BTreeMap<String, SliceMembers>, after: &BTreeMap<String, SliceMembers>) -> usize {
         let names: BTreeSet<_> = before.keys().chain(after.keys()).collect();
         names.into_iter().filter(|name| before.get(*name) != after.get(*name)).count()
     }
@@ -116,25 +116,25 @@ mod tests {
         fn endpoints_stay_where_they_are(states in prop::collection::vec(prop::collection::btree_map(0u16..600, any::<bool>(), 0..400), 1..5)) {
             let mut slices = BTreeMap::new();
             for state in states {
-                let endpoints: Members = state
+                let endpoints: SliceMembers = state
                     .into_iter()
                     .map(|(n, ready)| ([10, 0, (n >> 8) as u8, n as u8].into(), ready))
                     .collect();
                 let packed = pack(&slices, &endpoints, true, names());
                 let all: Vec<_> = packed.values().flatten().map(|(ip, ready)| (*ip, *ready)).collect();
                 prop_assert_eq!(all.len(), endpoints.len());
-                prop_assert_eq!(&all.into_iter().collect::<Members>(), &endpoints);
+                prop_assert_eq!(&all.into_iter().collect::<SliceMembers>(), &endpoints);
                 prop_assert!(packed.values().all(|members| members.len() <= SLICE_ENDPOINTS));
                 for (slice, members) in &slices {
                     for ip in members.keys().filter(|ip| endpoints.contains_key(*ip)) {
                         prop_assert!(packed[slice].contains_key(ip));
                     }
                 }
-                let must_change = |members: &Members| members.iter().any(|(ip, ready)| endpoints.get(ip) != Some(ready));
-                let stays = |members: &Members| members.keys().filter(|ip| endpoints.contains_key(*ip)).count();
+                let must_change = |members: &SliceMembers| members.iter().any(|(ip, ready)| endpoints.get(ip) != Some(ready));
+                let stays = |members: &SliceMembers| members.keys().filter(|ip| endpoints.contains_key(*ip)).count();
                 let must: Vec<_> = slices.values().filter(|members| must_change(members)).collect();
                 let room: usize = must.iter().map(|members| SLICE_ENDPOINTS - stays(members)).sum();
-                let known: BTreeSet<_> = slices.values().flat_map(Members::keys).copied().collect();
+                let known: BTreeSet<_> = slices.values().flat_map(SliceMembers::keys).copied().collect();
                 let new = endpoints.keys().filter(|ip| !known.contains(*ip)).count();
                 let rest = new.saturating_sub(room).div_ceil(SLICE_ENDPOINTS);
                 // Empty slices are deleted except one, which changes further slices.

@@ -20,7 +20,7 @@ pub struct Place {
 
 /// What a znode is.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Znode {
+pub enum ZnodeKind {
     /// A directory of instances.
     Directory(Place),
     /// Something that changes the instances of this directory.
@@ -56,31 +56,31 @@ impl Import {
 
     /// Classifies the znode at this path; `None` if it does not concern the import.
     #[must_use]
-    pub fn znode(&self, path: &ZnodePath) -> Option<Znode> {
+    pub fn znode(&self, path: &ZnodePath) -> Option<ZnodeKind> {
         let below =
             path.as_str().strip_prefix(self.root.as_str().trim_end_matches('/'))?.strip_prefix('/')?;
         let mut names = below.split('/');
         let mut place = self.child(names.next()?)?;
         if *path == place.directory {
-            return Some(Znode::Directory(place));
+            return Some(ZnodeKind::Directory(place));
         }
         if self.format.between().is_some() {
             let is_leaf = path.parent().as_ref() == Some(&place.directory);
             let is_override = || {
-                let beside = self.overrides(&place.directory);
-                beside.is_some_and(|beside| *path == beside || path.is_below(&beside))
+                let overrides = self.overrides(&place.directory);
+                overrides.is_some_and(|overrides| *path == overrides || path.is_below(&overrides))
             };
             return if is_leaf {
-                Some(Znode::Leaf(place, None))
+                Some(ZnodeKind::Leaf(place, None))
             } else {
-                is_override().then(|| Znode::Override(place.clone()))
+                is_override().then(|| ZnodeKind::Override(place.clone()))
             };
         }
         loop {
             let name = names.next()?;
             let nested = self.nested(&place, name);
             if path.parent().as_ref() == Some(&place.directory) {
-                return Some(Znode::Leaf(place, nested));
+                return Some(ZnodeKind::Leaf(place, nested));
             }
             place = nested?;
         }
@@ -107,9 +107,9 @@ mod tests {
     fn describe(import: &Import, path: &str) -> Option<String> {
         let place = |place: Place| format!("{} in {}", place.service, place.directory);
         Some(match import.znode(&ZnodePath::new(path).unwrap())? {
-            Znode::Directory(it) => place(it),
-            Znode::Override(it) => format!("override of {}", place(it)),
-            Znode::Leaf(it, nested) => {
+            ZnodeKind::Directory(it) => place(it),
+            ZnodeKind::Override(it) => format!("override of {}", place(it)),
+            ZnodeKind::Leaf(it, nested) => {
                 format!("leaf of {}, or {}", place(it), nested.map_or("nothing".to_owned(), place))
             }
         })

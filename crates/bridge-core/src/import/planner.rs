@@ -15,10 +15,10 @@ use self::queue::ImportQueue;
 use self::refusals::Refusals;
 use super::problem::{LOG_TARGET, warning};
 use super::{
-    Admitted, Caveat, Change, Claims, Cluster, ClusterEvent, Denied, Finding, IdleServices, Import,
-    ImportStatus, KeptEndpoints, Lookup, Obstacle, Plan, PlanContext, Reason, Refused, Registry,
-    RegistryEvent, ServiceThere, Source, State, WriteBackoff, WriteError, WriteFailure, headless_caveat,
-    plan_keeping,
+    Admitted, Caveat, Claims, Cluster, ClusterEvent, Denied, Finding, IdleServices, Import, ImportContext,
+    ImportPlan, ImportReason, ImportRefusal, ImportStatus, KeptEndpoints, Lookup, ObjectChange,
+    ObservedService, Obstacle, Registry, RegistryEvent, Source, State, WriteBackoff, WriteError,
+    WriteFailure, headless_caveat, plan_keeping,
 };
 use crate::guard::DEFAULT_HOLD;
 use crate::model::{HostName, ServiceKey, ZnodePath};
@@ -166,21 +166,24 @@ impl ImportPlanner {
     }
 
     /// How a Service may differ from what its users expect.
-    pub fn caveats(&self, key: &ServiceKey, service: Option<&ServiceThere>) -> Vec<Caveat> {
+    pub fn caveats(&self, key: &ServiceKey, service: Option<&ObservedService>) -> Vec<Caveat> {
         let Some(is_ours) = &self.is_ours else { return Vec::new() };
-        let there = match service {
-            Some(ServiceThere::Foreign(_)) => return Vec::new(),
-            Some(ServiceThere::Ours(there) | ServiceThere::Elsewhere(there)) => Some(there),
+        let existing = match service {
+            Some(ObservedService::Foreign(_)) => return Vec::new(),
+            Some(ObservedService::Ours(existing) | ObservedService::Elsewhere(existing)) => Some(existing),
             None => None,
         };
-        let pods =
-            self.claims.published(key).keys().filter(|_| there.is_some_and(|there| !there.has_selector));
+        let pods = self
+            .claims
+            .published(key)
+            .keys()
+            .filter(|_| existing.is_some_and(|existing| !existing.has_selector));
         let claims: BTreeSet<_> = self.claims.of(key).keys().chain(pods).collect();
         let of_claims = claims
             .into_iter()
             .flat_map(|claim| self.registries[claim.import].caveats(&claim.source, is_ours));
-        let headless = there.and_then(|there| {
-            headless_caveat(self.registries[self.position(&there.import)?].import(), there)
+        let headless = existing.and_then(|existing| {
+            headless_caveat(self.registries[self.position(&existing.import)?].import(), existing)
         });
         of_claims.chain(headless).collect()
     }
@@ -214,7 +217,7 @@ impl ImportPlanner {
 
     /// The next Service to write, with its changes. They must be applied in order, and then [`ImportPlanner::written`] must
     /// be called.
-    pub fn next_write(&mut self) -> Option<(ServiceKey, Vec<Change>)> {
+    pub fn next_write(&mut self) -> Option<(ServiceKey, Vec<ObjectChange>)> {
         if self.is_ours.is_none() || !self.cluster.is_synced() {
             return None;
         }
@@ -310,7 +313,7 @@ impl ImportPlanner {
     }
 
     /// The refusals in the last plan of a Service.
-    pub fn refused(&self, key: &ServiceKey) -> BTreeSet<Refused> {
+    pub fn refused(&self, key: &ServiceKey) -> BTreeSet<ImportRefusal> {
         self.refusals.of_plan(key)
     }
 
@@ -384,7 +387,7 @@ impl ImportPlanner {
         self.update_holds();
         self.make_room();
         if std::mem::take(&mut self.has_freed_address) {
-            self.push_all(self.refusals.of(Reason::ServiceAddress));
+            self.push_all(self.refusals.of(ImportReason::ServiceAddress));
         }
     }
 
@@ -470,10 +473,10 @@ impl ImportPlanner {
             } else if !registry.import().election {
                 let key = registry.import().service_of(&denied.service);
                 let is_reached = match self.cluster.service(&key) {
-                    Some(ServiceThere::Ours(service) | ServiceThere::Elsewhere(service)) => {
+                    Some(ObservedService::Ours(service) | ObservedService::Elsewhere(service)) => {
                         !service.has_selector
                     }
-                    Some(ServiceThere::Foreign(_)) => false,
+                    Some(ObservedService::Foreign(_)) => false,
                     None => registry.is_listed(directory),
                 };
                 refused.extend(is_reached.then(|| (path, of_published_pod(denied))));
@@ -514,12 +517,12 @@ impl ImportPlanner {
     }
 
     /// Plans a Service, and returns the changes that are not in backoff.
-    fn plan(&mut self, key: &ServiceKey) -> Vec<Change> {
+    fn plan(&mut self, key: &ServiceKey) -> Vec<ObjectChange> {
         let state = self.cluster.state(key);
         let (kept, held_until) = self.kept_endpoints(key, &state);
         let mut planned = self.planned(key, &state, &kept);
         let claim = self.claims.first(key).map(|(claim, _)| claim.import);
-        let is_full = planned.refused.iter().any(|refusal| refusal.reason() == Reason::TooManyServices);
+        let is_full = planned.refused.iter().any(|refusal| refusal.reason() == ImportReason::TooManyServices);
         self.idle.set_waiting(key, claim.filter(|_| is_full));
         if planned.stays.is_some() && !self.idle.is_idle(key) {
             self.report_renaming(key, &state);
@@ -548,8 +551,8 @@ impl ImportPlanner {
         planned.changes
     }
 
-    fn planned(&self, key: &ServiceKey, state: &State, kept: &KeptEndpoints) -> Plan {
-        let context = PlanContext {
+    fn planned(&self, key: &ServiceKey, state: &State, kept: &KeptEndpoints) -> ImportPlan {
+        let context = ImportContext {
             has_room: &|index| self.free_slots(index) > 0,
             is_virtual: &|ip| self.cluster.is_virtual(ip),
             is_over: &|time| self.idle.is_expired_or_evicted(key, time, self.now),
@@ -581,7 +584,7 @@ impl ImportPlanner {
 
     /// Warns the clients of a Service whose instances have another Service now.
     fn report_renaming(&mut self, key: &ServiceKey, state: &State) {
-        let (Some(ServiceThere::Ours(ours)), Some(index)) = (&state.service, self.import_of(key)) else {
+        let (Some(ObservedService::Ours(ours)), Some(index)) = (&state.service, self.import_of(key)) else {
             return;
         };
         let import = self.registries[index].import();
@@ -599,8 +602,8 @@ impl ImportPlanner {
 /// Adds the remedy to the refusal of a pod that this bridge publishes.
 fn of_published_pod(denied: Denied) -> Denied {
     let remedy = match denied.reason {
-        Reason::AddressNotAllowed => ": add the range of its network to the import's addresses",
-        Reason::PortNotAllowed => ": add the port to the import's ports",
+        ImportReason::AddressNotAllowed => ": add the range of its network to the import's addresses",
+        ImportReason::PortNotAllowed => ": add the port to the import's ports",
         _ => "",
     };
     let why = format!(

@@ -57,13 +57,13 @@ impl ServicePorts {
 }
 
 impl PortLayout {
-    /// Plans the ports of a Service that has the ports `there`.
+    /// Plans the ports of a Service that has the ports `existing`.
     ///
     /// - A port keeps its number. A new one gets the lowest number that instances listen on, or the next free one.
     /// - A single port without a name stays unnamed as long as there is one protocol.
     /// - The port of a protocol that no instance speaks any more stays until another protocol appears.
     pub(super) fn new(
-        there: &Ports,
+        existing: &Ports,
         protocol_ports: &ProtocolPorts,
         configured: Option<&ServicePorts>,
     ) -> Self {
@@ -73,23 +73,23 @@ impl PortLayout {
             _ => false,
         };
         // The name of each port, and its protocol.
-        let ports: Vec<(&str, &str)> = match there.first_key_value() {
-            Some((name, _)) if there.len() == 1 && only(name) => {
+        let ports: Vec<(&str, &str)> = match existing.first_key_value() {
+            Some((name, _)) if existing.len() == 1 && only(name) => {
                 vec![(name, protocol_ports.keys().next().unwrap_or(name))]
             }
-            _ if protocol_ports.keys().all(|protocol| there.contains_key(protocol)) => {
-                there.keys().map(|name| (&**name, &**name)).collect()
+            _ if protocol_ports.keys().all(|protocol| existing.contains_key(protocol)) => {
+                existing.keys().map(|name| (&**name, &**name)).collect()
             }
             _ => protocol_ports.keys().map(|protocol| (&**protocol, &**protocol)).collect(),
         };
         // The protocol of a previously unnamed port: the one whose instances listen on its number.
-        let unnamed = there.get("").map(|&port| {
+        let unnamed = existing.get("").map(|&port| {
             let listens = protocol_ports.iter().find(|(_, listened)| listened.contains(&port));
             (listens.or(protocol_ports.first_key_value()).map_or("", |(protocol, _)| protocol), port)
         });
         let kept = |name: &str| {
             let was_unnamed = || unnamed.filter(|(protocol, _)| *protocol == name).map(|(_, port)| port);
-            there.get(name).copied().or_else(was_unnamed)
+            existing.get(name).copied().or_else(was_unnamed)
         };
         let one = match configured {
             Some(ServicePorts::One(port)) => {
@@ -133,26 +133,31 @@ impl PortLayout {
     /// Finds the port of each protocol in a Service whose ports the bridge does not write: the one with its name, or with
     /// a number that its instances listen on. A single protocol also takes a port whose name is `written` in the slices,
     /// or the only one.
-    pub(super) fn fixed(there: &Ports, protocol_ports: &ProtocolPorts, written: &BTreeSet<&String>) -> Self {
+    pub(super) fn fixed(
+        existing: &Ports,
+        protocol_ports: &ProtocolPorts,
+        written: &BTreeSet<&String>,
+    ) -> Self {
         let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (protocol, listened) in
-            protocol_ports.iter().filter(|(protocol, _)| !there.contains_key(*protocol))
+            protocol_ports.iter().filter(|(protocol, _)| !existing.contains_key(*protocol))
         {
             let is_free = |name: &String| {
                 let is_taken =
                     protocol_ports.contains_key(name) || names.values().any(|taken| taken.contains(name));
                 protocol.is_empty() || !is_taken && !DUBBO_PROTOCOLS.contains(&name.as_str())
             };
-            let free = there.iter().filter(|(name, _)| is_free(name));
+            let free = existing.iter().filter(|(name, _)| is_free(name));
             let is_single = protocol_ports.len() == 1 || protocol.is_empty();
-            let by_name =
-                || free.clone().find(|(name, _)| is_single && (there.len() == 1 || written.contains(name)));
+            let by_name = || {
+                free.clone().find(|(name, _)| is_single && (existing.len() == 1 || written.contains(name)))
+            };
             let found = free.clone().find(|(_, port)| listened.contains(port)).or_else(by_name);
             if let Some(name) = found.map(|(name, _)| name.clone()) {
                 names.insert(protocol.clone(), [name].into());
             }
         }
-        PortLayout { ports: there.clone(), names }
+        PortLayout { ports: existing.clone(), names }
     }
 
     /// The names that the port of this protocol has in slices.
@@ -191,7 +196,7 @@ mod tests {
 
     #[test]
     fn each_protocol_has_a_port_with_its_name() {
-        for (there, speak, then) in [
+        for (existing, speak, then) in [
             // New Services.
             (&[][..], &[("", 8080), ("", 9090)][..], &[("", 8080)][..]),
             (&[], &[("dubbo", 20880)], &[("dubbo", 20880)]),
@@ -210,16 +215,16 @@ mod tests {
             (&[("dubbo", 7), ("rest", 80)], &[("dubbo", 20880)], &[("dubbo", 7), ("rest", 80)]),
             (&[("dubbo", 7), ("rest", 80)], &[("dubbo", 20880), ("tri", 9)], &[("dubbo", 7), ("tri", 9)]),
         ] {
-            let layout = PortLayout::new(&ports(there), &protocol_ports(speak), None);
-            assert_eq!(layout.ports, ports(then), "{there:?} {speak:?}");
+            let layout = PortLayout::new(&ports(existing), &protocol_ports(speak), None);
+            assert_eq!(layout.ports, ports(then), "{existing:?} {speak:?}");
         }
     }
 
     #[test]
     fn configured_ports_come_first() {
         let both = protocol_ports(&[("dubbo", 20880), ("rest", 8087)]);
-        let new = |there: &[(&str, u16)], protocol_ports: &ProtocolPorts, yaml: &str| {
-            PortLayout::new(&ports(there), protocol_ports, Some(&configured(yaml))).ports
+        let new = |existing: &[(&str, u16)], protocol_ports: &ProtocolPorts, yaml: &str| {
+            PortLayout::new(&ports(existing), protocol_ports, Some(&configured(yaml))).ports
         };
         assert_eq!(new(&[], &protocol_ports(&[("", 8080)]), "80"), ports(&[("", 80)]));
         assert_eq!(new(&[("", 8080)], &protocol_ports(&[]), "80"), ports(&[("", 80)]));
@@ -253,9 +258,9 @@ mod tests {
         #[test]
         fn a_protocol_is_never_without_its_port(steps in prop::collection::vec(any_spoken(), 1..6), one in prop::option::of(1u16..6)) {
             let configured = one.and_then(NonZeroU16::new).map(ServicePorts::One);
-            let mut there = Ports::new();
+            let mut existing = Ports::new();
             for protocol_ports in steps {
-                let layout = PortLayout::new(&there, &protocol_ports, configured.as_ref());
+                let layout = PortLayout::new(&existing, &protocol_ports, configured.as_ref());
                 prop_assert!(layout.ports.len() <= 1 || !layout.ports.contains_key(""));
                 prop_assert_eq!(layout.ports.values().collect::<BTreeSet<_>>().len(), layout.ports.len());
                 for protocol in protocol_ports.keys() {
@@ -265,11 +270,11 @@ mod tests {
                     let others = protocol_ports.keys().filter(|other| *other != protocol);
                     prop_assert!(others.clone().all(|other| layout.names(other).is_disjoint(&names)));
                 }
-                let is_there = protocol_ports.keys().any(|protocol| layout.names(protocol).contains(""));
-                prop_assert!(!there.contains_key("") || protocol_ports.is_empty() || is_there);
+                let exists = protocol_ports.keys().any(|protocol| layout.names(protocol).contains(""));
+                prop_assert!(!existing.contains_key("") || protocol_ports.is_empty() || exists);
                 let again = PortLayout::new(&layout.ports, &protocol_ports, configured.as_ref());
                 prop_assert_eq!(&again.ports, &layout.ports);
-                there = layout.ports;
+                existing = layout.ports;
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Builds the problems of imported Services.
 
 use super::backoff::ProblemKind;
-use super::state::ServiceThere;
+use super::state::ObservedService;
 use crate::model::{ServiceKey, ZnodePath};
 use crate::problem::{ObjectReference, Problem, named, reference};
 
@@ -11,7 +11,7 @@ pub(super) const LOG_TARGET: &str = "zoobridge_controllers::import";
 /// A warning about a Service, and about the instance or the directory that is refused.
 pub(super) fn warning(
     key: &ServiceKey,
-    there: Option<&ServiceThere>,
+    existing: Option<&ObservedService>,
     znode: Option<&ZnodePath>,
     reason: &'static str,
     message: String,
@@ -22,7 +22,7 @@ pub(super) fn warning(
         ..named("Namespace", &key.namespace)
     });
     Problem {
-        subject: service_reference(key, there),
+        subject: service_reference(key, existing),
         related: znode.map(|path| named("Znode", path)).or(namespace),
         reason,
         message,
@@ -30,10 +30,10 @@ pub(super) fn warning(
 }
 
 /// A reference to a Service, which need not exist.
-pub fn service_reference(key: &ServiceKey, there: Option<&ServiceThere>) -> ObjectReference {
-    let version = match there {
-        Some(ServiceThere::Foreign(version)) => version,
-        Some(ServiceThere::Ours(service) | ServiceThere::Elsewhere(service)) => &service.version,
+pub fn service_reference(key: &ServiceKey, existing: Option<&ObservedService>) -> ObjectReference {
+    let version = match existing {
+        Some(ObservedService::Foreign(version)) => version,
+        Some(ObservedService::Ours(service) | ObservedService::Elsewhere(service)) => &service.version,
         None => return ObjectReference { uid: None, resource_version: None, ..reference(key, "", "") },
     };
     reference(key, &version.uid, &version.resource_version)

@@ -3,7 +3,7 @@
 
 /// The kind of reason why something that is registered is not imported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reason {
+pub enum ImportReason {
     /// A foreign Service, or foreign `Endpoints`, have the same name.
     NotOurs,
     /// The Service was taken over, and has no port for some instances.
@@ -32,48 +32,48 @@ pub enum Reason {
     PortNotAllowed,
 }
 
-impl Reason {
+impl ImportReason {
     /// All kinds.
-    pub const ALL: &'static [Reason] = &[
-        Reason::NotOurs,
-        Reason::HasSelector,
-        Reason::NameTaken,
-        Reason::ServiceAddress,
-        Reason::TooManyServices,
-        Reason::TooManyEndpoints,
-        Reason::Unreadable,
-        Reason::NotPermitted,
-        Reason::NotEphemeral,
-        Reason::HostName,
-        Reason::UnusableAddress,
-        Reason::AddressNotAllowed,
-        Reason::PortNotAllowed,
+    pub const ALL: &'static [ImportReason] = &[
+        ImportReason::NotOurs,
+        ImportReason::HasSelector,
+        ImportReason::NameTaken,
+        ImportReason::ServiceAddress,
+        ImportReason::TooManyServices,
+        ImportReason::TooManyEndpoints,
+        ImportReason::Unreadable,
+        ImportReason::NotPermitted,
+        ImportReason::NotEphemeral,
+        ImportReason::HostName,
+        ImportReason::UnusableAddress,
+        ImportReason::AddressNotAllowed,
+        ImportReason::PortNotAllowed,
     ];
 
     /// The reason of the Event: one word in CamelCase.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Reason::NotOurs => "NotOurs",
-            Reason::HasSelector => "HasSelector",
-            Reason::NameTaken => "NameTaken",
-            Reason::ServiceAddress => "ServiceAddress",
-            Reason::TooManyServices => "TooManyServices",
-            Reason::TooManyEndpoints => "TooManyEndpoints",
-            Reason::Unreadable => "Unreadable",
-            Reason::NotPermitted => "NotPermitted",
-            Reason::NotEphemeral => "NotEphemeral",
-            Reason::HostName => "HostName",
-            Reason::UnusableAddress => "UnusableAddress",
-            Reason::AddressNotAllowed => "AddressNotAllowed",
-            Reason::PortNotAllowed => "PortNotAllowed",
+            ImportReason::NotOurs => "NotOurs",
+            ImportReason::HasSelector => "HasSelector",
+            ImportReason::NameTaken => "NameTaken",
+            ImportReason::ServiceAddress => "ServiceAddress",
+            ImportReason::TooManyServices => "TooManyServices",
+            ImportReason::TooManyEndpoints => "TooManyEndpoints",
+            ImportReason::Unreadable => "Unreadable",
+            ImportReason::NotPermitted => "NotPermitted",
+            ImportReason::NotEphemeral => "NotEphemeral",
+            ImportReason::HostName => "HostName",
+            ImportReason::UnusableAddress => "UnusableAddress",
+            ImportReason::AddressNotAllowed => "AddressNotAllowed",
+            ImportReason::PortNotAllowed => "PortNotAllowed",
         }
     }
 }
 
-impl crate::metric_label::Label for Reason {
+impl crate::metric_label::Label for ImportReason {
     const NAME: &'static str = "reason";
-    const ALL: &'static [Self] = Reason::ALL;
+    const ALL: &'static [Self] = ImportReason::ALL;
 
     fn value(self) -> &'static str {
         self.name()

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
 
-use super::Reason;
+use super::ImportReason;
 use super::config::Import;
 use super::dubbo_rules::DubboRules;
 use super::election::{is_participant, leader};
-use super::instance::{Backend, Backends, Denied, Instance, Leaf, Source};
-use super::resolved::{Lookup, Resolved, Unresolved};
+use super::instance::{AdmittedInstance, Backend, Backends, CandidateLeaf, Denied, Source};
+use super::resolved::{Lookup, ResolvedNames, Unresolved};
 use crate::format::dubbo_routing::is_set_aside;
 use crate::format::{Format, MAX_RECORD_BYTES, Overrides, Registered, Unreadable, former_dubbo_service};
 use crate::model::{Host, HostName, Known, ZnodePath};
@@ -35,7 +35,7 @@ pub enum Finding {
         /// former stay.
         directories: BTreeMap<ZnodePath, Option<String>>,
         /// The leaves.
-        leaves: BTreeMap<ZnodePath, Option<Leaf>>,
+        leaves: BTreeMap<ZnodePath, Option<CandidateLeaf>>,
         /// The overrides for the instances in some directories.
         overrides: BTreeMap<ZnodePath, Overrides>,
     },
@@ -47,7 +47,7 @@ pub struct Directory {
     /// The service or interface that the directory belongs to.
     pub service: String,
     /// Its znodes, by name.
-    pub leaves: BTreeMap<String, Leaf>,
+    pub leaves: BTreeMap<String, CandidateLeaf>,
     /// The overrides that other clients have set for its instances.
     pub overrides: Overrides,
 }
@@ -62,7 +62,7 @@ pub struct Registry {
     /// them.
     unreadable: BTreeSet<ZnodePath>,
     /// The addresses of hosts that are registered by name.
-    resolved: Resolved,
+    resolved: ResolvedNames,
     /// The directories in which each of these hosts is registered.
     hosts: BTreeMap<HostName, BTreeSet<ZnodePath>>,
     /// The same, by directory.
@@ -73,10 +73,10 @@ pub struct Registry {
     revisions: BTreeMap<ZnodePath, BTreeMap<String, String>>,
 }
 
-impl Leaf {
+impl CandidateLeaf {
     /// Reads a znode of `service` with this name, stat and data.
     #[must_use]
-    pub fn read(import: &Import, service: &str, name: &str, stat: &Stat, data: &[u8]) -> Leaf {
+    pub fn read(import: &Import, service: &str, name: &str, stat: &Stat, data: &[u8]) -> CandidateLeaf {
         let is_static = stat.ephemeral_owner == SessionId::NONE;
         let length = usize::try_from(stat.data_length).unwrap_or(0);
         let registered = if length > MAX_RECORD_BYTES && !import.format.is_in_the_name() {
@@ -95,12 +95,12 @@ impl Leaf {
             }
             Err(unreadable) => Some(Err(Denied {
                 service: service.to_owned(),
-                reason: Reason::Unreadable,
+                reason: ImportReason::Unreadable,
                 why: unreadable.to_string(),
             })),
             Ok(Registered { service, .. }) if import.election && !is_static && !is_participant(name) => {
                 let why = "it has no sequence number, so it takes no part in the election; import it without `election`";
-                Some(Err(Denied { service, reason: Reason::Unreadable, why: why.to_owned() }))
+                Some(Err(Denied { service, reason: ImportReason::Unreadable, why: why.to_owned() }))
             }
             Ok(mut registered) => {
                 registered.ready &= !(import.format == Format::Dubbo3 && is_set_aside(data));
@@ -114,18 +114,18 @@ impl Leaf {
                 }))
             }
         };
-        Leaf { owner: stat.ephemeral_owner, czxid: stat.czxid, instance }
+        CandidateLeaf { owner: stat.ephemeral_owner, czxid: stat.czxid, instance }
     }
 
     /// A znode in the directory of `service` that we may not read. It may be an instance. The other instances are
     /// imported regardless.
     #[must_use]
-    pub fn hidden(service: &str, owner: SessionId, czxid: Zxid) -> Leaf {
+    pub fn hidden(service: &str, owner: SessionId, czxid: Zxid) -> CandidateLeaf {
         let why =
             "the bridge may not read it: grant its identity READ permission (docs/guides/tls-sasl-acls.md)"
                 .to_owned();
-        let denied = Denied { service: service.to_owned(), reason: Reason::NotPermitted, why };
-        Leaf { owner, czxid, instance: Some(Err(denied)) }
+        let denied = Denied { service: service.to_owned(), reason: ImportReason::NotPermitted, why };
+        CandidateLeaf { owner, czxid, instance: Some(Err(denied)) }
     }
 
     /// Whether it may be a directory of instances.
@@ -149,7 +149,7 @@ impl Registry {
             import,
             directories: Known::Unknown,
             unreadable: BTreeSet::new(),
-            resolved: Resolved::default(),
+            resolved: ResolvedNames::default(),
             hosts: BTreeMap::new(),
             hosts_of: BTreeMap::new(),
             rules: Arc::default(),
@@ -294,7 +294,7 @@ impl Registry {
         if !self.hosts_of.contains_key(path) {
             return all;
         }
-        for (_, _, Instance { registered, ports }) in self.instances(path, |_, _| false) {
+        for (_, _, AdmittedInstance { registered, ports }) in self.instances(path, |_, _| false) {
             let Host::Name(name) = &registered.host else { continue };
             let Some(known) = self.resolved.known(name) else {
                 all.entry(&registered.service).or_default().is_pending = true;
@@ -340,11 +340,11 @@ impl Registry {
         let (reason, why) = match refusals.collect::<Option<Vec<_>>>()?.first() {
             Some(refusal) => (refusal.reason(), format!("{name} resolves to a refused address: {refusal}")),
             None if lookup.knows_ipv4 && lookup.knows_ipv6 => (
-                Reason::HostName,
+                ImportReason::HostName,
                 format!("{name} has no address in DNS; register a fully qualified name, or an IP address"),
             ),
             None => (
-                Reason::HostName,
+                ImportReason::HostName,
                 format!("the lookup of {name} fails; check the name servers in /etc/resolv.conf"),
             ),
         };
@@ -363,7 +363,7 @@ impl Registry {
         &'r self,
         path: &ZnodePath,
         ours: impl Fn(&ZnodePath, SessionId) -> bool,
-    ) -> impl Iterator<Item = (&'r String, &'r Leaf, &'r Instance)> {
+    ) -> impl Iterator<Item = (&'r String, &'r CandidateLeaf, &'r AdmittedInstance)> {
         let leaves = self.directory(path).map(|directory| &directory.leaves);
         let elected = leaves.filter(|_| self.import.election).and_then(leader);
         let all = leaves.filter(|_| !self.import.election).into_iter().flatten();
@@ -377,12 +377,12 @@ impl Registry {
     fn backends<'r>(
         &self,
         path: &ZnodePath,
-        instances: impl Iterator<Item = (&'r String, &'r Leaf, &'r Instance)>,
+        instances: impl Iterator<Item = (&'r String, &'r CandidateLeaf, &'r AdmittedInstance)>,
     ) -> BTreeMap<Source, Backends> {
         let Some(directory) = self.directory(path) else { return BTreeMap::new() };
         let ruled_out = self.ruled_out(path);
         let mut newest: BTreeMap<(&str, SocketAddr, &str), (Zxid, bool)> = BTreeMap::new();
-        for (name, leaf, Instance { registered, ports }) in instances {
+        for (name, leaf, AdmittedInstance { registered, ports }) in instances {
             let is_ready = self.is_offered(directory, registered, name) && !ruled_out.contains(name.as_str());
             let now = (leaf.czxid, is_ready);
             for ip in self.addresses(&registered.host) {
@@ -438,7 +438,7 @@ impl Registry {
     /// All host names that must be looked up. Others are forgotten.
     pub fn wanted_names(&mut self) -> BTreeSet<HostName> {
         let names = self.hosts.keys().cloned().collect();
-        self.resolved.keep(&names);
+        self.resolved.retain_names(&names);
         names
     }
 
@@ -524,12 +524,12 @@ mod tests {
         ZnodePath::new(path).unwrap()
     }
 
-    fn leaf(url: &str, owner: i64, czxid: i64) -> Leaf {
+    fn leaf(url: &str, owner: i64, czxid: i64) -> CandidateLeaf {
         let stat = Stat { ephemeral_owner: SessionId(owner), czxid: Zxid(czxid), ..Stat::default() };
-        Leaf::read(&import(), "a.B", &format!("dubbo%3A%2F%2F{url}"), &stat, b"")
+        CandidateLeaf::read(&import(), "a.B", &format!("dubbo%3A%2F%2F{url}"), &stat, b"")
     }
 
-    fn everything(leaves: &[(&str, Leaf)]) -> Finding {
+    fn everything(leaves: &[(&str, CandidateLeaf)]) -> Finding {
         let leaves = leaves.iter().map(|(name, leaf)| ((*name).to_owned(), leaf.clone())).collect();
         let directory = Directory { service: "a.B".to_owned(), leaves, ..Directory::default() };
         let directories = BTreeMap::from([(path("/dubbo/a.B/providers"), directory)]);
@@ -563,7 +563,7 @@ mod tests {
         let providers = path("/dubbo/a.B/providers");
         let denied = registry.denied(&providers, |_, session| session == SessionId(7));
         let reasons: Vec<_> = denied.map(|(name, denied)| (name, denied.reason)).collect();
-        assert_eq!(reasons, [("5", Reason::AddressNotAllowed), ("6", Reason::NotEphemeral)]);
+        assert_eq!(reasons, [("5", ImportReason::AddressNotAllowed), ("6", ImportReason::NotEphemeral)]);
     }
 
     #[test]
@@ -571,7 +571,7 @@ mod tests {
         let mut registry = Registry::new(import());
         let tri = |owner, czxid| {
             let stat = Stat { ephemeral_owner: SessionId(owner), czxid: Zxid(czxid), ..Stat::default() };
-            Leaf::read(&import(), "a.B", "tri%3A%2F%2F10.0.0.1%3A1", &stat, b"")
+            CandidateLeaf::read(&import(), "a.B", "tri%3A%2F%2F10.0.0.1%3A1", &stat, b"")
         };
         registry.found(everything(&[
             ("1", leaf("10.0.0.1:1", 1, 1)),
@@ -606,7 +606,8 @@ mod tests {
     fn hosts_are_looked_up_and_keep_their_last_addresses() {
         let mut registry = Registry::new(Import { resolve_names: true, ..import() });
         let stat = Stat { ephemeral_owner: SessionId(1), ..Stat::default() };
-        let named = Leaf::read(registry.import(), "a.B", "dubbo%3A%2F%2Fvm-1.example%3A1", &stat, b"");
+        let named =
+            CandidateLeaf::read(registry.import(), "a.B", "dubbo%3A%2F%2Fvm-1.example%3A1", &stat, b"");
         registry.found(everything(&[("1", named)]));
         let name = HostName::new("vm-1.example").unwrap();
         let providers = path("/dubbo/a.B/providers");
@@ -632,13 +633,14 @@ mod tests {
         let stat = Stat { ephemeral_owner: SessionId(1), ..Stat::default() };
         for (answer, expected) in [
             (Some(&["10.0.0.1", "11.0.0.1"][..]), None),
-            (Some(&["11.0.0.1"]), Some((Reason::AddressNotAllowed, "11.0.0.1 is outside"))),
-            (Some(&["127.0.1.1"]), Some((Reason::UnusableAddress, "loopback"))),
-            (Some(&[]), Some((Reason::HostName, "app_1.example has no address"))),
-            (None, Some((Reason::HostName, "the lookup of app_1.example fails"))),
+            (Some(&["11.0.0.1"]), Some((ImportReason::AddressNotAllowed, "11.0.0.1 is outside"))),
+            (Some(&["127.0.1.1"]), Some((ImportReason::UnusableAddress, "loopback"))),
+            (Some(&[]), Some((ImportReason::HostName, "app_1.example has no address"))),
+            (None, Some((ImportReason::HostName, "the lookup of app_1.example fails"))),
         ] {
             let mut registry = Registry::new(Import { resolve_names: true, ..import() });
-            let named = Leaf::read(registry.import(), "a.B", "dubbo%3A%2F%2FApp_1.example.%3A1", &stat, b"");
+            let named =
+                CandidateLeaf::read(registry.import(), "a.B", "dubbo%3A%2F%2FApp_1.example.%3A1", &stat, b"");
             registry.found(everything(&[("1", named)]));
             assert_eq!(registry.not_imported(&providers).count(), 0, "the first lookup has not ended");
             let name = registry.wanted_names().pop_first().unwrap();
@@ -705,7 +707,7 @@ mod tests {
     #[test]
     fn a_znode_with_children_is_neither_an_instance_nor_refused() {
         let stat = Stat { num_children: 1, ..Stat::default() };
-        assert_eq!(Leaf::read(&import(), "a.B", "nested", &stat, b"10.0.0.1").instance, None);
-        assert!(Leaf::read(&import(), "a.B", "x", &Stat::default(), b"").refusal().is_some());
+        assert_eq!(CandidateLeaf::read(&import(), "a.B", "nested", &stat, b"10.0.0.1").instance, None);
+        assert!(CandidateLeaf::read(&import(), "a.B", "x", &Stat::default(), b"").refusal().is_some());
     }
 }

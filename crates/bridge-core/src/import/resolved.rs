@@ -7,7 +7,7 @@ use crate::model::HostName;
 
 /// Names with their addresses.
 #[derive(Debug, Default)]
-pub struct Resolved(BTreeMap<HostName, Lookup>);
+pub struct ResolvedNames(BTreeMap<HostName, Lookup>);
 
 /// The result of looking up a name. A family that has an answer without addresses has none; one without an answer is
 /// unknown.
@@ -49,7 +49,7 @@ impl Unresolved {
     }
 }
 
-impl Resolved {
+impl ResolvedNames {
     /// The last known addresses of a name; `None` if there has been no answer yet.
     #[must_use]
     pub fn of(&self, name: &HostName) -> Option<&BTreeSet<IpAddr>> {
@@ -79,7 +79,12 @@ impl Resolved {
     }
 
     /// Forgets all other names.
-    pub fn keep(&mut self, names: &BTreeSet<HostName>) {
+    pub fn retain_names(&mut self, names: &BTreeSet<HostName>) {
         self.0.retain(|name, _| names.contains(name));
+    }
+
+    /// The former name of [`Self::retain_names`].
+    pub fn keep(&mut self, names: &BTreeSet<HostName>) {
+        self.retain_names(names);
     }
 }

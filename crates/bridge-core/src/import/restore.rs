@@ -7,25 +7,27 @@ use std::net::SocketAddr;
 
 use zk_wire::ids::{SessionId, Zxid};
 
-use super::instance::{Instance, Source};
+use super::instance::{AdmittedInstance, Source};
 use super::registry::Registry;
 use crate::model::ZnodePath;
 
 /// The ephemerals, with their sessions, that were created up to the transaction `backup` and had left before the
-/// restore: `was_there` accepts none of their addresses.
+/// restore: `existed` accepts none of their addresses.
 pub fn revived(
     registry: &Registry,
     backup: Zxid,
-    was_there: impl Fn(SocketAddr) -> bool,
+    existed: impl Fn(SocketAddr) -> bool,
 ) -> BTreeMap<ZnodePath, SessionId> {
     let mut revived = BTreeMap::new();
     for directory in registry.directories() {
-        for (name, leaf, Instance { registered, ports }) in registry.instances(directory, |_, _| false) {
+        for (name, leaf, AdmittedInstance { registered, ports }) in
+            registry.instances(directory, |_, _| false)
+        {
             let ips = registry.addresses(&registered.host);
             let mut addresses =
                 ips.iter().flat_map(|ip| ports.keys().map(|port| SocketAddr::new(*ip, *port)));
             let is_of_backup = leaf.czxid <= backup && leaf.owner != SessionId::NONE;
-            if is_of_backup && !ips.is_empty() && !addresses.any(&was_there) {
+            if is_of_backup && !ips.is_empty() && !addresses.any(&existed) {
                 revived.extend(directory.child(name).ok().map(|path| (path, leaf.owner)));
             }
         }

@@ -6,35 +6,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use super::change::{Change, ServiceWanted};
+use super::change::{ObjectChange, ServiceWanted};
 use super::claims::{Claim, Claims};
 use super::election;
 use super::holder::{Holder, holder};
 use super::instance::{Backend, Backends};
 use super::limits::fitting;
 use super::loss::{KeptEndpoints, WrittenEndpoint};
-use super::pack::Members;
+use super::pack::SliceMembers;
 use super::ports::{PortLayout, Ports, ProtocolPorts};
 use super::registry::Registry;
 use super::shape;
 use super::slices::{SliceWriter, deleted, slices};
-use super::state::{EndpointsThere, OurService, ServiceThere, SliceThere, State, Version};
-use super::{Import, Refused};
+use super::state::{ObservedEndpoints, ObservedService, ObservedSlice, OurService, State, Version};
+use super::{Import, ImportRefusal};
 use crate::model::ServiceKey;
 
 /// The changes under one Service's name, and what is refused.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Plan {
+pub struct ImportPlan {
     /// The changes in their order.
-    pub changes: Vec<Change>,
+    pub changes: Vec<ObjectChange>,
     /// Registered services and endpoints that are not imported.
-    pub refused: BTreeSet<Refused>,
+    pub refused: BTreeSet<ImportRefusal>,
     /// How long the Service is kept if nothing is registered for it any more.
     pub stays: Option<Duration>,
 }
 
 /// The context that the plan for one Service needs.
-pub struct PlanContext<'a> {
+pub struct ImportContext<'a> {
     /// Whether an import, by its position, may have one more Service.
     pub has_room: &'a dyn Fn(usize) -> bool,
     /// Whether this is the virtual address of a Service.
@@ -68,8 +68,8 @@ pub fn plan(
     claims: &Claims,
     imports: &[Registry],
     state: &State,
-    context: &PlanContext<'_>,
-) -> Plan {
+    context: &ImportContext<'_>,
+) -> ImportPlan {
     let kept = KeptEndpoints {
         written: state.addresses().filter(|_| context.keeps).collect(),
         ..KeptEndpoints::default()
@@ -83,31 +83,34 @@ pub fn plan_keeping(
     claims: &Claims,
     imports: &[Registry],
     state: &State,
-    context: &PlanContext<'_>,
+    context: &ImportContext<'_>,
     kept: &KeptEndpoints,
-) -> Plan {
-    let mut planning = Planning { key, claims, imports, state, context, kept, plan: Plan::default() };
+) -> ImportPlan {
+    let mut planning = Planning { key, claims, imports, state, context, kept, plan: ImportPlan::default() };
     match &state.service {
-        Some(ServiceThere::Foreign(_)) => {
-            let refused = claims.of(key).keys().map(|claim| Refused::Foreign(claim.source.clone()));
+        Some(ObservedService::Foreign(_)) => {
+            let refused = claims.of(key).keys().map(|claim| ImportRefusal::Foreign(claim.source.clone()));
             planning.plan.refused.extend(refused);
         }
-        Some(ServiceThere::Ours(service) | ServiceThere::Elsewhere(service)) if service.is_terminating => {}
-        Some(ServiceThere::Ours(service) | ServiceThere::Elsewhere(service)) if service.is_taken_over() => {
+        Some(ObservedService::Ours(service) | ObservedService::Elsewhere(service))
+            if service.is_terminating => {}
+        Some(ObservedService::Ours(service) | ObservedService::Elsewhere(service))
+            if service.is_taken_over() =>
+        {
             planning.plan_released(service);
         }
-        Some(ServiceThere::Ours(ours)) => planning.plan_ours(ours),
-        Some(ServiceThere::Elsewhere(other)) => planning.plan_elsewhere(other),
+        Some(ObservedService::Ours(ours)) => planning.plan_ours(ours),
+        Some(ObservedService::Elsewhere(other)) => planning.plan_elsewhere(other),
         None => planning.new_service(),
     }
     planning.plan
 }
 
-impl Plan {
+impl ImportPlan {
     /// How many endpoints its changes add to those in `state`, and how many they remove.
     #[must_use]
     pub fn balance(&self, state: &State) -> (usize, usize) {
-        let endpoints = |port: Option<u16>, members: &Members| {
+        let endpoints = |port: Option<u16>, members: &SliceMembers| {
             let port = port.unwrap_or_default();
             members.keys().map(|ip| SocketAddr::new(*ip, port)).collect::<Vec<_>>()
         };
@@ -116,11 +119,11 @@ impl Plan {
         let mut changed = BTreeSet::new();
         for change in &self.changes {
             match change {
-                Change::Slice { slice, .. } => {
+                ObjectChange::Slice { slice, .. } => {
                     changed.insert(&slice.name);
                     after.extend(endpoints(Some(slice.port), &slice.members));
                 }
-                Change::DeleteSlice { name, .. } => drop(changed.insert(name)),
+                ObjectChange::DeleteSlice { name, .. } => drop(changed.insert(name)),
                 _ => {}
             }
         }
@@ -141,9 +144,9 @@ struct Planning<'a> {
     claims: &'a Claims,
     imports: &'a [Registry],
     state: &'a State,
-    context: &'a PlanContext<'a>,
+    context: &'a ImportContext<'a>,
     kept: &'a KeptEndpoints,
-    plan: Plan,
+    plan: ImportPlan,
 }
 
 impl<'a> Planning<'a> {
@@ -153,13 +156,14 @@ impl<'a> Planning<'a> {
         if (self.context.has_room)(claim.import) {
             let protocol_ports = protocol_ports([backends]);
             let layout = PortLayout::new(&Ports::new(), &protocol_ports, import.service_port.as_ref());
-            self.plan
-                .changes
-                .push(Change::Service { was: None, service: wanted(import, claim, layout.ports, None) });
+            self.plan.changes.push(ObjectChange::Service {
+                was: None,
+                service: wanted(import, claim, layout.ports, None),
+            });
         } else {
             let what = claim.source.clone();
             let limit = import.max_services;
-            self.plan.refused.insert(Refused::TooManyServices { what, limit });
+            self.plan.refused.insert(ImportRefusal::TooManyServices { what, limit });
         }
     }
 
@@ -189,7 +193,7 @@ impl<'a> Planning<'a> {
             } else {
                 let what = other.source.clone();
                 let by = claim.source.clone();
-                self.plan.refused.insert(Refused::Taken { what, by });
+                self.plan.refused.insert(ImportRefusal::Taken { what, by });
             }
         }
         for (other, pods) in claims.published_for(self.key, &claim, import) {
@@ -225,7 +229,7 @@ impl<'a> Planning<'a> {
         // so such a Service is updated only while it has a claim.
         let is_left_over = !ours.has_all_families && claims.of(self.key).is_empty();
         if !ours.is(&service) && !is_left_over {
-            self.plan.changes.push(Change::Service { was: Some(ours.version.clone()), service });
+            self.plan.changes.push(ObjectChange::Service { was: Some(ours.version.clone()), service });
         }
         let backends = sharing.remove(&claim.import).unwrap_or_default();
         self.endpoints(ours, &claim, for_endpoints(backends, &layout));
@@ -235,7 +239,7 @@ impl<'a> Planning<'a> {
     fn plan_elsewhere(&mut self, other: &OurService) {
         let here = self.claims.of(self.key);
         let of_owner =
-            |slice: &&SliceThere| slice.import.as_ref().is_none_or(|import| *import == other.import);
+            |slice: &&ObservedSlice| slice.import.as_ref().is_none_or(|import| *import == other.import);
         let mut slices = self.state.slices.values().filter(of_owner);
         let has_endpoints =
             slices.any(|slice| slice.members.as_ref().is_none_or(|members| !members.is_empty()));
@@ -250,7 +254,7 @@ impl<'a> Planning<'a> {
                 PortLayout::new(&other.ports, &protocol_ports([backends]), import.service_port.as_ref());
             let was = Some(other.version.clone());
             let service = wanted(import, claim, layout.ports, Some(other));
-            return self.plan.changes.push(Change::Service { was, service });
+            return self.plan.changes.push(ObjectChange::Service { was, service });
         }
         let joins = (self.context.joins_elsewhere)(&other.import) == Some(true);
         let mut sharing: BTreeMap<usize, Backends> = BTreeMap::new();
@@ -260,7 +264,7 @@ impl<'a> Planning<'a> {
             } else {
                 let what = claim.source.clone();
                 let import = other.import.clone();
-                self.plan.refused.insert(Refused::Elsewhere { what, import });
+                self.plan.refused.insert(ImportRefusal::Elsewhere { what, import });
             }
         }
         for (claim, pods) in self.claims.published(self.key) {
@@ -353,17 +357,19 @@ impl<'a> Planning<'a> {
         let service_uid = ours.version.uid.clone();
         match &self.state.endpoints {
             None if are_wanted => {
-                self.plan.changes.push(Change::Endpoints { was: None, backends: wanted, service_uid });
+                self.plan.changes.push(ObjectChange::Endpoints { was: None, backends: wanted, service_uid });
             }
-            Some(EndpointsThere::Foreign) if are_wanted => {
-                self.plan.refused.insert(Refused::ForeignEndpoints(claim.source.clone()));
+            Some(ObservedEndpoints::Foreign) if are_wanted => {
+                self.plan.refused.insert(ImportRefusal::ForeignEndpoints(claim.source.clone()));
             }
-            Some(EndpointsThere::Ours(version, found)) if are_wanted && found.as_ref() != Some(&wanted) => {
+            Some(ObservedEndpoints::Ours(version, found))
+                if are_wanted && found.as_ref() != Some(&wanted) =>
+            {
                 let was = Some(version.clone());
-                self.plan.changes.push(Change::Endpoints { was, backends: wanted, service_uid });
+                self.plan.changes.push(ObjectChange::Endpoints { was, backends: wanted, service_uid });
             }
-            Some(EndpointsThere::Ours(version, _)) if !are_wanted => {
-                self.plan.changes.push(Change::DeleteEndpoints { was: version.clone() });
+            Some(ObservedEndpoints::Ours(version, _)) if !are_wanted => {
+                self.plan.changes.push(ObjectChange::DeleteEndpoints { was: version.clone() });
             }
             _ => {}
         }
@@ -375,10 +381,10 @@ impl<'a> Planning<'a> {
         let (elsewhere, ours): (Vec<_>, Vec<_>) =
             self.state.slices.iter().partition(|(_, slice)| self.is_elsewhere(slice.import.as_deref()));
         if elsewhere.is_empty() {
-            self.plan.changes.push(Change::DeleteService { was: service.version.clone() });
+            self.plan.changes.push(ObjectChange::DeleteService { was: service.version.clone() });
         }
-        if let Some(EndpointsThere::Ours(version, _)) = &self.state.endpoints {
-            self.plan.changes.push(Change::DeleteEndpoints { was: version.clone() });
+        if let Some(ObservedEndpoints::Ours(version, _)) = &self.state.endpoints {
+            self.plan.changes.push(ObjectChange::DeleteEndpoints { was: version.clone() });
         }
         self.plan.changes.extend(deleted(ours.into_iter()));
     }
@@ -398,8 +404,8 @@ impl<'a> Planning<'a> {
 
 impl OurService {
     fn is(&self, wanted: &ServiceWanted) -> bool {
-        let has = |there: &BTreeMap<String, String>, wanted: &BTreeMap<String, String>| {
-            wanted.iter().all(|(name, value)| there.get(name) == Some(value))
+        let has = |existing: &BTreeMap<String, String>, wanted: &BTreeMap<String, String>| {
+            wanted.iter().all(|(name, value)| existing.get(name) == Some(value))
         };
         self.import == wanted.import
             && self.source.as_ref() == Some(&wanted.source)
@@ -411,12 +417,12 @@ impl OurService {
     }
 }
 
-fn wanted(import: &Import, claim: &Claim, ports: Ports, there: Option<&OurService>) -> ServiceWanted {
+fn wanted(import: &Import, claim: &Claim, ports: Ports, existing: Option<&OurService>) -> ServiceWanted {
     ServiceWanted {
         import: import.name.clone(),
         source: claim.source.clone(),
         labels: import.labels.clone(),
-        annotations: shape::annotations(import, &ports, there),
+        annotations: shape::annotations(import, &ports, existing),
         ports,
     }
 }

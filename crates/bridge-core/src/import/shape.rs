@@ -12,23 +12,24 @@ use super::state::OurService;
 const HTTP2: [&str; 2] = ["grpc", "tri"];
 const H2C: &str = "kubernetes.io/h2c";
 
-/// The annotations of a Service with these ports. One that is `there` stays as headless as it is. Its ports get no default
+/// The annotations of a Service with these ports. An `existing` Service keeps its kind, headless or not. Its ports get no default
 /// `appProtocol` afterwards, since a user may have set one.
 pub(super) fn annotations(
     import: &Import,
     ports: &Ports,
-    there: Option<&OurService>,
+    existing: Option<&OurService>,
 ) -> BTreeMap<String, String> {
     let mut annotations = import.annotations.clone();
-    if let Some(there) = there {
+    if let Some(existing) = existing {
         annotations.remove(HEADLESS);
-        annotations.extend(there.annotations.get(HEADLESS).map(|value| (HEADLESS.to_owned(), value.clone())));
+        annotations
+            .extend(existing.annotations.get(HEADLESS).map(|value| (HEADLESS.to_owned(), value.clone())));
     }
     let has_default = |port: &&str| {
-        let is_new = |there: &OurService| {
-            !there.ports.contains_key(*port) || app_protocol(&there.annotations, port).is_some()
+        let is_new = |existing: &OurService| {
+            !existing.ports.contains_key(*port) || app_protocol(&existing.annotations, port).is_some()
         };
-        ports.contains_key(*port) && there.is_none_or(is_new)
+        ports.contains_key(*port) && existing.is_none_or(is_new)
     };
     let defaults = Vec::from_iter(HTTP2.into_iter().filter(has_default).map(|port| format!("{port}={H2C}")));
     if !defaults.is_empty() {

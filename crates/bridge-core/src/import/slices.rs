@@ -4,19 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::change::{Change, SliceWanted};
+use super::change::{ObjectChange, SliceWanted};
 use super::instance::Backends;
 use super::names;
-use super::pack::{Members, pack};
+use super::pack::{SliceMembers, pack};
 use super::ports::PortLayout;
-use super::state::{SliceThere, State};
+use super::state::{ObservedSlice, State};
 use crate::model::{Family, ServiceKey};
 
 /// The existing slices for one address family, port and protocol, and the endpoints that should be in them.
 #[derive(Default)]
 struct SliceGroup {
-    there: BTreeMap<String, Members>,
-    members: Members,
+    existing: BTreeMap<String, SliceMembers>,
+    members: SliceMembers,
 }
 
 /// The import that writes slices.
@@ -37,8 +37,8 @@ pub(super) fn slices(
     layout: &PortLayout,
     backends: &Backends,
     state: &State,
-) -> Vec<Change> {
-    let is_ours = |slice: &SliceThere| match &slice.import {
+) -> Vec<ObjectChange> {
+    let is_ours = |slice: &ObservedSlice| match &slice.import {
         Some(import) => import == writer.import,
         None => writer.is_owner,
     };
@@ -57,7 +57,11 @@ pub(super) fn slices(
         let protocols: Vec<&str> = at_port.map(|(_, _, protocol)| *protocol).collect();
         let named = protocols.iter().find(|protocol| slice.names.contains(**protocol));
         let protocol = named.or(protocols.first()).copied().unwrap_or_default();
-        groups.entry((slice.family, port, protocol)).or_default().there.insert(name.clone(), members.clone());
+        groups
+            .entry((slice.family, port, protocol))
+            .or_default()
+            .existing
+            .insert(name.clone(), members.clone());
         taken.insert(name.clone());
     }
     let prefix =
@@ -65,9 +69,9 @@ pub(super) fn slices(
     let mut changes = Vec::new();
     let mut wanted = BTreeSet::new();
     let mut keep = writer.keeps_empty_slice && backends.is_empty();
-    for ((family, port, protocol), SliceGroup { there, members }) in groups {
+    for ((family, port, protocol), SliceGroup { existing, members }) in groups {
         let names = (0..).map(|number| names::slice_name(&prefix, family, port, number));
-        let packed = pack(&there, &members, keep, names.filter(|name| !taken.contains(name)));
+        let packed = pack(&existing, &members, keep, names.filter(|name| !taken.contains(name)));
         keep &= packed.is_empty();
         taken.extend(packed.keys().cloned());
         for (name, members) in packed {
@@ -93,7 +97,7 @@ pub(super) fn slices(
                 service_uid: Arc::clone(service_uid),
             };
             if !was.is_some_and(|was| was.is(&slice)) {
-                changes.push(Change::Slice { was: was.map(|was| was.version.clone()), slice });
+                changes.push(ObjectChange::Slice { was: was.map(|was| was.version.clone()), slice });
             }
         }
     }
@@ -104,16 +108,16 @@ pub(super) fn slices(
 
 /// Deletes these slices.
 pub(super) fn deleted<'s>(
-    slices: impl Iterator<Item = (&'s String, &'s SliceThere)>,
-) -> impl Iterator<Item = Change> {
-    slices.map(|(name, slice)| Change::DeleteSlice { was: slice.version.clone(), name: name.clone() })
+    slices: impl Iterator<Item = (&'s String, &'s ObservedSlice)>,
+) -> impl Iterator<Item = ObjectChange> {
+    slices.map(|(name, slice)| ObjectChange::DeleteSlice { was: slice.version.clone(), name: name.clone() })
 }
 
 fn family(ip: IpAddr) -> Family {
     if ip.is_ipv4() { Family::Ipv4 } else { Family::Ipv6 }
 }
 
-impl SliceThere {
+impl ObservedSlice {
     pub(super) fn is(&self, wanted: &SliceWanted) -> bool {
         self.family == wanted.family
             && self.port == Some(wanted.port)

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::instance::{Backends, Source};
-use super::pack::Members;
+use super::pack::SliceMembers;
 use super::ports::Ports;
 use crate::model::Family;
 
@@ -20,7 +20,7 @@ pub struct Version {
 
 /// A Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ServiceThere {
+pub enum ObservedService {
     /// We did not write it, so we never touch it.
     Foreign(Version),
     /// We wrote it for an import.
@@ -56,7 +56,7 @@ pub struct OurService {
 
 /// A slice that we wrote.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SliceThere {
+pub struct ObservedSlice {
     /// The object and its state.
     pub version: Version,
     /// Its `addressType`.
@@ -68,14 +68,14 @@ pub struct SliceThere {
     /// The names of this port.
     pub names: BTreeSet<String>,
     /// Its endpoints; `None` if they do not have the form that we write.
-    pub members: Option<Members>,
+    pub members: Option<SliceMembers>,
     /// The uid of the Service that owns it.
     pub service_uid: Option<Arc<str>>,
 }
 
 /// An `Endpoints` object.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum EndpointsThere {
+pub enum ObservedEndpoints {
     /// We did not write it, so we never touch it.
     Foreign,
     /// We wrote it. It has these endpoints; `None` if they do not have the form that we write.
@@ -86,11 +86,11 @@ pub enum EndpointsThere {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct State {
     /// The Service.
-    pub service: Option<ServiceThere>,
+    pub service: Option<ObservedService>,
     /// The slices that we have written for it.
-    pub slices: BTreeMap<String, SliceThere>,
+    pub slices: BTreeMap<String, ObservedSlice>,
     /// Its `Endpoints`.
-    pub endpoints: Option<EndpointsThere>,
+    pub endpoints: Option<ObservedEndpoints>,
 }
 
 impl State {

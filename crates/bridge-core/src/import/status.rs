@@ -2,7 +2,7 @@
 
 use super::backoff::ProblemKind;
 use super::caveat::CaveatKind;
-use super::reason::Reason;
+use super::reason::ImportReason;
 use crate::metric_label::Label;
 
 /// What the importer is doing.
@@ -33,7 +33,7 @@ pub struct ImportStatus {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Obstacle {
     /// The import refuses it.
-    Refusal(Reason),
+    Refusal(ImportReason),
     /// It cannot be written.
     WriteFailure(ProblemKind),
     /// It may differ from what its users expect.
@@ -41,16 +41,16 @@ pub enum Obstacle {
 }
 
 impl Label for Obstacle {
-    const NAME: &'static str = Reason::NAME;
+    const NAME: &'static str = ImportReason::NAME;
     const ALL: &'static [Self] = &{
-        let mut all = [Obstacle::WriteFailure(ProblemKind::Rejected); Reason::ALL.len() + 5];
+        let mut all = [Obstacle::WriteFailure(ProblemKind::Rejected); ImportReason::ALL.len() + 5];
         all[1] = Obstacle::WriteFailure(ProblemKind::Reverted);
         all[2] = Obstacle::Caveat(CaveatKind::RuleNotEvaluated);
         all[3] = Obstacle::Caveat(CaveatKind::InstancesDiffer);
         all[4] = Obstacle::Caveat(CaveatKind::HeadlessDiffers);
         let mut index = 0;
-        while index < Reason::ALL.len() {
-            all[index + 5] = Obstacle::Refusal(Reason::ALL[index]);
+        while index < ImportReason::ALL.len() {
+            all[index + 5] = Obstacle::Refusal(ImportReason::ALL[index]);
             index += 1;
         }
         all

@@ -58,8 +58,8 @@ impl OurService {
     #[must_use]
     pub fn is_taken_over(&self) -> bool {
         let has = |name: &str| {
-            let is_there = self.labels.contains_key(name) || self.annotations.contains_key(name);
-            is_there && !self.added.split([',', ';']).any(|added| added == name)
+            let exists = self.labels.contains_key(name) || self.annotations.contains_key(name);
+            exists && !self.added.split([',', ';']).any(|added| added == name)
         };
         self.is_released()
             || self.has_selector

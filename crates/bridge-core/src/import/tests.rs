@@ -28,15 +28,19 @@ fn import(more: &str) -> Import {
     serde_saphyr::from_str(&(yaml.replace(", ,", ",") + "}")).unwrap()
 }
 
-fn leaf(service: &str, ip: u8, ports: &[(u16, &str)], ready: bool) -> Leaf {
+fn leaf(service: &str, ip: u8, ports: &[(u16, &str)], ready: bool) -> CandidateLeaf {
     let host = Host::Ip([10, 0, 0, ip].into());
     let registered = Registered { service: service.to_owned(), host, port: ports[0].0, ready };
     let ports = ports.iter().map(|(port, protocol)| (*port, (*protocol).to_owned())).collect();
-    Leaf { owner: SessionId(1), czxid: Zxid(1), instance: Some(Ok(Instance { registered, ports })) }
+    CandidateLeaf {
+        owner: SessionId(1),
+        czxid: Zxid(1),
+        instance: Some(Ok(AdmittedInstance { registered, ports })),
+    }
 }
 
 /// A registry with this directory for `orders`; `None` if it has none.
-fn with_leaves(import: Import, leaves: Option<Vec<Leaf>>) -> Registry {
+fn with_leaves(import: Import, leaves: Option<Vec<CandidateLeaf>>) -> Registry {
     let path = import.root.child("orders").unwrap();
     let mut registry = Registry::new(import);
     let leaves = leaves.map(|leaves| leaves.into_iter().enumerate().map(|(n, leaf)| (n.to_string(), leaf)));
@@ -66,13 +70,13 @@ fn key() -> ServiceKey {
 }
 
 /// Plans the Service `orders` of these imports. `is_over` is whether its retention has expired.
-fn plan_of(registries: &[Registry], key: &ServiceKey, state: &State, is_over: bool) -> Plan {
+fn plan_of(registries: &[Registry], key: &ServiceKey, state: &State, is_over: bool) -> ImportPlan {
     let mut claims = Claims::default();
     for (index, registry) in registries.iter().enumerate() {
         let directory = registry.import().root.child("orders").unwrap();
         claims.update(index, registry, &directory, |_, _| false);
     }
-    let context = PlanContext {
+    let context = ImportContext {
         has_room: &|_| true,
         is_virtual: &|ip| ip == VIRTUAL,
         is_over: &|_| is_over,
@@ -82,7 +86,7 @@ fn plan_of(registries: &[Registry], key: &ServiceKey, state: &State, is_over: bo
     plan(key, &claims, registries, state, &context)
 }
 
-fn planned(registry: &Registry, state: &State) -> Plan {
+fn planned(registry: &Registry, state: &State) -> ImportPlan {
     plan_of(std::slice::from_ref(registry), &key(), state, true)
 }
 
@@ -91,25 +95,27 @@ fn version(number: u64) -> Version {
 }
 
 /// Applies a change as the API server does: only if the object still has the expected version.
-fn execute(change: Change, state: &mut State) {
-    let there = |service: &Option<ServiceThere>| match service {
-        Some(ServiceThere::Ours(ours) | ServiceThere::Elsewhere(ours)) => Some(ours.version.clone()),
-        Some(ServiceThere::Foreign(version)) => panic!("{version:?} is not ours"),
+fn execute(change: ObjectChange, state: &mut State) {
+    let existing = |service: &Option<ObservedService>| match service {
+        Some(ObservedService::Ours(ours) | ObservedService::Elsewhere(ours)) => Some(ours.version.clone()),
+        Some(ObservedService::Foreign(version)) => panic!("{version:?} is not ours"),
         None => None,
     };
     match change {
-        Change::Service { was, service } if service.is_release() => {
+        ObjectChange::Service { was, service } if service.is_release() => {
             let before = ours(state);
             assert_eq!(was.as_ref(), Some(&before.version));
             let released = OurService::released(version(2), service.ports, None);
-            state.service =
-                Some(ServiceThere::Elsewhere(OurService { has_selector: before.has_selector, ..released }));
+            state.service = Some(ObservedService::Elsewhere(OurService {
+                has_selector: before.has_selector,
+                ..released
+            }));
         }
-        Change::Service { was, service } => {
-            assert_eq!(was, there(&state.service));
+        ObjectChange::Service { was, service } => {
+            assert_eq!(was, existing(&state.service));
             assert!(!service.ports.is_empty(), "Kubernetes refuses a Service without ports");
             assert!(service.ports.len() == 1 || !service.ports.contains_key(""));
-            state.service = Some(ServiceThere::Ours(OurService {
+            state.service = Some(ObservedService::Ours(OurService {
                 version: version(1),
                 added: service.added(),
                 import: service.import,
@@ -122,9 +128,9 @@ fn execute(change: Change, state: &mut State) {
                 is_terminating: false,
             }));
         }
-        Change::Slice { was, slice } => {
+        ObjectChange::Slice { was, slice } => {
             assert_eq!(was, state.slices.get(&slice.name).map(|slice| slice.version.clone()));
-            let there = SliceThere {
+            let existing = ObservedSlice {
                 version: version(1),
                 family: slice.family,
                 import: slice.import,
@@ -133,15 +139,15 @@ fn execute(change: Change, state: &mut State) {
                 members: Some(slice.members),
                 service_uid: Some(slice.service_uid),
             };
-            state.slices.insert(slice.name, there);
+            state.slices.insert(slice.name, existing);
         }
-        Change::Endpoints { backends, .. } => {
-            state.endpoints = Some(EndpointsThere::Ours(version(1), Some(backends)));
+        ObjectChange::Endpoints { backends, .. } => {
+            state.endpoints = Some(ObservedEndpoints::Ours(version(1), Some(backends)));
         }
-        Change::DeleteSlice { name, .. } => assert!(state.slices.remove(&name).is_some()),
-        Change::DeleteEndpoints { .. } => assert!(state.endpoints.take().is_some()),
-        Change::DeleteService { was } => {
-            assert_eq!(Some(was), there(&state.service));
+        ObjectChange::DeleteSlice { name, .. } => assert!(state.slices.remove(&name).is_some()),
+        ObjectChange::DeleteEndpoints { .. } => assert!(state.endpoints.take().is_some()),
+        ObjectChange::DeleteService { was } => {
+            assert_eq!(Some(was), existing(&state.service));
             state.service = None;
         }
     }
@@ -167,7 +173,7 @@ fn settle(registry: &Registry, state: &mut State) -> usize {
     settle_all(std::slice::from_ref(registry), state, |_| {})
 }
 
-fn there(state: &State) -> BTreeMap<SocketAddr, bool> {
+fn endpoints_in(state: &State) -> BTreeMap<SocketAddr, bool> {
     let slices = state.slices.values();
     slices
         .flat_map(|slice| {
@@ -188,7 +194,7 @@ fn reached(state: &State, name: &str) -> BTreeSet<String> {
 
 fn ours(state: &State) -> &OurService {
     match &state.service {
-        Some(ServiceThere::Ours(ours)) => ours,
+        Some(ObservedService::Ours(ours)) => ours,
         other => panic!("{other:?}"),
     }
 }
@@ -208,7 +214,7 @@ proptest! {
         for instances in &states {
             let registry = registry(instances.as_ref());
             let before = match &state.service {
-                Some(ServiceThere::Ours(ours)) => Some(ours.ports.clone()),
+                Some(ObservedService::Ours(ours)) => Some(ours.ports.clone()),
                 _ => None,
             };
             prop_assert!(settle(&registry, &mut state) <= 2);
@@ -217,12 +223,12 @@ proptest! {
                 .flatten()
                 .map(|(&(ip, port), &ready)| (SocketAddr::from(([10, 0, 0, ip], port)), ready))
                 .collect();
-            prop_assert_eq!(&there(&state), &expected);
+            prop_assert_eq!(&endpoints_in(&state), &expected);
             match &state.service {
-                Some(ServiceThere::Ours(ours)) => {
+                Some(ObservedService::Ours(ours)) => {
                     prop_assert!(instances.is_some());
                     prop_assert!(before.is_none_or(|before| before == ours.ports));
-                    let Some(EndpointsThere::Ours(_, Some(all))) = &state.endpoints else { panic!("{state:?}") };
+                    let Some(ObservedEndpoints::Ours(_, Some(all))) = &state.endpoints else { panic!("{state:?}") };
                     let all: BTreeMap<_, _> = all.iter().map(|(address, backend)| (*address, backend.ready)).collect();
                     prop_assert_eq!(all, expected);
                 }
@@ -240,8 +246,8 @@ proptest! {
         let mut state = State::default();
         settle(&registry(before.as_ref()), &mut state);
         let unknown = Registry::new(registry(None).import().clone());
-        prop_assert_eq!(planned(&unknown, &state), Plan::default());
-        let foreign = State { service: Some(ServiceThere::Foreign(version(7))), ..state.clone() };
+        prop_assert_eq!(planned(&unknown, &state), ImportPlan::default());
+        let foreign = State { service: Some(ObservedService::Foreign(version(7))), ..state.clone() };
         let plan = planned(&registry(now.as_ref()), &foreign);
         prop_assert!(plan.changes.is_empty());
         let is_claimed = now.as_ref().is_some_and(|instances| !instances.is_empty());
@@ -255,9 +261,9 @@ fn services_of_a_removed_import_are_deleted() {
     let registry = registry(Some(&Instances::from([((1, 80), true)])));
     settle(&registry, &mut state);
     let other = Registry::new(import("name: b, root: /s"));
-    assert_eq!(plan_of(&[other], &key(), &state, true), Plan::default(), "another import may have it");
+    assert_eq!(plan_of(&[other], &key(), &state, true), ImportPlan::default(), "another import may have it");
     let changes = plan_of(&[], &key(), &state, true).changes;
-    assert!(matches!(changes[0], Change::DeleteService { .. }), "{changes:?}");
+    assert!(matches!(changes[0], ObjectChange::DeleteService { .. }), "{changes:?}");
     changes.into_iter().for_each(|change| execute(change, &mut state));
     assert_eq!(state, State::default());
 }
@@ -272,16 +278,16 @@ fn p32b_the_address_of_a_service_is_no_endpoint() {
     let registry = registry(Some(&Instances::from([((1, 80), true), ((250, 80), true), ((250, 81), true)])));
     let mut state = State::default();
     settle(&registry, &mut state);
-    assert_eq!(there(&state), [(SocketAddr::from(([10, 0, 0, 1], 80)), true)].into());
+    assert_eq!(endpoints_in(&state), [(SocketAddr::from(([10, 0, 0, 1], 80)), true)].into());
     let refused = planned(&registry, &state).refused;
-    assert_eq!(refused, [Refused::Virtual { what: source(), ip: VIRTUAL }].into());
+    assert_eq!(refused, [ImportRefusal::Virtual { what: source(), ip: VIRTUAL }].into());
 }
 
 /// A Service with the instance 10.0.0.1:80, after another writer has changed it.
 fn changed_by_its_team(change: impl FnOnce(&mut OurService)) -> State {
     let mut state = State::default();
     settle(&registry(Some(&Instances::from([((1, 80), true)]))), &mut state);
-    let Some(ServiceThere::Ours(ours)) = &mut state.service else { panic!("{:?}", state.service) };
+    let Some(ObservedService::Ours(ours)) = &mut state.service else { panic!("{:?}", state.service) };
     change(ours);
     state
 }
@@ -295,11 +301,11 @@ fn p34_a_service_that_was_given_a_selector_is_released() {
     });
     let endpoints = state.endpoints.clone();
     let moved = registry(Some(&Instances::from([((2, 80), true)])));
-    settle_all(std::slice::from_ref(&moved), &mut state, |state| assert!(!there(state).is_empty()));
+    settle_all(std::slice::from_ref(&moved), &mut state, |state| assert!(!endpoints_in(state).is_empty()));
     assert_eq!(reached(&state, "http"), ["10.0.0.2:80".to_owned()].into());
-    assert_eq!(planned(&Registry::new(import("")), &state), Plan::default(), "the registry is unknown");
+    assert_eq!(planned(&Registry::new(import("")), &state), ImportPlan::default(), "the registry is unknown");
     settle(&registry(None), &mut state);
-    assert!(matches!(&state.service, Some(ServiceThere::Elsewhere(service)) if service.is_released()));
+    assert!(matches!(&state.service, Some(ObservedService::Elsewhere(service)) if service.is_released()));
     assert!(state.slices.is_empty());
     assert_eq!(state.endpoints, endpoints, "Kubernetes writes them");
 }
@@ -314,14 +320,17 @@ fn an_adopted_service_is_released_and_its_endpoints_follow_the_instances() {
         let mut state =
             changed_by_its_team(|service| drop(service.labels.insert(name.to_owned(), value.to_owned())));
         settle(&registry(Some(&Instances::from([((2, 80), true)]))), &mut state);
-        let Some(EndpointsThere::Ours(_, Some(written))) = &state.endpoints else { panic!("{state:?}") };
+        let Some(ObservedEndpoints::Ours(_, Some(written))) = &state.endpoints else { panic!("{state:?}") };
         assert_eq!(Vec::from_iter(written.keys().map(ToString::to_string)), ["10.0.0.2:80"]);
         settle(&registry(None), &mut state);
-        assert!(state.service.is_some() && state.slices.len() == 1 && there(&state).is_empty(), "{name}");
-        let Some(EndpointsThere::Ours(_, Some(written))) = &state.endpoints else { panic!("{state:?}") };
+        assert!(
+            state.service.is_some() && state.slices.len() == 1 && endpoints_in(&state).is_empty(),
+            "{name}"
+        );
+        let Some(ObservedEndpoints::Ours(_, Some(written))) = &state.endpoints else { panic!("{state:?}") };
         assert!(written.is_empty(), "{name}");
         settle(&registry(Some(&Instances::from([((3, 80), true)]))), &mut state);
-        assert_eq!(Vec::from_iter(there(&state).keys().map(ToString::to_string)), ["10.0.0.3:80"]);
+        assert_eq!(Vec::from_iter(endpoints_in(&state).keys().map(ToString::to_string)), ["10.0.0.3:80"]);
     }
 }
 
@@ -348,9 +357,9 @@ fn a_released_service_follows_a_renamed_import_and_names_a_missing_port() {
     let renamed = with_leaves(import("name: b"), Some(vec![leaf("orders", 2, &[(80, "")], true)]));
     settle(&renamed, &mut state);
     assert_eq!(ips(&state), [2]);
-    let Some(ServiceThere::Elsewhere(service)) = &mut state.service else { panic!("{state:?}") };
+    let Some(ObservedService::Elsewhere(service)) = &mut state.service else { panic!("{state:?}") };
     service.ports = [("a".to_owned(), 1), ("b".to_owned(), 2)].into();
-    assert_eq!(planned(&renamed, &state).refused, [Refused::Selector(source())].into());
+    assert_eq!(planned(&renamed, &state).refused, [ImportRefusal::Selector(source())].into());
     settle_all(&[], &mut state, |_| {});
     assert!(state.service.is_some() && state.slices.is_empty(), "the import is removed");
 }
@@ -366,15 +375,15 @@ fn a_service_without_instances_is_kept_for_a_while() {
     let now = planned(&gone, &state, false);
     assert_eq!(now.stays, Some(gone.import().keep_for));
     now.changes.into_iter().for_each(|change| execute(change, &mut state));
-    assert!(state.service.is_some() && there(&state).is_empty());
-    assert!(matches!(planned(&gone, &state, true).changes[0], Change::DeleteService { .. }));
+    assert!(state.service.is_some() && endpoints_in(&state).is_empty());
+    assert!(matches!(planned(&gone, &state, true).changes[0], ObjectChange::DeleteService { .. }));
     // An empty directory does not delete the Service.
     let empty = registry(Some(&Instances::new()));
-    assert_eq!(planned(&empty, &state, true), Plan::default());
+    assert_eq!(planned(&empty, &state, true), ImportPlan::default());
     // A directory that has only instances of other services does.
     let others = with_leaves(import(""), Some(vec![leaf("orders:2", 2, &[(80, "")], true)]));
     assert!(planned(&others, &state, false).stays.is_some());
-    assert!(matches!(planned(&others, &state, true).changes[0], Change::DeleteService { .. }));
+    assert!(matches!(planned(&others, &state, true).changes[0], ObjectChange::DeleteService { .. }));
 }
 
 #[test]
@@ -385,7 +394,7 @@ fn the_number_of_slices_of_a_service_is_limited() {
     settle(&registry, &mut state);
     assert_eq!(state.slices.len(), 100);
     let refused = planned(&registry, &state).refused;
-    assert_eq!(refused, [Refused::TooManyPorts { what: source(), limit: 100 }].into());
+    assert_eq!(refused, [ImportRefusal::TooManyPorts { what: source(), limit: 100 }].into());
 }
 
 /// Invariant (imports): A client of one protocol is never routed to another protocol.
@@ -424,7 +433,7 @@ fn two(more: &str, first: &[u8], second: &[u8]) -> [Registry; 2] {
 }
 
 fn ips(state: &State) -> Vec<u8> {
-    let ips = there(state).into_keys().map(|address| match address.ip() {
+    let ips = endpoints_in(state).into_keys().map(|address| match address.ip() {
         IpAddr::V4(ip) => ip.octets()[3],
         IpAddr::V6(ip) => panic!("{ip}"),
     });
@@ -439,9 +448,12 @@ fn a_service_that_moves_to_another_root_keeps_its_address_and_is_never_empty() {
     let both = two("", &[1], &[1, 2]);
     settle_all(&both, &mut state, |_| {});
     assert_eq!((ips(&state), &*ours(&state).import), (vec![1], "a"));
-    assert!(matches!(plan_of(&both, &key(), &state, false).refused.first(), Some(Refused::Taken { .. })));
+    assert!(matches!(
+        plan_of(&both, &key(), &state, false).refused.first(),
+        Some(ImportRefusal::Taken { .. })
+    ));
     settle_all(&two("", &[], &[1, 2]), &mut state, |state| {
-        assert!(state.service.is_some() && !there(state).is_empty());
+        assert!(state.service.is_some() && !endpoints_in(state).is_empty());
     });
     assert_eq!((ips(&state), &*ours(&state).import), (vec![1, 2], "b"));
     // The first one does not take it back.
@@ -474,7 +486,7 @@ proptest! {
 fn from_elsewhere(state: &State, import: &str) -> State {
     let mut theirs = ours(state).clone();
     theirs.import = import.to_owned();
-    State { service: Some(ServiceThere::Elsewhere(theirs)), ..state.clone() }
+    State { service: Some(ObservedService::Elsewhere(theirs)), ..state.clone() }
 }
 
 /// Invariant (imports): An import takes over the Service of another ensemble only when it has no endpoints.
@@ -486,7 +498,9 @@ fn a_service_is_handed_over_from_one_ensemble_to_another_when_it_is_empty() {
     let theirs = from_elsewhere(&state, "far");
     let refused = plan_of(&here, &key(), &theirs, false);
     assert!(refused.changes.is_empty());
-    assert!(matches!(refused.refused.first(), Some(Refused::Elsewhere { import, .. }) if import == "far"));
+    assert!(
+        matches!(refused.refused.first(), Some(ImportRefusal::Elsewhere { import, .. }) if import == "far")
+    );
     // A new Service has no slices yet, and is not handed over.
     let new = State { slices: BTreeMap::new(), ..theirs.clone() };
     assert!(plan_of(&here, &key(), &new, false).changes.is_empty());
@@ -521,14 +535,14 @@ fn a_service_with_a_new_name_stays_for_a_while_under_the_old_one() {
     let new = ServiceKey::new("n", "my-orders");
     assert!(matches!(
         plan_of(&[renamed(2)], &new, &State::default(), false).changes[0],
-        Change::Service { .. }
+        ObjectChange::Service { .. }
     ));
     let stays = plan_of(&[renamed(2)], &key(), &state, false);
     assert!(stays.stays.is_some());
     stays.changes.into_iter().for_each(|change| execute(change, &mut state));
     assert_eq!(ips(&state), [2], "it is kept up to date");
     let over = plan_of(&[renamed(2)], &key(), &state, true).changes;
-    assert!(matches!(over[0], Change::DeleteService { .. }));
+    assert!(matches!(over[0], ObjectChange::DeleteService { .. }));
 }
 
 #[test]
@@ -540,7 +554,7 @@ fn labels_and_annotations_of_the_import_are_added_repaired_and_removed() {
     assert_eq!(planned(&labelled, &state).changes.len(), 1);
     settle(&labelled, &mut state);
     assert_eq!((&*ours(&state).labels["team"], &*ours(&state).annotations["example.com/a"]), ("a", "b"));
-    let Some(ServiceThere::Ours(changed)) = &mut state.service else { panic!("{state:?}") };
+    let Some(ObservedService::Ours(changed)) = &mut state.service else { panic!("{state:?}") };
     changed.labels.insert("team".to_owned(), "b".to_owned());
     settle(&labelled, &mut state);
     assert_eq!(ours(&state).labels["team"], "a", "it is repaired");
@@ -555,7 +569,8 @@ fn elects(addresses: &[&str]) -> Registry {
     let stat = Stat { ephemeral_owner: SessionId(1), ..Stat::default() };
     let leaves = addresses.iter().enumerate().map(|(number, address)| {
         let name = format!("_c_{}-latch-{number:010}", 9 - number);
-        let leaf = Leaf::read(&import, "orders", &name, &stat, format!("http://{address}").as_bytes());
+        let leaf =
+            CandidateLeaf::read(&import, "orders", &name, &stat, format!("http://{address}").as_bytes());
         (name, leaf)
     });
     let directory =
@@ -570,7 +585,7 @@ fn elects(addresses: &[&str]) -> Registry {
 fn an_ephemeral_without_a_sequence_number_is_refused_in_an_election() {
     let registry = elects(&[]);
     let stat = Stat { ephemeral_owner: SessionId(1), ..Stat::default() };
-    let read = |name| Leaf::read(registry.import(), "orders", name, &stat, b"10.0.0.1:80");
+    let read = |name| CandidateLeaf::read(registry.import(), "orders", name, &stat, b"10.0.0.1:80");
     assert!(read("master").refusal().unwrap().why.contains("no sequence number"));
     assert_eq!(read("n_0000000001").refusal(), None);
 }
@@ -605,8 +620,8 @@ fn a_service_of_an_election_never_has_two_endpoints() {
             assert!(rounds < 9, "{participants:?}: it does not converge");
             for change in changes {
                 execute(change, &mut state);
-                let now = there(&state);
-                let Some(EndpointsThere::Ours(_, Some(in_endpoints))) = &state.endpoints else {
+                let now = endpoints_in(&state);
+                let Some(ObservedEndpoints::Ours(_, Some(in_endpoints))) = &state.endpoints else {
                     panic!("{state:?}")
                 };
                 let all: BTreeSet<_> = now.keys().chain(in_endpoints.keys()).collect();
@@ -615,7 +630,11 @@ fn a_service_of_an_election_never_has_two_endpoints() {
             }
         }
         let leader = participants.first().and_then(|first| first.parse().ok());
-        assert_eq!(there(&state).into_keys().collect::<Vec<_>>(), Vec::from_iter(leader), "{participants:?}");
+        assert_eq!(
+            endpoints_in(&state).into_keys().collect::<Vec<_>>(),
+            Vec::from_iter(leader),
+            "{participants:?}"
+        );
         assert!(state.slices.len() <= 1);
         assert!(
             was_empty || leader == last,

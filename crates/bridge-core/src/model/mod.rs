@@ -40,7 +40,7 @@ pub use port::{ChosenPort, PortChoice};
 pub use ready::{Endpoints, Ignored, Readiness, Selection, ready_hosts};
 pub use ready_error::ReadyError;
 pub use service::{ANNOTATION_PREFIX, Point, Service, ServiceKey, ServicePort, ServiceType, Texts};
-pub use shared_znode::{Holds, SharedZnode};
+pub use shared_znode::{RequiredContent, SharedZnode};
 pub use slice::{Conditions, Family, Slice, SliceEndpoint, SlicePort, Writer};
 pub(crate) use text::words;
 pub use text::{is_blank, nearest, trimmed};

@@ -42,8 +42,8 @@ impl Topology {
     #[must_use]
     pub fn of(self, placement: &Placement) -> Vec<(&'static str, String)> {
         let Placement { node, zone, hints } = placement;
-        let one = |asked: bool, name: &Option<Arc<str>>| {
-            name.as_ref().filter(|_| asked).map(|name| name.to_string())
+        let one = |is_requested: bool, name: &Option<Arc<str>>| {
+            name.as_ref().filter(|_| is_requested).map(|name| name.to_string())
         };
         let list = |names: fn(&Hints) -> &Vec<Arc<str>>| {
             let names = hints.as_ref().filter(|_| self.hints).map(|hints| names(hints).join(","));

@@ -182,7 +182,7 @@ impl Selection {
                 || self.address == AddressKind::Pod && conditions.awaits_bridge
         };
         let mut endpoints = Endpoints::default();
-        let mut entries = BTreeMap::<Endpoint, Entry<'s>>::new();
+        let mut entries = BTreeMap::<Endpoint, EndpointEntry<'s>>::new();
         let mut without_port = false;
         for slice in slices {
             match (service.kind_of(slice), slice.family) {
@@ -291,7 +291,7 @@ impl Service {
 }
 
 /// The entry that applies to an endpoint.
-struct Entry<'s> {
+struct EndpointEntry<'s> {
     conditions: Conditions,
     placement: &'s Placement,
 }
@@ -300,7 +300,7 @@ struct Entry<'s> {
 /// terminating one. Of two entries, the non-terminating one wins; if both or neither are terminating, the ready one
 /// wins.
 fn add<'s>(
-    entries: &mut BTreeMap<Endpoint, Entry<'s>>,
+    entries: &mut BTreeMap<Endpoint, EndpointEntry<'s>>,
     ignored: &mut BTreeSet<Ignored>,
     slice: &'s Slice,
     number: u16,
@@ -308,8 +308,8 @@ fn add<'s>(
     let rank = |conditions: Conditions| (!conditions.terminating, conditions.is_up(), conditions.serving);
     ignored.extend(slice.has_more_addresses.then_some(Ignored::MoreAddresses));
     for endpoint in &slice.endpoints {
-        let entry = Entry { conditions: endpoint.conditions, placement: &endpoint.placement };
-        let known = entries.entry(tcp(endpoint.ip.into(), number)).or_insert(Entry { ..entry });
+        let entry = EndpointEntry { conditions: endpoint.conditions, placement: &endpoint.placement };
+        let known = entries.entry(tcp(endpoint.ip.into(), number)).or_insert(EndpointEntry { ..entry });
         if rank(entry.conditions) > rank(known.conditions) {
             *known = entry;
         }

@@ -13,12 +13,12 @@ pub struct SharedZnode {
     /// The znode's path.
     pub path: ZnodePath,
     /// The content that it must have.
-    pub holds: Holds,
+    pub holds: RequiredContent,
 }
 
 /// The content that a shared znode must have.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Holds {
+pub enum RequiredContent {
     /// Any content: the znode is a directory. The bridge creates it without data.
     Anything,
     /// This data, unless the znode has data already. The path is derived from the data, so any data there is
@@ -42,28 +42,28 @@ impl SharedZnode {
     /// A shared znode that is a directory.
     #[must_use]
     pub fn directory(path: ZnodePath) -> Self {
-        SharedZnode { path, holds: Holds::Anything }
+        SharedZnode { path, holds: RequiredContent::Anything }
     }
 
     /// While the shared znode cannot be written, no leaf may be written below this path.
     #[must_use]
     pub fn needed_below(&self) -> Option<&ZnodePath> {
         match &self.holds {
-            Holds::Anything => Some(&self.path),
-            Holds::Content { needed_below, .. } => Some(needed_below),
-            Holds::Item { .. } => None,
+            RequiredContent::Anything => Some(&self.path),
+            RequiredContent::Content { needed_below, .. } => Some(needed_below),
+            RequiredContent::Item { .. } => None,
         }
     }
 }
 
-impl Holds {
+impl RequiredContent {
     /// The data to write over the data that was found; `None` if that is sufficient.
     #[must_use]
     pub fn instead_of(&self, found: &[u8]) -> Option<Bytes> {
         match self {
-            Holds::Anything => None,
-            Holds::Content { data, .. } => found.is_empty().then(|| data.clone()),
-            Holds::Item { item, .. } => {
+            RequiredContent::Anything => None,
+            RequiredContent::Content { data, .. } => found.is_empty().then(|| data.clone()),
+            RequiredContent::Item { item, .. } => {
                 let item = item.as_bytes();
                 if items(found).any(|found| found.trim_ascii() == item) {
                     return None;
@@ -78,9 +78,9 @@ impl Holds {
     #[must_use]
     pub fn initial(&self) -> Bytes {
         match self {
-            Holds::Anything => Bytes::new(),
-            Holds::Content { data, .. } => data.clone(),
-            Holds::Item { item, .. } => item.clone().into(),
+            RequiredContent::Anything => Bytes::new(),
+            RequiredContent::Content { data, .. } => data.clone(),
+            RequiredContent::Item { item, .. } => item.clone().into(),
         }
     }
 }
@@ -100,9 +100,9 @@ fn items(list: &[u8]) -> impl Iterator<Item = &[u8]> {
 mod tests {
     use super::*;
 
-    fn orders() -> Holds {
+    fn orders() -> RequiredContent {
         let leaves = ZnodePath::new("/services/orders").unwrap();
-        Holds::Item { item: "orders".to_owned(), leaves }
+        RequiredContent::Item { item: "orders".to_owned(), leaves }
     }
 
     #[test]
@@ -135,10 +135,10 @@ mod tests {
             assert_eq!(item.instead_of(found.as_bytes()), then.map(Bytes::from), "{found}");
         }
         let needed_below = ZnodePath::new("/services/orders").unwrap();
-        let content = Holds::Content { data: "x".into(), needed_below };
+        let content = RequiredContent::Content { data: "x".into(), needed_below };
         assert_eq!(content.instead_of(b""), Some("x".into()));
         assert_eq!(content.instead_of(b"y"), None);
-        assert_eq!(Holds::Anything.instead_of(b""), None);
+        assert_eq!(RequiredContent::Anything.instead_of(b""), None);
     }
 
     /// For any data found: after one write, nothing is left to write.

@@ -96,7 +96,7 @@ impl Op {
 /// that gets a new name in the same directory is replaced in one transaction.
 #[must_use]
 pub fn steps(changes: Changes) -> Steps {
-    let Changes { companions, creates, sets, statics: _, gone, mut replaced, swaps } = changes;
+    let Changes { companions: shared_znodes, creates, sets, statics: _, gone, mut replaced, swaps } = changes;
     let mut olds: BTreeMap<_, _> =
         swaps.into_iter().filter(|(old, _)| replaced.remove(old)).map(|(old, new)| (new, old)).collect();
     let creates = creates.into_iter().map(|(path, data)| match olds.remove(&path) {
@@ -114,5 +114,5 @@ pub fn steps(changes: Changes) -> Steps {
         steps.reverse();
     }
     steps.retain(|step| !step.ops.is_empty());
-    Steps { companions, steps }
+    Steps { companions: shared_znodes, steps }
 }

@@ -127,7 +127,7 @@ impl Usage {
 
 impl Allowance {
     /// The allowance of a Service that has at least these leaves. A new leader knows no sizes yet.
-    pub(crate) fn having(self, leaves: Size) -> Allowance {
+    pub(crate) fn with_existing(self, leaves: Size) -> Allowance {
         Allowance { current: self.current.max(leaves), ..self }
     }
 

@@ -96,7 +96,7 @@ impl Coalescer {
     }
 
     /// Lets no change of this owner's next plan wait.
-    pub fn hurry(&mut self, owner: &Owner) {
+    pub fn skip_next_delay(&mut self, owner: &Owner) {
         self.due.insert(owner.clone());
     }
 
@@ -113,7 +113,7 @@ impl Coalescer {
     /// Takes an owner that must be planned again.
     pub fn pop_due(&mut self, now: Duration) -> Option<Owner> {
         let owner = self.waiting.pop_due(now)?;
-        self.hurry(&owner);
+        self.skip_next_delay(&owner);
         Some(owner)
     }
 }

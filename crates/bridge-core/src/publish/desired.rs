@@ -8,8 +8,8 @@ use bytes::Bytes;
 use super::Refusal;
 use super::budget::Share;
 use super::options::{Draining, PublishOptions};
-use super::others::{Beside, FilledAs, Others, Verdict, endpoint};
-use super::publication::{Asked, Publication, publications};
+use super::others::{DirectoryState, DirectoryVerdict, FilledAs, Others, endpoint};
+use super::publication::{Publication, Requested, publications};
 use super::warm_up::{FirstReady, WarmUp};
 use crate::format::{Format, Instance, Leaf, NoIpv6, Registered, Target};
 use crate::model::{
@@ -95,7 +95,7 @@ pub struct PlanContext<'a> {
     /// Whether the bridge has a leaf at this path.
     pub is_there: &'a dyn Fn(&ZnodePath) -> bool,
     /// The contents of a directory other than the Service's own leaves.
-    pub beside: &'a dyn Fn(&ZnodePath) -> Beside<'a>,
+    pub beside: &'a dyn Fn(&ZnodePath) -> DirectoryState<'a>,
 }
 
 impl Roots {
@@ -159,10 +159,10 @@ impl Kept {
 pub fn desired<'s, 'g: 's>(
     service: Option<&'s Service>,
     slices: impl Iterator<Item = &'s Slice> + Clone,
-    given: &PlanContext<'g>,
+    context: &PlanContext<'g>,
 ) -> Desired {
     service.map_or_else(Desired::default, |service| {
-        desired_for(service, slices, publications(service, given.rules), given)
+        desired_for(service, slices, publications(service, context.rules), context)
     })
 }
 
@@ -170,36 +170,36 @@ pub fn desired<'s, 'g: 's>(
 pub fn desired_for<'s, 'g: 's>(
     service: &'s Service,
     slices: impl Iterator<Item = &'s Slice> + Clone,
-    asked: Asked,
-    given: &PlanContext<'g>,
+    requested: Requested,
+    context: &PlanContext<'g>,
 ) -> Desired {
-    desired_share(service, slices, asked, given, &mut Share::default())
+    desired_share(service, slices, requested, context, &mut Share::default())
 }
 
 /// Like [`desired_for`], for a share of the endpoints.
 pub(crate) fn desired_share<'s, 'g: 's>(
     service: &'s Service,
     slices: impl Iterator<Item = &'s Slice> + Clone,
-    Asked { wanted, denied, refusals, unclear }: Asked,
-    given: &PlanContext<'g>,
+    Requested { wanted, denied, refusals, unclear }: Requested,
+    context: &PlanContext<'g>,
     share: &mut Share,
 ) -> Desired {
     let mut desired = Desired::default();
     desired.refusals.extend(refusals);
     let directory =
-        |(format, target): &(Format, Box<dyn Target>)| target.directory(given.roots.0.get(format)?).ok();
+        |(format, target): &(Format, Box<dyn Target>)| target.directory(context.roots.0.get(format)?).ok();
     desired.denied.extend(denied.iter().filter_map(directory));
     for format in unclear {
-        desired.keep_ready(format, service, slices.clone(), given);
+        desired.keep_ready(format, service, slices.clone(), context);
     }
     let mut places = Places::new();
     for publication in &wanted {
-        desired.add(service, slices.clone(), publication, &mut places, share, given);
+        desired.add(service, slices.clone(), publication, &mut places, share, context);
     }
     if !desired.first_ready.is_empty() {
         // An endpoint that is not ready for a moment keeps its old time.
         let hosts = slices.flat_map(|slice| &slice.endpoints).map(|endpoint| Host::Ip(endpoint.ip));
-        let before = hosts.filter_map(|host| given.warm_up.before.get_key_value(&host));
+        let before = hosts.filter_map(|host| context.warm_up.before.get_key_value(&host));
         for (host, first) in before {
             desired.first_ready.entry(host.clone()).or_insert(*first);
         }
@@ -251,12 +251,15 @@ impl Desired {
         publication: &Publication,
         places: &mut Places,
         share: &mut Share,
-        given: &PlanContext<'g>,
+        context: &PlanContext<'g>,
     ) {
         let Publication { viewed, target, wishes, grant } = publication;
         let format = viewed.format;
-        let roots = &given.roots.0;
-        let (Some(root), Some(beside)) = (roots.get(&format), roots.get(&format.beside())) else { return };
+        let roots = &context.roots.0;
+        let (Some(root), Some(shared_root)) = (roots.get(&format), roots.get(&format.shared_root_format()))
+        else {
+            return;
+        };
         let directory = match target.directory(root) {
             Ok(directory) => directory,
             Err(reason) => {
@@ -273,11 +276,11 @@ impl Desired {
             let first = first.clone();
             self.refusals.insert(Refusal::Twice { viewed, first, directory });
             // The old leaves stay, unless the other publication has a leaf of the same name.
-            self.keep_ready(format, service, slices, given);
+            self.keep_ready(format, service, slices, context);
             return;
         }
-        let beside_it = (given.beside)(&directory);
-        if given.roots.is_shared(format) {
+        let beside_it = (context.beside)(&directory);
+        if context.roots.is_shared(format) {
             self.formats.insert(directory.clone(), format);
             if matches!(beside_it.filled, FilledAs::Only(other) if other != format) {
                 self.refusals.insert(Refusal::OtherFormat { viewed: viewed.clone(), directory });
@@ -289,24 +292,24 @@ impl Desired {
         let at = directory.clone();
         let of = || viewed.clone();
         match verdict {
-            Verdict::Refuse => {
+            DirectoryVerdict::Refuse => {
                 self.refusals.insert(Refusal::Taken { key, viewed: of(), directory: at });
                 return;
             }
-            Verdict::PublishAndTell => {
+            DirectoryVerdict::PublishAndWarn => {
                 self.refusals.insert(Refusal::Joined { key, viewed: of(), directory: at });
             }
-            Verdict::Publish | Verdict::Wait => {}
+            DirectoryVerdict::Publish | DirectoryVerdict::Wait => {}
         }
         let granted = |kind| grant.addresses.contains(&kind);
-        let select = |selection: &Selection| selection.of(service, slices.clone(), given.nodes, granted);
+        let select = |selection: &Selection| selection.of(service, slices.clone(), context.nodes, granted);
         let secure = target
             .ssl_port()
             .map(|port| select(&Selection { port: port.clone(), ..wishes.selection.clone() }));
         let (endpoints, secure) = match (select(&wishes.selection), secure.transpose()) {
             (Ok(endpoints), Ok(secure)) => (endpoints, secure.unwrap_or_default()),
             (Err(reason), _) | (_, Err(reason)) => {
-                self.keep_ready(format, service, slices, given);
+                self.keep_ready(format, service, slices, context);
                 self.refusals.insert(Refusal::Endpoints { viewed: of(), reason });
                 return;
             }
@@ -316,11 +319,11 @@ impl Desired {
         // controller writes a slice even if no pod is ready. Until there is one, nothing is known about the pods.
         let had_a_name = wishes.selection.address == AddressKind::Pod && !service.is_external_name();
         if had_a_name && service.has_selector && slices.clone().next().is_none() {
-            self.undetermined.entry(given.roots.representative(format)).or_default().names = true;
+            self.undetermined.entry(context.roots.representative(format)).or_default().names = true;
         }
         if ignored.contains(&Ignored::LeftOver) {
             // The endpoints may still be correct, and Kubernetes' own clients keep using them.
-            self.keep_ready(format, service, slices.clone(), given);
+            self.keep_ready(format, service, slices.clone(), context);
         }
         self.refusals.extend(ignored.into_iter().map(|what| Refusal::Ignored { viewed: of(), what }));
         self.refusals.extend(not_granted.into_iter().map(|kind| {
@@ -329,8 +332,8 @@ impl Desired {
             Refusal::AddressNotGranted { key, viewed: of(), name, kind }
         }));
         let ports = ready.keys().map(|endpoint| endpoint.port).collect();
-        let companions = match target.companions(&directory, beside, &ports) {
-            Ok(companions) => companions,
+        let shared_znodes = match target.companions(&directory, shared_root, &ports) {
+            Ok(shared_znodes) => shared_znodes,
             Err(reason) => {
                 self.refusals.insert(Refusal::bad_name(&viewed.to_string(), target.name(), reason));
                 return;
@@ -339,22 +342,23 @@ impl Desired {
         // Without a grant for shared directories, foreign instances never replace leaves. Otherwise anyone who can
         // write to the directory could hide endpoints of the Service.
         let others = beside_it.others.filter(|_| grant.is_shared);
-        let there = if format.warms_up() { (given.warm_up.there)(&directory) } else { FirstReady::new() };
-        let leaves = Leaves {
+        let first_ready =
+            if format.warms_up() { (context.warm_up.there)(&directory) } else { FirstReady::new() };
+        let leaves = DirectoryLeaves {
             directory,
             viewed,
             target: &**target,
             wishes,
             created_ms: service.created_ms,
-            there,
+            there: first_ready,
             ssl_ports: secure
                 .ready
                 .into_keys()
                 .chain(secure.draining.into_keys())
                 .map(|endpoint| (endpoint.host, endpoint.port))
                 .collect(),
-            warm_up: given.warm_up,
-            roots: given.roots,
+            warm_up: context.warm_up,
+            roots: context.roots,
             theirs: others.map(Others::by_endpoint).unwrap_or_default(),
         };
         let mut found = BTreeMap::new();
@@ -371,18 +375,18 @@ impl Desired {
                 Err(refusal) => drop(self.refusals.insert(*refusal)),
             }
         }
-        let is_first = || !found.keys().any(|path| (given.is_there)(path));
-        let waits = verdict == Verdict::Wait
-            || given.roots.is_shared(format) && beside_it.filled == FilledAs::NotKnown && is_first();
+        let is_first = || !found.keys().any(|path| (context.is_there)(path));
+        let waits = verdict == DirectoryVerdict::Wait
+            || context.roots.is_shared(format) && beside_it.filled == FilledAs::NotKnown && is_first();
         if waits {
             self.waits = true;
             self.withheld
-                .extend(found.extract_if(.., |path, _| !(given.is_there)(path)).map(|(path, _)| path));
+                .extend(found.extract_if(.., |path, _| !(context.is_there)(path)).map(|(path, _)| path));
             // A leaf that will get a new name stays until the new one may be created.
-            self.keep_ready(format, service, slices, given);
+            self.keep_ready(format, service, slices, context);
         }
         if !waits || !found.is_empty() {
-            self.companions.extend(companions);
+            self.companions.extend(shared_znodes);
         }
         let names =
             found.keys().chain(beside_it.others.into_iter().flat_map(|others| others.instances.keys()));
@@ -396,7 +400,7 @@ impl Desired {
         if let Some(policy) = wishes.drain {
             let count = share.take(draining.len());
             let draining = draining.into_iter().take(count).collect();
-            self.drain(policy, draining, &leaves, grant.is_static, given);
+            self.drain(policy, draining, &leaves, grant.is_static, context);
         }
     }
 
@@ -406,9 +410,9 @@ impl Desired {
         &mut self,
         Draining { grace, .. }: Draining,
         draining: BTreeMap<Endpoint, &Placement>,
-        leaves: &Leaves<'_>,
+        leaves: &DirectoryLeaves<'_>,
         is_static: bool,
-        given: &PlanContext<'_>,
+        context: &PlanContext<'_>,
     ) {
         for (endpoint, placement) in draining {
             let marked = [false, true].map(|is_draining| leaves.of(&endpoint, placement, is_draining));
@@ -416,13 +420,13 @@ impl Desired {
             if leaves.theirs(&path, &data).is_some() {
                 continue;
             }
-            if !(given.is_there)(&before) && !(given.is_there)(&path) {
+            if !(context.is_there)(&before) && !(context.is_there)(&path) {
                 continue;
             }
-            let since = *given.draining.get(&endpoint).unwrap_or(&given.now);
+            let since = *context.draining.get(&endpoint).unwrap_or(&context.now);
             let until = since + grace;
             self.draining.insert(endpoint, since);
-            if given.now < until {
+            if context.now < until {
                 self.statics.extend(is_static.then(|| path.clone()));
                 self.leaves.insert(path, data);
                 self.wake = Some(self.wake.map_or(until, |wake| wake.min(until)));
@@ -436,15 +440,15 @@ impl Desired {
         format: Format,
         service: &Service,
         slices: impl Iterator<Item = &'s Slice>,
-        given: &PlanContext<'_>,
+        context: &PlanContext<'_>,
     ) {
-        let kept = self.undetermined.entry(given.roots.representative(format)).or_default();
-        kept.hosts.extend(ready_hosts(service, slices, given.nodes));
+        let kept = self.undetermined.entry(context.roots.representative(format)).or_default();
+        kept.hosts.extend(ready_hosts(service, slices, context.nodes));
     }
 }
 
 /// The publication of endpoints in one directory.
-struct Leaves<'a> {
+struct DirectoryLeaves<'a> {
     directory: ZnodePath,
     viewed: &'a PublicationKey,
     target: &'a dyn Target,
@@ -460,7 +464,7 @@ struct Leaves<'a> {
     theirs: HashMap<(&'a str, &'a Host, u16), &'a ZnodePath>,
 }
 
-impl Leaves<'_> {
+impl DirectoryLeaves<'_> {
     /// The time in an existing leaf takes precedence, so that no leaf is rewritten.
     fn first_ready(&self, host: &Host) -> i64 {
         let known = self.there.get(host).or_else(|| self.warm_up.before.get(host));

@@ -21,12 +21,12 @@ pub struct Explained {
     /// The index of the first rule that grants the name.
     pub rule: Option<usize>,
     /// Every address in the Service's slices and every address of the Service itself, with its result.
-    pub endpoints: BTreeMap<Host, Fate>,
+    pub endpoints: BTreeMap<Host, EndpointOutcome>,
 }
 
 /// What happens with an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fate {
+pub enum EndpointOutcome {
     /// The endpoint is published at these paths. There are several if slices list it with several ports.
     Published(Vec<ZnodePath>),
     /// The endpoint registers itself at these paths, so the bridge does not register it again.
@@ -64,10 +64,10 @@ pub enum WhyNot {
 pub fn explain(
     service: &Service,
     slices: &[&Slice],
-    given: &PlanContext<'_>,
+    context: &PlanContext<'_>,
     desired: &Desired,
 ) -> Vec<Explained> {
-    explain_for(service, slices, &publications(service, given.rules).wanted, given, desired)
+    explain_for(service, slices, &publications(service, context.rules).wanted, context, desired)
 }
 
 /// Like [`explain`], for publications that are already known.
@@ -75,11 +75,11 @@ pub fn explain_for(
     service: &Service,
     slices: &[&Slice],
     wanted: &[Publication],
-    given: &PlanContext<'_>,
+    context: &PlanContext<'_>,
     desired: &Desired,
 ) -> Vec<Explained> {
-    let by = given.rules.complete(service);
-    let of = |publication| of_publication(service, &by, slices, given, desired, publication);
+    let by = context.rules.complete(service);
+    let of = |publication| of_publication(service, &by, slices, context, desired, publication);
     wanted.iter().map(of).collect()
 }
 
@@ -87,15 +87,15 @@ fn of_publication(
     service: &Service,
     by: &Completed<'_>,
     slices: &[&Slice],
-    given: &PlanContext<'_>,
+    context: &PlanContext<'_>,
     desired: &Desired,
     Publication { viewed, target, wishes, grant }: &Publication,
 ) -> Explained {
     let name = target.name().to_owned();
-    let roots = given.roots;
+    let roots = context.roots;
     let directory = roots.0.get(&viewed.format).and_then(|root| target.directory(root).ok());
     let granted = |kind| grant.addresses.contains(&kind);
-    let endpoints = wishes.selection.of(service, slices.iter().copied(), given.nodes, granted);
+    let endpoints = wishes.selection.of(service, slices.iter().copied(), context.nodes, granted);
     let ready = endpoints.map_err(|reason| reason.to_string()).and_then(|endpoints| {
         match endpoints.not_granted.first().filter(|_| endpoints.ready.is_empty()) {
             Some(kind) => Err(format!("no rule grants addresses of kind {kind}")),
@@ -142,15 +142,15 @@ fn of_publication(
     for endpoint in slices.iter().flat_map(|slice| slice.endpoints.iter()) {
         let host = Host::Ip(endpoint.ip);
         let fate = match (published.get(&host), theirs.get(&host)) {
-            (Some(paths), _) => Fate::Published(paths.clone()),
-            (None, Some(paths)) => Fate::Theirs(paths.clone()),
-            (None, None) => Fate::Not(why_not(&host, endpoint.conditions, kind, &ready)),
+            (Some(paths), _) => EndpointOutcome::Published(paths.clone()),
+            (None, Some(paths)) => EndpointOutcome::Theirs(paths.clone()),
+            (None, None) => EndpointOutcome::Not(why_not(&host, endpoint.conditions, kind, &ready)),
         };
         // An address may be in several slices. A slice in which it is ready is more informative than one in which it is
         // not.
         let is_better = match (endpoints.get(&host), &fate) {
             (None, _) => true,
-            (Some(Fate::Not(WhyNot::NotReady | WhyNot::Terminating)), Fate::Not(_)) => {
+            (Some(EndpointOutcome::Not(WhyNot::NotReady | WhyNot::Terminating)), EndpointOutcome::Not(_)) => {
                 endpoint.conditions.is_up()
             }
             _ => false,
@@ -161,12 +161,12 @@ fn of_publication(
     }
     // Published endpoints that are in no slice are the Service's own addresses.
     for (host, paths) in published {
-        endpoints.entry(host).or_insert(Fate::Published(paths));
+        endpoints.entry(host).or_insert(EndpointOutcome::Published(paths));
     }
     for (host, paths) in theirs {
-        endpoints.entry(host).or_insert(Fate::Theirs(paths));
+        endpoints.entry(host).or_insert(EndpointOutcome::Theirs(paths));
     }
-    let rule = target.claims().first().and_then(|claim| given.rules.granting(service, by, viewed, *claim));
+    let rule = target.claims().first().and_then(|claim| context.rules.granting(service, by, viewed, *claim));
     Explained { viewed: viewed.clone(), name, directory, rule, endpoints }
 }
 
@@ -194,7 +194,7 @@ mod tests {
     use super::*;
     use crate::format::Format;
     use crate::model::{Family, Placement, Protocol, ServicePort, SliceEndpoint, SlicePort, Writer};
-    use crate::publish::{Beside, Drains, Roots, WarmUp, desired};
+    use crate::publish::{DirectoryState, Drains, Roots, WarmUp, desired};
     use crate::rules::Rules;
 
     fn slice(family: Family, port: &str, endpoints: &[(&str, bool, bool)]) -> Slice {
@@ -231,7 +231,7 @@ mod tests {
         ];
         let slices: Vec<&Slice> = slices.iter().collect();
         let none = Drains::new();
-        let given = PlanContext {
+        let context = PlanContext {
             rules: &rules,
             roots: &roots,
             nodes: None,
@@ -239,10 +239,10 @@ mod tests {
             now: std::time::Duration::ZERO,
             warm_up: WarmUp::unknown(),
             is_there: &|_| false,
-            beside: &|_| Beside::nobody(),
+            beside: &|_| DirectoryState::nobody(),
         };
-        let desired = desired(Some(&service), slices.iter().copied(), &given);
-        let explained = explain(&service, &slices, &given, &desired);
+        let desired = desired(Some(&service), slices.iter().copied(), &context);
+        let explained = explain(&service, &slices, &context, &desired);
         let [curator] = explained.as_slice() else { panic!("{explained:?}") };
         assert_eq!(
             (curator.viewed.format, &*curator.name, curator.rule),
@@ -254,18 +254,18 @@ mod tests {
         assert_eq!(
             fates,
             [
-                ("10.0.0.1".to_owned(), Fate::Published(vec![path])),
-                ("10.0.0.2".to_owned(), Fate::Not(WhyNot::NotReady)),
-                ("10.0.0.3".to_owned(), Fate::Not(WhyNot::Terminating)),
-                ("10.0.0.4".to_owned(), Fate::Not(WhyNot::NoPort)),
-                ("fd00::1".to_owned(), Fate::Not(WhyNot::Family)),
+                ("10.0.0.1".to_owned(), EndpointOutcome::Published(vec![path])),
+                ("10.0.0.2".to_owned(), EndpointOutcome::Not(WhyNot::NotReady)),
+                ("10.0.0.3".to_owned(), EndpointOutcome::Not(WhyNot::Terminating)),
+                ("10.0.0.4".to_owned(), EndpointOutcome::Not(WhyNot::NoPort)),
+                ("fd00::1".to_owned(), EndpointOutcome::Not(WhyNot::Family)),
             ]
         );
 
         let custom = [&Slice { writer: Writer::Other, ..slices[0].clone() }];
-        let refused = crate::publish::desired(Some(&service), custom.into_iter(), &given);
-        let explained = explain(&service, &custom, &given, &refused);
+        let refused = crate::publish::desired(Some(&service), custom.into_iter(), &context);
+        let explained = explain(&service, &custom, &context, &refused);
         let reason = WhyNot::Refused("no rule grants addresses of kind custom".to_owned());
-        assert_eq!(explained[0].endpoints.values().next(), Some(&Fate::Not(reason)));
+        assert_eq!(explained[0].endpoints.values().next(), Some(&EndpointOutcome::Not(reason)));
     }
 }

@@ -37,7 +37,7 @@ impl Rules {
                 let is_taken = is_new || !asked_by_itself.contains_key(&annotation);
                 InvalidRuleAnnotation { rule, annotation, reason, is_taken }
             };
-            errors_with(asks(one)).into_iter().map(to_error).collect::<Vec<_>>()
+            errors_with(requesting_annotations(one)).into_iter().map(to_error).collect::<Vec<_>>()
         };
         self.list.iter().enumerate().flat_map(of_rule).collect()
     }
@@ -92,7 +92,7 @@ fn is_new(reason: &BadValue) -> bool {
 
 /// Annotations with which a Service asks for every format of the rule. With them the options are checked too, even if
 /// the rule adds no other annotation.
-fn asks(rule: &Rule) -> Texts {
+fn requesting_annotations(rule: &Rule) -> Texts {
     let views: BTreeSet<_> =
         rule.annotations.keys().filter_map(|name| ViewName::of(name)).map(|(view, _)| view).collect();
     let formats = rule.formats.iter().flat_map(|format| views.iter().map(move |view| (view, format)));

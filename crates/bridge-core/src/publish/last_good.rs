@@ -15,9 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::overlay::Overlay;
-use super::publication::{Asked, Publication, concerns, read, read_one};
+use super::publication::{Publication, Requested, concerns, read, read_one};
 use super::replacement::Added;
-use super::source::{self, Annotations, Source};
+use super::source::{self, Annotations, ExportSource};
 use super::{BadValue, KeepReason, Refusal};
 use crate::format::DubboError;
 use crate::list::{Items, items};
@@ -45,7 +45,7 @@ struct Request {
 
 /// Everything that decides which publications a Service has.
 #[derive(Clone, Copy)]
-pub struct Resolver<'a> {
+pub struct PublicationResolver<'a> {
     /// The Service.
     pub service: &'a Service,
     /// The exports of the cohort that is resolved.
@@ -64,9 +64,9 @@ pub struct Resolver<'a> {
 
 /// The publications of a Service.
 #[derive(Debug, Default)]
-pub struct Resolved {
+pub struct ResolvedPublications {
     /// The publications and refusals.
-    pub asked: Asked,
+    pub requested: Requested,
     /// The new record.
     pub last_good: LastGood,
     /// The publications that the current request and rules alone would not yield, by their identity.
@@ -103,10 +103,10 @@ impl LastGood {
     }
 
     /// The source of exports with which the Service was published.
-    pub(crate) fn source(&self) -> Source {
+    pub(crate) fn source(&self) -> ExportSource {
         let mut recorded =
             self.0.values().flatten().filter_map(|request| request.annotations.get(source::ANNOTATION));
-        recorded.next().and_then(|value| Source::parse(value).ok()).unwrap_or(Source::Service)
+        recorded.next().and_then(|value| ExportSource::parse(value).ok()).unwrap_or(ExportSource::Service)
     }
 
     /// The annotations with which most pods were published.
@@ -135,7 +135,7 @@ impl LastGood {
     }
 
     /// Keeps the formats and views of an older record with the same source, for a Service without known pods.
-    pub(crate) fn keep_missing(&mut self, older: &LastGood, source: Source) {
+    pub(crate) fn keep_missing(&mut self, older: &LastGood, source: ExportSource) {
         for (viewed, requests) in older.0.iter().filter(|_| older.source() == source) {
             self.0.entry(viewed.clone()).or_insert_with(|| requests.clone());
         }
@@ -150,9 +150,9 @@ impl LastGood {
     }
 }
 
-impl Resolver<'_> {
+impl PublicationResolver<'_> {
     /// The publications that the Service asks for, together with those that it keeps.
-    pub fn resolve(&self) -> Resolved {
+    pub fn resolve(&self) -> ResolvedPublications {
         let mut reading = read(
             self.service,
             self.overlay,
@@ -163,19 +163,26 @@ impl Resolver<'_> {
             reading.each.entry(viewed).or_default();
         }
         reading.each.retain(|viewed, _| self.overlay.covers(viewed.format));
-        let mut resolved = Resolved { asked: reading.general, ..Resolved::default() };
-        let before =
-            self.previous.map(|rules| Resolver { rules, previous: None, ..*self }.resolve().asked.wanted);
-        for (viewed, mut asked) in reading.each {
+        let mut resolved =
+            ResolvedPublications { requested: reading.general, ..ResolvedPublications::default() };
+        let before = self
+            .previous
+            .map(|rules| PublicationResolver { rules, previous: None, ..*self }.resolve().requested.wanted);
+        for (viewed, mut requested) in reading.each {
             let is_misspelled = reading.misspelled.contains(&viewed);
-            let mut requests = self.fall_back(&viewed, &mut asked, is_misspelled, &mut resolved);
-            if self.keep_previous(&viewed, &mut asked, before.as_deref().unwrap_or_default(), &mut resolved) {
+            let mut requests = self.fall_back(&viewed, &mut requested, is_misspelled, &mut resolved);
+            if self.keep_previous(
+                &viewed,
+                &mut requested,
+                before.as_deref().unwrap_or_default(),
+                &mut resolved,
+            ) {
                 requests = self.last_good.of(&viewed).to_vec();
             }
             if !requests.is_empty() {
                 resolved.last_good.0.insert(viewed.to_string(), requests);
             }
-            resolved.asked.append(asked);
+            resolved.requested.append(requested);
         }
         resolved
     }
@@ -184,45 +191,47 @@ impl Resolver<'_> {
     fn fall_back(
         &self,
         viewed: &PublicationKey,
-        asked: &mut Asked,
+        requested: &mut Requested,
         is_misspelled: bool,
-        resolved: &mut Resolved,
+        resolved: &mut ResolvedPublications,
     ) -> Vec<Request> {
         let recorded = self.last_good.of(viewed);
         let mut blocked = Vec::new();
-        for mut publication in std::mem::take(&mut asked.wanted) {
+        for mut publication in std::mem::take(&mut requested.wanted) {
             let obstacle = self.obstacle(&publication);
             if obstacle.is_none() {
-                asked.wanted.push(publication);
+                requested.wanted.push(publication);
             } else if recorded.first().is_some_and(|request| self.use_port(request, &mut publication)) {
                 let kept = [(publication.target.identity().into_owned(), publication)].into();
-                resolved.keep(&mut asked.wanted, kept, KeepReason::LastKnownGood);
+                resolved.keep_publications(&mut requested.wanted, kept, KeepReason::LastKnownGood);
             } else {
                 blocked.push(publication);
             }
-            asked.refusals.extend(
-                obstacle.filter(|obstacle| !recorded.is_empty() && asked.refusals.last() != Some(obstacle)),
+            requested.refusals.extend(
+                obstacle
+                    .filter(|obstacle| !recorded.is_empty() && requested.refusals.last() != Some(obstacle)),
             );
         }
-        let mut requests = Vec::from_iter(self.request(viewed, &asked.wanted));
-        let refused = asked
+        let mut requests = Vec::from_iter(self.request(viewed, &requested.wanted));
+        let refused = requested
             .denied
             .iter()
             .map(|(_, target)| target)
             .chain(blocked.iter().map(|publication| &publication.target));
         let refused: BTreeSet<_> = refused.map(|target| target.identity().into_owned()).collect();
-        if !recorded.is_empty() && (is_misspelled || !asked.refusals.is_empty()) {
+        if !recorded.is_empty() && (is_misspelled || !requested.refusals.is_empty()) {
             for request in recorded.iter().take(MAX_REQUESTS) {
                 let (mut old, mut old_refusals) = self.evaluate(request, viewed, self.rules);
                 let is_invalid = is_misspelled
                     || old_refusals.iter().any(|refusal| matches!(refusal, Refusal::BadAnnotation { .. }));
-                if old.is_empty() && is_invalid && self.overlay.source() == Source::Pod {
+                if old.is_empty() && is_invalid && self.overlay.source() == ExportSource::Pod {
                     // Otherwise a typo in a pod template would empty the registry as the rollout proceeds.
                     let overlay = &Overlay::Pod(request.pod.clone().into());
-                    (old, old_refusals) = Resolver { overlay, ..*self }.evaluate(request, viewed, self.rules);
+                    (old, old_refusals) =
+                        PublicationResolver { overlay, ..*self }.evaluate(request, viewed, self.rules);
                 }
-                let added = added(asked, &old, &old_refusals, is_misspelled);
-                let now = by_service(asked.wanted.iter());
+                let added = added(requested, &old, &old_refusals, is_misspelled);
+                let now = by_service(requested.wanted.iter());
                 let is_replaced = |name: &&str| added.refuses_successor_of(name);
                 let mut kept = ByService::new();
                 for (service, old) in old {
@@ -243,21 +252,21 @@ impl Resolver<'_> {
                 }
                 if !kept.is_empty() {
                     requests.push(request.clone());
-                    resolved.keep(&mut asked.wanted, kept, KeepReason::LastKnownGood);
+                    resolved.keep_publications(&mut requested.wanted, kept, KeepReason::LastKnownGood);
                 }
             }
         }
         let keeps_revoked = requests.is_empty() && failpoints::is_active("keeps-revoked");
         if !recorded.is_empty() && !keeps_revoked {
-            if requests.is_empty() && !asked.unclear.is_empty() {
+            if requests.is_empty() && !requested.unclear.is_empty() {
                 // The rules grant nothing of the record. It stays, so that the next plan knows that too.
                 requests = recorded.to_vec();
             }
             // The record determines what stays, so no leaf is kept as undetermined.
-            asked.unclear.clear();
+            requested.unclear.clear();
         }
-        let now: BTreeSet<_> = by_service(asked.wanted.iter()).into_keys().collect();
-        asked
+        let now: BTreeSet<_> = by_service(requested.wanted.iter()).into_keys().collect();
+        requested
             .wanted
             .extend(blocked.into_iter().filter(|publication| !now.contains(&*publication.target.identity())));
         requests
@@ -292,9 +301,9 @@ impl Resolver<'_> {
     fn keep_previous(
         &self,
         viewed: &PublicationKey,
-        asked: &mut Asked,
+        requested: &mut Requested,
         before: &[Publication],
-        counts: &mut Resolved,
+        counts: &mut ResolvedPublications,
     ) -> bool {
         let Some(previous) = self.previous else { return false };
         let still_asked = by_service(before.iter().filter(|previous| previous.viewed == *viewed));
@@ -303,7 +312,7 @@ impl Resolver<'_> {
         let mut kept: ByService =
             recorded.flat_map(|recorded| self.evaluate(recorded, viewed, previous).0).collect();
         kept.retain(|service, _| still_asked.contains_key(service));
-        let now = by_service(asked.wanted.iter());
+        let now = by_service(requested.wanted.iter());
         kept.retain(|service, old| {
             let published = self.endpoints(old);
             let new = now.get(service).filter(|new| covers(new, still_asked[service]) || covers(new, old));
@@ -313,7 +322,7 @@ impl Resolver<'_> {
             withdrawn != Some(0)
         });
         let keeps_any = !kept.is_empty();
-        counts.keep(&mut asked.wanted, kept, KeepReason::RuleChange);
+        counts.keep_publications(&mut requested.wanted, kept, KeepReason::RuleChange);
         keeps_any
     }
 
@@ -326,8 +335,8 @@ impl Resolver<'_> {
     ) -> (ByService, Vec<Refusal>) {
         let annotations = request.annotations.clone().into_iter().collect();
         let service = Service { annotations, ..self.service.clone() };
-        let asked = read_one(&service, self.overlay, rules, viewed);
-        let usable = asked.wanted.into_iter().filter_map(|mut publication| {
+        let requested = read_one(&service, self.overlay, rules, viewed);
+        let usable = requested.wanted.into_iter().filter_map(|mut publication| {
             let claims = publication.target.claims();
             let new: BTreeSet<_> = claims
                 .iter()
@@ -340,7 +349,7 @@ impl Resolver<'_> {
             let is_usable = self.obstacle(&publication).is_none() || self.use_port(request, &mut publication);
             is_usable.then(|| (publication.target.identity().into_owned(), publication))
         });
-        (usable.collect(), asked.refusals)
+        (usable.collect(), requested.refusals)
     }
 
     /// Why a publication has no endpoints, regardless of the slices.
@@ -397,7 +406,7 @@ impl Resolver<'_> {
             |(name, value): (&String, &String)| concerns(name, viewed).then(|| (name.clone(), value.clone()));
         let mut annotations: Annotations = self.service.annotations.iter().filter_map(concerning).collect();
         let source = self.overlay.source();
-        if source != Source::Service {
+        if source != ExportSource::Service {
             annotations.insert(source::ANNOTATION.to_owned(), source.name().to_owned());
         }
         let pod = match self.overlay {
@@ -416,9 +425,9 @@ fn by_service<'p>(publications: impl Iterator<Item = &'p Publication>) -> BTreeM
     publications.map(|publication| (publication.target.identity().into_owned(), publication)).collect()
 }
 
-impl Resolved {
+impl ResolvedPublications {
     /// Adds publications to `wanted`, in the place of those for the same services.
-    fn keep(&mut self, wanted: &mut Vec<Publication>, kept: ByService, reason: KeepReason) {
+    fn keep_publications(&mut self, wanted: &mut Vec<Publication>, kept: ByService, reason: KeepReason) {
         wanted.retain(|publication| !kept.contains_key(&*publication.target.identity()));
         for (identity, publication) in kept {
             self.kept.insert((publication.viewed.clone(), identity), reason);
@@ -438,13 +447,18 @@ fn covers(new: &Publication, old: &Publication) -> bool {
 }
 
 /// The entries of the current request that a recorded one, with these publications and refusals, did not have.
-fn added<'a>(asked: &'a Asked, old: &ByService, old_refusals: &[Refusal], is_misspelled: bool) -> Added<'a> {
+fn added<'a>(
+    requested: &'a Requested,
+    old: &ByService,
+    old_refusals: &[Refusal],
+    is_misspelled: bool,
+) -> Added<'a> {
     let mut added = Added { has_invalid: is_misspelled, ..Added::default() };
-    for publication in &asked.wanted {
+    for publication in &requested.wanted {
         let before = old.get(&*publication.target.identity()).map(names).unwrap_or_default();
         added.granted.extend(names(publication).into_iter().filter(|name| !before.contains(name)));
     }
-    for refusal in asked.refusals.iter().filter(|refusal| !old_refusals.contains(refusal)) {
+    for refusal in requested.refusals.iter().filter(|refusal| !old_refusals.contains(refusal)) {
         match refusal {
             Refusal::NotGranted { name, .. } => drop(added.refused.insert(name)),
             Refusal::BadAnnotation {

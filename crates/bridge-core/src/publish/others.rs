@@ -20,7 +20,7 @@ pub struct Others {
 
 /// The contents of a directory other than the leaves of the Service that is planned.
 #[derive(Debug, Clone, Copy)]
-pub struct Beside<'a> {
+pub struct DirectoryState<'a> {
     /// Whether the Service has been published here before, and has requested the directory ever since.
     pub is_held: bool,
     /// The foreign instances; `None` while they are unknown.
@@ -42,11 +42,11 @@ pub enum FilledAs {
 
 /// What to do in a directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum DirectoryVerdict {
     /// Publish the Service.
     Publish,
     /// Publish the Service, but report that it would not be published if it were new.
-    PublishAndTell,
+    PublishAndWarn,
     /// Keep the existing leaves, but create none until the foreign instances are known.
     Wait,
     /// Do not publish the Service, since the directory belongs to other clients.
@@ -75,11 +75,11 @@ pub(super) fn endpoint(registered: &Registered) -> (&str, &Host, u16) {
     (&registered.service, &registered.host, registered.port)
 }
 
-impl Beside<'_> {
+impl DirectoryState<'_> {
     /// A directory without foreign instances or other Services.
     #[must_use]
     pub fn nobody() -> Self {
-        Beside { is_held: false, others: Some(&NOBODY), filled: FilledAs::Any }
+        DirectoryState { is_held: false, others: Some(&NOBODY), filled: FilledAs::Any }
     }
 
     /// | foreign instances | published here before | may share | verdict |
@@ -91,14 +91,14 @@ impl Beside<'_> {
     /// | unknown | yes | no | publish: every answer would have the same result |
     /// | unknown | no | no | wait |
     /// | unknown | | yes | wait |
-    pub(super) fn verdict(self, is_shared: bool) -> Verdict {
+    pub(super) fn verdict(self, is_shared: bool) -> DirectoryVerdict {
         match (self.others, self.is_held, is_shared) {
-            (None, true, false) => Verdict::Publish,
-            (None, ..) => Verdict::Wait,
-            (Some(others), ..) if others.is_empty() => Verdict::Publish,
-            (Some(_), _, true) => Verdict::Publish,
-            (Some(_), true, false) => Verdict::PublishAndTell,
-            (Some(_), false, false) => Verdict::Refuse,
+            (None, true, false) => DirectoryVerdict::Publish,
+            (None, ..) => DirectoryVerdict::Wait,
+            (Some(others), ..) if others.is_empty() => DirectoryVerdict::Publish,
+            (Some(_), _, true) => DirectoryVerdict::Publish,
+            (Some(_), true, false) => DirectoryVerdict::PublishAndWarn,
+            (Some(_), false, false) => DirectoryVerdict::Refuse,
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::source::{ANNOTATION, Annotations, Source};
+use super::source::{ANNOTATION, Annotations, ExportSource};
 use crate::format::{Export, Format, ServiceExport, annotations_of};
 use crate::model::{Service, Texts, ViewName};
 use crate::rules::{PublicationKey, Rules};
@@ -83,11 +83,11 @@ impl Overlay {
         }
     }
 
-    pub(crate) fn source(&self) -> Source {
+    pub(crate) fn source(&self) -> ExportSource {
         match self {
-            Overlay::None => Source::Service,
-            Overlay::Pod(_) => Source::Pod,
-            Overlay::Registered(..) | Overlay::OtherFormats => Source::Registration,
+            Overlay::None => ExportSource::Service,
+            Overlay::Pod(_) => ExportSource::Pod,
+            Overlay::Registered(..) | Overlay::OtherFormats => ExportSource::Registration,
         }
     }
 

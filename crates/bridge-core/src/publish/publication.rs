@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::grant::{GrantCheck, MAX_REFUSALS};
 use super::options::{InvalidOption, PublishOptions};
 use super::overlay::Overlay;
-use super::source::{self, Source};
+use super::source::{self, ExportSource};
 use super::{BadValue, Refusal};
-use crate::format::{Asking, BadAnnotation, Format, Target};
+use crate::format::{BadAnnotation, Format, FormatRequest, Target};
 use crate::model::{ANNOTATION_PREFIX, Service, ViewName, nearest};
 use crate::rules::{Completed, Grant, PublicationKey, Rules};
 
@@ -27,7 +27,7 @@ pub struct Publication {
 
 /// The result of reading a Service's annotations.
 #[derive(Debug, Default)]
-pub struct Asked {
+pub struct Requested {
     /// The valid publications that rules grant.
     pub wanted: Vec<Publication>,
     /// The reasons for everything that is invalid or not granted.
@@ -42,8 +42,8 @@ pub struct Asked {
 #[derive(Debug, Default)]
 pub(super) struct Reading {
     /// Everything that does not belong to a single format in a view.
-    pub(super) general: Asked,
-    pub(super) each: BTreeMap<PublicationKey, Asked>,
+    pub(super) general: Requested,
+    pub(super) each: BTreeMap<PublicationKey, Requested>,
     /// Annotations that are missing while an unknown one has a similar name.
     pub(super) misspelled: BTreeSet<PublicationKey>,
 }
@@ -53,9 +53,9 @@ const MAX_UNKNOWN: usize = 8;
 
 /// Reads the Service's annotations and the ones that rules add. An invalid annotation does not affect the others.
 #[must_use]
-pub fn publications(service: &Service, rules: &Rules) -> Asked {
+pub fn publications(service: &Service, rules: &Rules) -> Requested {
     let Reading { mut general, each, .. } = read(service, &Overlay::None, rules, &BTreeSet::new());
-    each.into_values().for_each(|asked| general.append(asked));
+    each.into_values().for_each(|requested| general.append(requested));
     general
 }
 
@@ -92,7 +92,9 @@ pub(super) fn read(
         unknown().filter(|name| reports_for_all || !own.contains_key(*name)).collect(),
         rules,
     );
-    if let Some(Err(reason)) = service.annotations.get(source::ANNOTATION).map(|value| Source::parse(value)) {
+    if let Some(Err(reason)) =
+        service.annotations.get(source::ANNOTATION).map(|value| ExportSource::parse(value))
+    {
         general.refusals.push(Refusal::BadAnnotation { annotation: source::ANNOTATION.to_owned(), reason });
     }
     if let Err(reason) = source::registers_at_nodes(&service.annotations) {
@@ -111,9 +113,10 @@ pub(super) fn read(
     }
     for view in read {
         for viewed in rules.formats().map(|format| PublicationKey { view: view.clone(), format }) {
-            let asked = Asked::of(service, overlay, rules, &completed, &viewed);
-            if !asked.wanted.is_empty() || !asked.refusals.is_empty() || !asked.denied.is_empty() {
-                reading.each.insert(viewed, asked);
+            let requested = Requested::of(service, overlay, rules, &completed, &viewed);
+            if !requested.wanted.is_empty() || !requested.refusals.is_empty() || !requested.denied.is_empty()
+            {
+                reading.each.insert(viewed, requested);
             }
         }
         general.report_empty_view(service, rules, view);
@@ -122,7 +125,7 @@ pub(super) fn read(
     // still granted.
     for view in surplus.iter().take(if published.is_empty() { MAX_VIEWS } else { 0 }) {
         for viewed in rules.formats().map(|format| PublicationKey { view: view.clone(), format }) {
-            let more = Asked::of(service, overlay, rules, &completed, &viewed);
+            let more = Requested::of(service, overlay, rules, &completed, &viewed);
             general.unclear.extend(more.wanted.iter().map(|one| one.viewed.format).chain(more.unclear));
             general.denied.extend(more.denied);
         }
@@ -136,13 +139,13 @@ pub(crate) fn read_one(
     overlay: &Overlay,
     rules: &Rules,
     viewed: &PublicationKey,
-) -> Asked {
+) -> Requested {
     if service.is_imported {
-        return Asked::default();
+        return Requested::default();
     }
     let service = &*overlay.apply(service, rules);
     let completed = rules.complete(service);
-    Asked::of(&with_completed(service, &completed), overlay, rules, &completed, viewed)
+    Requested::of(&with_completed(service, &completed), overlay, rules, &completed, viewed)
 }
 
 /// The Service with the annotations that rules add.
@@ -191,10 +194,10 @@ fn is_format_option(annotation: &str, format: Format) -> bool {
 /// All annotations of the built-in formats, without their prefix. An option that every format has is listed once.
 #[must_use]
 pub fn annotations() -> Vec<&'static str> {
-    annotations_under(&Rules::default())
+    annotations_for(&Rules::default())
 }
 
-fn annotations_under(rules: &Rules) -> Vec<&'static str> {
+fn annotations_for(rules: &Rules) -> Vec<&'static str> {
     let of_format = |format: Format| [format.name()].into_iter().chain(format.options().iter().copied());
     rules
         .formats()
@@ -210,7 +213,7 @@ fn suggestion(annotation: &str, rules: &Rules) -> Option<String> {
     let own = rules
         .formats()
         .flat_map(|format| PublishOptions::names().map(move |option| format!("{format}-{option}")));
-    let all: Vec<_> = annotations_under(rules).into_iter().map(str::to_owned).chain(own).collect();
+    let all: Vec<_> = annotations_for(rules).into_iter().map(str::to_owned).chain(own).collect();
     let near = |word| nearest(word, all.iter().map(String::as_str));
     let of_view = || {
         ViewName::of(bare).and_then(|(view, rest)| {
@@ -227,7 +230,7 @@ fn hint(annotation: &str, rules: &Rules) -> String {
         return format!("did you mean {near}?");
     }
     let options: Vec<_> = PublishOptions::names().collect();
-    let all = annotations_under(rules).join(", ");
+    let all = annotations_for(rules).join(", ");
     let options = options.join(", ");
     format!(
         "valid annotations: {all}; each of {options} prefixed with a format, like curator-port; and all of them \
@@ -235,7 +238,7 @@ fn hint(annotation: &str, rules: &Rules) -> String {
     )
 }
 
-impl Asked {
+impl Requested {
     /// What the Service asks for in one format and view.
     fn of(
         service: &Service,
@@ -243,36 +246,36 @@ impl Asked {
         rules: &Rules,
         completed: &Completed<'_>,
         viewed: &PublicationKey,
-    ) -> Asked {
+    ) -> Requested {
         let view = &viewed.view;
         let format = viewed.format;
-        let mut asked = Asked::default();
+        let mut requested = Requested::default();
         let Some(value) = view.own(&service.annotations, format.name()).map(|said| said.value) else {
-            asked.report_options_without_format(service, rules, viewed);
-            return asked;
+            requested.report_options_without_format(service, rules, viewed);
+            return requested;
         };
-        let source = service.annotations.get(source::ANNOTATION).map(|value| Source::parse(value));
+        let source = service.annotations.get(source::ANNOTATION).map(|value| ExportSource::parse(value));
         let registered = overlay.registered(format);
         if registered.is_empty()
             && value.is_empty()
             && !format.has_own_name()
-            && source == Some(Ok(Source::Registration))
+            && source == Some(Ok(ExportSource::Registration))
         {
             // Registrations provide the value.
-            return asked;
+            return requested;
         }
         let wishes = match PublishOptions::of(service, viewed) {
             Ok(wishes) => wishes,
             Err(InvalidOption { annotation, reason }) => {
-                asked.unclear.insert(format);
-                asked.refusals.push(Refusal::BadAnnotation { annotation, reason });
-                return asked;
+                requested.unclear.insert(format);
+                requested.refusals.push(Refusal::BadAnnotation { annotation, reason });
+                return requested;
             }
         };
         let mut check = GrantCheck::new(service, rules, completed, viewed);
         let mut bad = Vec::new();
         let mut left_out = Vec::new();
-        for target in format.targets_with(&Asking { value, service, view }, registered) {
+        for target in format.targets_with(&FormatRequest { value, service, view }, registered) {
             match target {
                 Ok(target) => {
                     for error in target.left_out() {
@@ -280,30 +283,30 @@ impl Asked {
                             left_out.push(error);
                         }
                     }
-                    match check.check(target, &mut asked.refusals) {
+                    match check.check(target, &mut requested.refusals) {
                         Ok((target, grant)) => {
                             let viewed = viewed.clone();
                             let mut wishes = wishes.clone();
                             if let Some(port) = target.port() {
                                 wishes.selection.port = port.clone();
                             }
-                            asked.wanted.push(Publication { viewed, target, wishes, grant });
+                            requested.wanted.push(Publication { viewed, target, wishes, grant });
                         }
-                        Err(target) => asked.denied.push((format, target)),
+                        Err(target) => requested.denied.push((format, target)),
                     }
                 }
                 Err(error) if bad.last() == Some(&error) => {}
                 Err(error) => bad.push(error),
             }
         }
-        asked.unclear.extend((!bad.is_empty()).then_some(format));
+        requested.unclear.extend((!bad.is_empty()).then_some(format));
         let bad = bad.into_iter().chain(left_out).take(MAX_REFUSALS);
-        asked.refusals.extend(bad.map(|bad| refusal(service, view, bad)));
-        asked
+        requested.refusals.extend(bad.map(|bad| refusal(service, view, bad)));
+        requested
     }
 
     /// Adds what another format or view asks for.
-    pub(super) fn append(&mut self, other: Asked) {
+    pub(super) fn append(&mut self, other: Requested) {
         self.wanted.extend(other.wanted);
         self.refusals.extend(other.refusals);
         self.denied.extend(other.denied);
@@ -424,7 +427,7 @@ mod tests {
             (vec![("curator", ""), ("drain", "no")], "drain", Format::Curator, "disable"),
             (vec![("dubbo", "a.B"), ("dubbo-parameters", &*huge)], "dubbo-parameters", Format::Dubbo, "4096"),
         ] {
-            let Asked { wanted, refusals, unclear, .. } = publications(&service(&annotations), &rules);
+            let Requested { wanted, refusals, unclear, .. } = publications(&service(&annotations), &rules);
             assert!(wanted.is_empty(), "{wanted:?}");
             assert_eq!(unclear, BTreeSet::from([format]));
             let [Refusal::BadAnnotation { annotation: named, reason }] = refusals.as_slice() else {
@@ -453,7 +456,7 @@ mod tests {
 
     fn messages(annotations: &[(&str, &str)]) -> Vec<String> {
         let rules: Rules = serde_saphyr::from_str("[{formats: [curator, dubbo], names: ['*']}]").unwrap();
-        let Asked { wanted, refusals, .. } = publications(&service(annotations), &rules);
+        let Requested { wanted, refusals, .. } = publications(&service(annotations), &rules);
         let wanted = wanted.iter().map(|one| format!("{} {}", one.viewed, one.target.name()));
         wanted.chain(refusals.iter().map(ToString::to_string)).collect()
     }

@@ -57,11 +57,11 @@ pub struct Outage {
 #[derive(Debug)]
 struct UnreadyPod {
     node: Arc<str>,
-    evidence: Evidence,
+    evidence: OutageEvidence,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Evidence {
+enum OutageEvidence {
     Pending,
     Silent {
         has_own_address: bool,
@@ -168,7 +168,7 @@ impl SilentKubelets {
             }
             for (pod, endpoint) in unready {
                 let node = endpoint.placement.node.clone().unwrap_or_default();
-                outage.pods.entry(pod).or_insert(UnreadyPod { node, evidence: Evidence::Pending });
+                outage.pods.entry(pod).or_insert(UnreadyPod { node, evidence: OutageEvidence::Pending });
             }
             // First lists precede repeated ones.
             self.checks.set(key.clone(), Some(Duration::ZERO));
@@ -190,7 +190,7 @@ impl SilentKubelets {
     pub fn planned(&mut self, key: &ServiceKey, kept: usize, now: Duration) -> Option<Duration> {
         let outage = self.outages.get_mut(key)?;
         outage.kept = kept;
-        let delayed = outage.has(Evidence::Solitary).then_some(outage.since + SOLITARY_DELAY);
+        let delayed = outage.has(OutageEvidence::Solitary).then_some(outage.since + SOLITARY_DELAY);
         delayed.into_iter().chain([outage.expires]).filter(|at| *at > now).min()
     }
 
@@ -212,16 +212,17 @@ impl SilentKubelets {
         let Some(outage) = self.outages.get_mut(&key) else { return Vec::new() };
         let mut is_changed = false;
         for id in pods {
-            let Some(pod) = outage.pods.get_mut(&id).filter(|pod| pod.evidence != Evidence::Failed) else {
+            let Some(pod) = outage.pods.get_mut(&id).filter(|pod| pod.evidence != OutageEvidence::Failed)
+            else {
                 continue;
             };
             let evidence = match list {
                 PodList::Listed(states) => match states.get(&id) {
-                    Some(&PodState::Silent { has_own_address }) => Evidence::Silent { has_own_address },
+                    Some(&PodState::Silent { has_own_address }) => OutageEvidence::Silent { has_own_address },
                     Some(PodState::Ready) => pod.evidence,
-                    Some(PodState::Failed) | None => Evidence::Failed,
+                    Some(PodState::Failed) | None => OutageEvidence::Failed,
                 },
-                PodList::Forbidden if pod.evidence == Evidence::Pending => Evidence::Solitary,
+                PodList::Forbidden if pod.evidence == OutageEvidence::Pending => OutageEvidence::Solitary,
                 PodList::Forbidden | PodList::Unavailable => pod.evidence,
             };
             is_changed |= std::mem::replace(&mut pod.evidence, evidence) != evidence;
@@ -255,8 +256,8 @@ impl SilentKubelets {
         let keys = Vec::from_iter(std::mem::take(&mut self.solitary));
         for key in &keys {
             let pods = self.outages.get_mut(key).into_iter().flat_map(|outage| outage.pods.values_mut());
-            for pod in pods.filter(|pod| pod.evidence == Evidence::Solitary) {
-                pod.evidence = Evidence::Joint;
+            for pod in pods.filter(|pod| pod.evidence == OutageEvidence::Solitary) {
+                pod.evidence = OutageEvidence::Joint;
             }
         }
         keys
@@ -306,23 +307,27 @@ impl Outage {
     /// The pods whose endpoints stay where they are among the last hosts.
     pub fn staying(&self, now: Duration) -> impl Iterator<Item = PodId> {
         self.pods_with(now, move |evidence| match evidence {
-            Evidence::Pending | Evidence::Silent { .. } | Evidence::Joint => true,
-            Evidence::Solitary => now < self.since + SOLITARY_DELAY,
-            Evidence::Failed => false,
+            OutageEvidence::Pending | OutageEvidence::Silent { .. } | OutageEvidence::Joint => true,
+            OutageEvidence::Solitary => now < self.since + SOLITARY_DELAY,
+            OutageEvidence::Failed => false,
         })
     }
 
     /// The pods whose endpoints are published even if they were already removed.
     pub fn returning(&self, now: Duration) -> impl Iterator<Item = PodId> {
-        self.pods_with(now, |evidence| matches!(evidence, Evidence::Silent { .. }))
+        self.pods_with(now, |evidence| matches!(evidence, OutageEvidence::Silent { .. }))
     }
 
-    fn pods_with(&self, now: Duration, is_wanted: impl Fn(Evidence) -> bool) -> impl Iterator<Item = PodId> {
+    fn pods_with(
+        &self,
+        now: Duration,
+        is_wanted: impl Fn(OutageEvidence) -> bool,
+    ) -> impl Iterator<Item = PodId> {
         let pods = self.pods.iter().take_while(move |_| now < self.expires);
         pods.filter(move |(_, pod)| is_wanted(pod.evidence)).map(|(id, _)| *id)
     }
 
-    fn has(&self, evidence: Evidence) -> bool {
+    fn has(&self, evidence: OutageEvidence) -> bool {
         self.pods.values().any(|pod| pod.evidence == evidence)
     }
 
@@ -330,9 +335,9 @@ impl Outage {
     fn is_held(&self, now: Duration) -> bool {
         let is_late = self.is_inherited || now >= self.since + REPORT_DELAY;
         let counts = |evidence| match evidence {
-            Evidence::Silent { .. } | Evidence::Joint => true,
-            Evidence::Pending => is_late,
-            Evidence::Solitary | Evidence::Failed => false,
+            OutageEvidence::Silent { .. } | OutageEvidence::Joint => true,
+            OutageEvidence::Pending => is_late,
+            OutageEvidence::Solitary | OutageEvidence::Failed => false,
         };
         self.kept > 0 && self.pods_with(now, counts).next().is_some()
     }
@@ -341,8 +346,11 @@ impl Outage {
     fn exclude(&mut self, displaced: &HashSet<PodId>) -> bool {
         let mut is_changed = false;
         for (_, pod) in self.pods.iter_mut().filter(|(id, _)| displaced.contains(id)) {
-            if matches!(pod.evidence, Evidence::Silent { has_own_address: true } | Evidence::Joint) {
-                pod.evidence = Evidence::Failed;
+            if matches!(
+                pod.evidence,
+                OutageEvidence::Silent { has_own_address: true } | OutageEvidence::Joint
+            ) {
+                pod.evidence = OutageEvidence::Failed;
                 is_changed = true;
             }
         }

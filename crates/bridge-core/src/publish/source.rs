@@ -18,7 +18,7 @@ pub type Annotations = BTreeMap<String, String>;
 
 /// Where the exports of a Service's endpoints come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
+pub enum ExportSource {
     /// The Service's annotations.
     Service,
     /// Each pod's annotations, which override the Service's.
@@ -36,34 +36,34 @@ pub(crate) fn registers_at_nodes(annotations: &Texts) -> Result<bool, BadValue> 
     }
 }
 
-impl Source {
-    const ALL: [Source; 3] = [Source::Service, Source::Pod, Source::Registration];
+impl ExportSource {
+    const ALL: [ExportSource; 3] = [ExportSource::Service, ExportSource::Pod, ExportSource::Registration];
 
     /// The annotation's value.
     pub fn name(self) -> &'static str {
         match self {
-            Source::Service => "service",
-            Source::Pod => "pod",
-            Source::Registration => "registration",
+            ExportSource::Service => "service",
+            ExportSource::Pod => "pod",
+            ExportSource::Registration => "registration",
         }
     }
 
-    pub(crate) fn parse(value: &str) -> Result<Source, BadValue> {
-        Source::ALL.into_iter().find(|source| source.name() == value).ok_or_else(|| BadValue::NoneOf {
+    pub(crate) fn parse(value: &str) -> Result<ExportSource, BadValue> {
+        ExportSource::ALL.into_iter().find(|source| source.name() == value).ok_or_else(|| BadValue::NoneOf {
             value: shortened(value),
-            allowed: Source::ALL.map(Source::name).join(", "),
+            allowed: ExportSource::ALL.map(ExportSource::name).join(", "),
         })
     }
 
     /// The source that a Service selects. After a typo in the annotation, it is the last known good one.
-    pub fn of(service: &Service, rules: &Rules, last_good: &LastGood) -> Source {
+    pub fn of(service: &Service, rules: &Rules, last_good: &LastGood) -> ExportSource {
         let is_misspelled = || service.annotations.keys().any(|name| nearest(name, [ANNOTATION]).is_some());
         let recorded = last_good.source();
         let source = match rules.complete(service).annotations.get(ANNOTATION) {
-            Some(value) => Source::parse(value).unwrap_or(recorded),
-            None if recorded != Source::Service && is_misspelled() => recorded,
-            None => return Source::Service,
+            Some(value) => ExportSource::parse(value).unwrap_or(recorded),
+            None if recorded != ExportSource::Service && is_misspelled() => recorded,
+            None => return ExportSource::Service,
         };
-        if rules.are_about(service) && !service.is_imported { source } else { Source::Service }
+        if rules.are_about(service) && !service.is_imported { source } else { ExportSource::Service }
     }
 }

@@ -72,7 +72,7 @@ pub(crate) fn slice(endpoints: &[(u8, bool)]) -> Slice {
 /// The znodes that a Service should have if no endpoint drains.
 pub(super) fn desire(service: Option<&Service>, slices: &[Slice], rules: &Rules) -> Desired {
     let roots = roots();
-    let given = PlanContext {
+    let context = PlanContext {
         rules,
         roots: &roots,
         nodes: None,
@@ -80,9 +80,9 @@ pub(super) fn desire(service: Option<&Service>, slices: &[Slice], rules: &Rules)
         now: Duration::ZERO,
         warm_up: WarmUp::unknown(),
         is_there: &|_| false,
-        beside: &|_| Beside::nobody(),
+        beside: &|_| DirectoryState::nobody(),
     };
-    desired(service, slices.iter(), &given)
+    desired(service, slices.iter(), &context)
 }
 
 fn plan(service: &Service, slices: &[Slice], held: &Leaves) -> (Desired, Changes) {
@@ -91,7 +91,7 @@ fn plan(service: &Service, slices: &[Slice], held: &Leaves) -> (Desired, Changes
     (desired, diff(&known, held, &roots(), |_| false))
 }
 
-pub(super) fn carry_out(op: &Op, leaves: &mut Leaves) {
+pub(super) fn apply_op(op: &Op, leaves: &mut Leaves) {
     match op {
         Op::Create(path, data) => assert_eq!(leaves.insert(path.clone(), Fingerprint::of(data)), None),
         Op::Set(path, data) => assert!(leaves.insert(path.clone(), Fingerprint::of(data)).is_some()),
@@ -123,7 +123,7 @@ proptest! {
             let (desired, changes) = plan(&service, state, &leaves);
             let after: BTreeSet<_> = desired.leaves.keys().cloned().collect();
             for op in steps(changes).steps.iter().flat_map(|step| &step.ops) {
-                carry_out(op, &mut leaves);
+                apply_op(op, &mut leaves);
                     for path in before.intersection(&after) {
                         prop_assert!(leaves.contains_key(path), "{path} is missing after {op:?}");
                     }
@@ -407,7 +407,7 @@ fn a_rule_makes_leaves_persistent_without_another_change() {
 fn desire_at(service: &Service, slices: &[Slice], now: u64, draining: &Drains, held: &Leaves) -> Desired {
     let rules = everything();
     let roots = roots();
-    let given = PlanContext {
+    let context = PlanContext {
         rules: &rules,
         roots: &roots,
         nodes: None,
@@ -415,9 +415,9 @@ fn desire_at(service: &Service, slices: &[Slice], now: u64, draining: &Drains, h
         now: Duration::from_secs(now),
         warm_up: WarmUp::unknown(),
         is_there: &|path| held.contains_key(path),
-        beside: &|_| Beside::nobody(),
+        beside: &|_| DirectoryState::nobody(),
     };
-    desired(Some(service), slices.iter(), &given)
+    desired(Some(service), slices.iter(), &context)
 }
 
 fn held(desired: &Desired) -> Leaves {
@@ -431,31 +431,32 @@ fn held(desired: &Desired) -> Leaves {
 fn an_endpoint_keeps_its_first_ready_time_while_it_exists() {
     for (format, directory) in [("dubbo", "/dubbo/a.B/providers"), ("dubbo3", "/services/orders")] {
         let service = service(&[("port", "dubbo"), (format, "a.B")]);
-        let at = |now_ms, ready: &[(u8, bool)], before: &FirstReady, there: &FirstReady| {
+        let at = |now_ms, ready: &[(u8, bool)], before: &FirstReady, existing: &FirstReady| {
             let rules = everything();
             let roots = roots();
             let none = Drains::new();
-            let there =
-                |path: &ZnodePath| if path.as_str() == directory { there.clone() } else { FirstReady::new() };
-            let given = PlanContext {
+            let existing = |path: &ZnodePath| {
+                if path.as_str() == directory { existing.clone() } else { FirstReady::new() }
+            };
+            let context = PlanContext {
                 rules: &rules,
                 roots: &roots,
                 nodes: None,
                 draining: &none,
                 now: Duration::ZERO,
-                warm_up: WarmUp { now_ms, before, there: &there },
+                warm_up: WarmUp { now_ms, before, there: &existing },
                 is_there: &|_| true,
-                beside: &|_| Beside::nobody(),
+                beside: &|_| DirectoryState::nobody(),
             };
-            desired(Some(&service), [slice(ready)].iter(), &given)
+            desired(Some(&service), [slice(ready)].iter(), &context)
         };
         let host = |last: u8| Host::Ip([10, 0, 0, last].into());
         let nothing = FirstReady::new();
         let first = at(1_000, &[(1, true)], &nothing, &nothing);
         assert_eq!(first.first_ready, [(host(1), 1_000)].into());
         // Neither this leader nor the next one writes the leaf again.
-        for (before, there) in [(&first.first_ready, &nothing), (&nothing, &first.first_ready)] {
-            let later = at(2_000, &[(1, true), (2, true)], before, there);
+        for (before, existing) in [(&first.first_ready, &nothing), (&nothing, &first.first_ready)] {
+            let later = at(2_000, &[(1, true), (2, true)], before, existing);
             assert_eq!(later.first_ready, [(host(1), 1_000), (host(2), 2_000)].into(), "{format}");
             assert!(first.leaves.iter().all(|(path, data)| later.leaves.get(path) == Some(data)), "{format}");
         }
@@ -575,9 +576,9 @@ proptest! {
             let after = endpoints(&mut desired.leaves.keys());
             let changes = diff(&Known::Known(desired.clone()), &leaves, &roots(), |_| true);
             for op in steps(changes).steps.iter().flat_map(|step| &step.ops) {
-                carry_out(op, &mut leaves);
-                let there = endpoints(&mut leaves.keys());
-                    let missing = before.intersection(&after).find(|endpoint| !there.contains(*endpoint));
+                apply_op(op, &mut leaves);
+                let existing = endpoints(&mut leaves.keys());
+                    let missing = before.intersection(&after).find(|endpoint| !existing.contains(*endpoint));
                     prop_assert_eq!(missing, None, "after {:?}", op);
             }
             let again = desire_at(&service, &[state_slice], now, &desired.draining, &leaves);
@@ -636,13 +637,15 @@ fn an_application_is_published_only_with_the_interfaces_that_are_granted() {
 fn metadata_is_created_before_the_instances_that_refer_to_it() {
     let service = service(&[("port", "http"), ("dubbo3", "a.B")]);
     let (desired, changes) = plan(&service, &[slice(&[(1, true)])], &Leaves::new());
-    let companions: Vec<_> = changes
+    let shared_znodes: Vec<_> = changes
         .companions
         .iter()
         .map(|shared_znode| (shared_znode.path.as_str(), shared_znode.needed_below()))
         .collect();
     let directory = ZnodePath::new("/services/orders").unwrap();
-    let [(_, None), (metadata, Some(needed)), (_, Some(_))] = &*companions else { panic!("{companions:?}") };
+    let [(_, None), (metadata, Some(needed)), (_, Some(_))] = &*shared_znodes else {
+        panic!("{shared_znodes:?}")
+    };
     assert_eq!(**needed, directory);
     let revision = metadata.rsplit_once('/').unwrap().1;
     let instance = desired.leaves.values().next().unwrap();

@@ -22,8 +22,8 @@ use litemap::LiteMap;
 
 use super::owned::{ForeignZnode, ReadResult};
 use crate::format::{Format, Registered};
-use crate::model::{Holds, ServiceKey, ZnodePath};
-use crate::publish::{Beside, Desired, FilledAs, Others, Roots};
+use crate::model::{RequiredContent, ServiceKey, ZnodePath};
+use crate::publish::{Desired, DirectoryState, FilledAs, Others, Roots};
 
 /// All directories in which our Services are published.
 #[derive(Debug, Default)]
@@ -91,7 +91,12 @@ impl Directories {
     }
 
     /// The state of a directory, as input to a Service's plan. `has_ours` says whether we have a leaf there now.
-    pub(super) fn beside(&self, key: &ServiceKey, directory: &ZnodePath, has_ours: bool) -> Beside<'_> {
+    pub(super) fn directory_state(
+        &self,
+        key: &ServiceKey,
+        directory: &ZnodePath,
+        has_ours: bool,
+    ) -> DirectoryState<'_> {
         let known = self.directories.get(directory);
         let filled = match known.and_then(|known| known.format) {
             Some(format) if known.is_some_and(|known| known.is_wanted_by_another_than(key, format)) => {
@@ -100,7 +105,7 @@ impl Directories {
             None if has_ours && !self.all_planned => FilledAs::NotKnown,
             Some(_) | None => FilledAs::Any,
         };
-        Beside {
+        DirectoryState {
             is_held: has_ours || known.is_some_and(|known| known.is_held),
             others: known.filter(|known| known.is_known).map(|known| &known.others),
             filled,
@@ -123,7 +128,7 @@ impl Directories {
             self.waiting.remove(key)
         };
         let directories =
-            desired.companions.iter().filter(|shared_znode| shared_znode.holds == Holds::Anything);
+            desired.companions.iter().filter(|shared_znode| shared_znode.holds == RequiredContent::Anything);
         let now: BTreeSet<_> = directories.map(|shared_znode| shared_znode.path.clone()).collect();
         for path in &now {
             let directory = self.directories.entry(path.clone()).or_default();
@@ -219,7 +224,7 @@ impl Directories {
     }
 
     /// Takes up to `limit` znodes to read. Each is returned once until its result is reported with
-    /// [`Directories::seen`] or [`Directories::again`].
+    /// [`Directories::seen`] or [`Directories::queue_reread`].
     pub(super) fn take_pending_reads(&mut self, limit: usize) -> Vec<ZnodePath> {
         let mut taken = Vec::new();
         while taken.len() < limit
@@ -232,7 +237,7 @@ impl Directories {
     }
 
     /// Queues a znode for another read.
-    pub(super) fn again(&mut self, path: ZnodePath) {
+    pub(super) fn queue_reread(&mut self, path: ZnodePath) {
         self.pending_reads.insert(path.clone(), ReadState::Queued);
         self.queued.insert(path);
     }
@@ -240,7 +245,7 @@ impl Directories {
     pub(super) fn seen(&mut self, path: ZnodePath, result: &ReadResult) {
         match (self.pending_reads.get(&path).copied(), result) {
             (Some(ReadState::InFlight), ReadResult::Failed) | (Some(ReadState::Void), _) => {
-                return self.again(path);
+                return self.queue_reread(path);
             }
             (Some(ReadState::InFlight), _) => drop(self.pending_reads.remove(&path)),
             (Some(ReadState::Queued) | None, _) => return,
@@ -300,7 +305,7 @@ impl Directories {
                     unseen.remove(&path);
                 }
             }
-            None => self.again(path),
+            None => self.queue_reread(path),
         }
     }
 

@@ -13,7 +13,7 @@ use crate::exports::{
 };
 use crate::guard::fingerprint;
 use crate::model::{PodId, Service, ServiceKey, Slice};
-use crate::publish::{ExportProblem, Source};
+use crate::publish::{ExportProblem, ExportSource};
 use crate::record::{RecordKey, Records};
 use crate::rules::Rules;
 
@@ -89,7 +89,7 @@ impl Exports {
         store: &impl StoreView,
         grants: &Grants<'_>,
         slices: &[&Slice],
-        source: Source,
+        source: ExportSource,
         comparison: &mut Comparison,
         now: Duration,
     ) -> Option<Duration> {
@@ -97,8 +97,8 @@ impl Exports {
         let key = &service.key;
         let pod_slices = with_pods(store, key, slices);
         let (changes, wake) = match source {
-            Source::Service | Source::Pod => (self.tracker.forget(key), None),
-            Source::Registration => self.tracker.update(grants, &pod_slices, now),
+            ExportSource::Service | ExportSource::Pod => (self.tracker.forget(key), None),
+            ExportSource::Registration => self.tracker.update(grants, &pod_slices, now),
         };
         self.record(key, changes);
         let before = self.unknown.remove(key).unwrap_or_default();
@@ -107,7 +107,7 @@ impl Exports {
             unknown.into_iter().map(|ip| (ip, *before.get(&ip).unwrap_or(&now))).collect();
         let search_after = SEARCH_AFTER.min(self.report_after);
         self.self_registered.remove(key);
-        if source == Source::Registration {
+        if source == ExportSource::Registration {
             let overdue = since.iter().filter(|(_, since)| now >= **since + search_after).map(|(ip, _)| *ip);
             let found = comparison.self_registered(grants, &pod_slices, &overdue.collect());
             self.self_registered.extend((!found.is_empty()).then(|| (key.clone(), found)));
@@ -151,16 +151,16 @@ impl Exports {
         service: &Service,
         slices: &[&Slice],
         rules: &Rules,
-        source: Source,
+        source: ExportSource,
         now: Duration,
     ) -> Partition {
         let key = &service.key;
         let mut partition = match source {
-            Source::Service => return Partition::whole(),
-            Source::Pod => {
+            ExportSource::Service => return Partition::whole(),
+            ExportSource::Pod => {
                 Partition::of_pods(&with_pods(store, key, slices), |pod| store.pod_annotations(pod))
             }
-            Source::Registration => {
+            ExportSource::Registration => {
                 Partition::of_registrations(service, rules, &with_pods(store, key, slices), &self.tracker)
             }
         };
@@ -169,7 +169,12 @@ impl Exports {
     }
 
     /// Why the exports of a Service's pods are unknown, if they have been for too long.
-    pub(super) fn problem(&self, key: &ServiceKey, source: Source, now: Duration) -> Option<ExportProblem> {
+    pub(super) fn problem(
+        &self,
+        key: &ServiceKey,
+        source: ExportSource,
+        now: Duration,
+    ) -> Option<ExportProblem> {
         let unknown = self.unknown.get(key).into_iter().flatten();
         let overdue = unknown.filter(|(_, since)| now >= **since + self.report_after);
         let registers_itself =
@@ -180,12 +185,12 @@ impl Exports {
             |all: &[&IpAddr]| all.iter().take(NAMED).map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let disabled = |key| Some(ExportProblem::Disabled { source_name: source.name(), key });
         match (source, self.sources.staging.clone()) {
-            (Source::Pod, _) if !self.sources.pod_annotations => disabled("podAnnotations: true"),
-            (Source::Registration, None) => disabled("paths.staging"),
+            (ExportSource::Pod, _) if !self.sources.pod_annotations => disabled("podAnnotations: true"),
+            (ExportSource::Registration, None) => disabled("paths.staging"),
             _ if addresses.is_empty() => {
                 (!self_registered.is_empty()).then(|| ExportProblem::SelfRegistered(named(&self_registered)))
             }
-            (Source::Registration, Some(staging)) => {
+            (ExportSource::Registration, Some(staging)) => {
                 Some(ExportProblem::Unregistered { addresses: named(&addresses), staging })
             }
             _ => Some(ExportProblem::UnknownPods(named(&addresses))),

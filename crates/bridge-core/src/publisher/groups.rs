@@ -43,9 +43,9 @@ impl GroupPlanner {
         store: &impl StoreView,
         source: &MemberSource,
         now: Duration,
-        is_there: &dyn Fn(&ZnodePath) -> bool,
+        exists: &dyn Fn(&ZnodePath) -> bool,
     ) -> Option<Desired> {
-        let (desired, heartbeats) = self.desired(store, source, now, is_there)?;
+        let (desired, heartbeats) = self.desired(store, source, now, exists)?;
         self.heartbeats.insert(source.clone(), heartbeats);
         Some(desired)
     }
@@ -56,7 +56,7 @@ impl GroupPlanner {
         store: &impl StoreView,
         source: &MemberSource,
         now: Duration,
-        is_there: &dyn Fn(&ZnodePath) -> bool,
+        exists: &dyn Fn(&ZnodePath) -> bool,
     ) -> Option<(Desired, Signs)> {
         let Known::Known(members) = store.members(source) else { return None };
         let none = Signs::new();
@@ -65,7 +65,7 @@ impl GroupPlanner {
             now,
             answers_since: self.available_since,
             now_ms: self.began_ms.saturating_add(i64::try_from(now.as_millis()).unwrap_or(i64::MAX)),
-            is_there,
+            is_there: exists,
         };
         Some(self.groups.desired(source, members, &context))
     }

@@ -17,7 +17,7 @@ use crate::guard::{
     ActiveHold, HeldEndpoints, Hold, HoldKind, NO_SLICES, NOT_READY, is_mass_deletion, ms_after, time_until,
 };
 use crate::model::{Service, ServiceKey};
-use crate::publish::{LastGood, MissingSlices, Roots, SilentKubelets, Source};
+use crate::publish::{ExportSource, LastGood, MissingSlices, Roots, SilentKubelets};
 use crate::record::{RecordKey, Records};
 use crate::rules::Rules;
 use expiries::{Expiries, Expiry};
@@ -28,7 +28,7 @@ pub use records::{Applied, AppliedBindings};
 
 /// The state of the deletion guard.
 #[derive(Debug, Default)]
-pub struct Guard {
+pub struct PublishGuard {
     /// The maximum duration of a hold. Zero disables holds.
     timeout: Duration,
     /// Whether only inherited holds apply.
@@ -75,10 +75,10 @@ pub(super) struct Withdrawal {
     pub(super) services: BTreeSet<ServiceKey>,
 }
 
-impl Guard {
+impl PublishGuard {
     /// A guard that continues from the records and holds of the previous leader.
     pub fn new(timeout: Duration, began_ms: i64, records: &Records, inherited: Vec<ActiveHold>) -> Self {
-        Guard {
+        PublishGuard {
             timeout,
             began_ms,
             last_good: stored_by_service(records, SERVICES),
@@ -87,13 +87,14 @@ impl Guard {
             kubelets: SilentKubelets::new(timeout),
             slices: MissingSlices::new(timeout),
             inherited,
-            ..Guard::default()
+            ..PublishGuard::default()
         }
     }
 
     /// A guard for a dry run, which continues the stored holds and begins none.
     pub fn continuing(timeout: Duration, now_ms: i64, records: &Records, holds: Vec<ActiveHold>) -> Self {
-        let mut guard = Guard { begins_no_holds: true, ..Guard::new(timeout, now_ms, records, holds) };
+        let mut guard =
+            PublishGuard { begins_no_holds: true, ..PublishGuard::new(timeout, now_ms, records, holds) };
         if guard.inherited(HoldKind::Endpoints, NOT_READY).is_none() {
             guard.kubelets = SilentKubelets::default();
         }
@@ -163,7 +164,7 @@ impl Guard {
         applied.map(|applied| applied.rules(rules))
     }
 
-    /// Accepts or holds new rules. `change` has [`Guard::rules_before`], and what the new rules withdraw from them.
+    /// Accepts or holds new rules. `change` has [`PublishGuard::rules_before`], and what the new rules withdraw from them.
     pub(super) fn rules_changed(
         &mut self,
         next: Applied,
@@ -259,8 +260,8 @@ impl Guard {
     }
 
     /// The source of a Service's exports.
-    pub(super) fn source(&self, service: &Service, rules: &Rules) -> Source {
-        Source::of(service, rules, &self.last_good(&service.key))
+    pub(super) fn source(&self, service: &Service, rules: &Rules) -> ExportSource {
+        ExportSource::of(service, rules, &self.last_good(&service.key))
     }
 
     /// The record of a Service. One that cannot be read counts as empty.

@@ -30,7 +30,7 @@ use zk_wire::ids::SessionId;
 use super::owned::{DirtyZnode, InheritedLeaves, Owned, ReadResult};
 use crate::compact_path::{CompactPath, PathKey};
 use crate::format::{Format, first_ready_by_name};
-use crate::model::{Holds, Host, MemberSource, SharedZnode, ZnodePath};
+use crate::model::{Host, MemberSource, RequiredContent, SharedZnode, ZnodePath};
 use crate::owner::Owner;
 use crate::publish::{Cause, Changes, FirstReady, Kept, Refusal, Roots};
 use crate::queue::{Backoff, WorkQueue};
@@ -46,7 +46,7 @@ pub struct Ledger {
     groups: BTreeMap<ZnodePath, Owner>,
     /// There may be hundreds of thousands. The boxes save memory, since many slots in a BTreeMap are empty. The other
     /// collections of [`CompactPath`]s hold clones of these keys.
-    leaves: Leaves,
+    leaves: TrackedLeaves,
     /// Leaves of ours that need a holder before the next plan.
     orphans: BTreeSet<CompactPath>,
     /// The number of leaves that are ours.
@@ -68,19 +68,19 @@ pub struct Ledger {
     lost: BTreeMap<Owner, BTreeMap<CompactPath, Cause>>,
     /// Whether the sessions' own lists of ephemerals must be compared with the ledger.
     wants_lists: bool,
-    /// `Some` from a lost connection until those lists arrive, since a restore may have brought back a Lease's earlier
-    /// holder. Has the groups whose new holder waits for them.
+    /// Groups that must not create the znode of a new Lease holder yet, because a restore may have brought back the
+    /// previous holder. Set after a lost connection, and cleared when the ephemeral znodes of all sessions are listed.
     awaiting_lists: Option<BTreeSet<Owner>>,
     /// Incremented for each write and whenever a leaf is marked dirty.
     generation: u64,
 }
 
-type Leaves = BTreeMap<CompactPath, Box<Leaf>>;
+type TrackedLeaves = BTreeMap<CompactPath, Box<TrackedLeaf>>;
 
 /// A leaf that we have, want or must read back.
 #[derive(Debug, Default)]
-struct Leaf {
-    there: Cached,
+struct TrackedLeaf {
+    cached: Cached,
     holder: Option<Arc<Owner>>,
     writing: bool,
     /// Whether the leaf is dirty: its state is unknown until it is read back.
@@ -128,7 +128,7 @@ struct OwnerState {
 
 /// A change to write for one Service.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Change {
+pub struct OwnerChange {
     /// What to create, update and delete.
     pub changes: Changes,
     /// The leaves that the Service holds.
@@ -186,19 +186,19 @@ pub struct Counts {
 /// The backoff after an incomplete write.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
 
-impl Leaf {
+impl TrackedLeaf {
     /// Replaces the cached state of the leaf, and returns the previous one. `ours` counts the leaves that are ours.
-    fn becomes(&mut self, there: Cached, ours: &mut usize) -> Cached {
-        *ours += usize::from(matches!(there, Cached::Ours(_)));
-        *ours -= usize::from(matches!(self.there, Cached::Ours(_)));
-        std::mem::replace(&mut self.there, there)
+    fn becomes(&mut self, cached: Cached, ours: &mut usize) -> Cached {
+        *ours += usize::from(matches!(cached, Cached::Ours(_)));
+        *ours -= usize::from(matches!(self.cached, Cached::Ours(_)));
+        std::mem::replace(&mut self.cached, cached)
     }
 }
 
 impl Ledger {
     /// Starts with the leaves that an earlier leader left in the sessions.
     pub(super) fn new(roots: Roots, inherited: InheritedLeaves) -> Self {
-        let leaf = |owned| Box::new(Leaf { there: Cached::Ours(owned), ..Leaf::default() });
+        let leaf = |owned| Box::new(TrackedLeaf { cached: Cached::Ours(owned), ..TrackedLeaf::default() });
         let leaves: BTreeMap<_, _> = inherited.into_iter().map(|(path, owned)| (path, leaf(owned))).collect();
         Ledger { roots, ours: leaves.len(), leaves, ..Ledger::default() }
     }
@@ -210,7 +210,7 @@ impl Ledger {
         let members =
             ledger.leaves.keys().filter_map(|path| Some((path.clone(), ledger.source_of(path)?.clone())));
         for (path, source) in members.collect::<Vec<_>>() {
-            ledger.give(&path, source);
+            ledger.set_holder(&path, source);
         }
         ledger
     }
@@ -361,14 +361,14 @@ impl Ledger {
         if self
             .shared_znodes_at(path)
             .next()
-            .is_some_and(|shared_znode| shared_znode.holds != Holds::Anything)
+            .is_some_and(|shared_znode| shared_znode.holds != RequiredContent::Anything)
         {
             self.deleted(path);
         }
         if self
             .leaves
             .get(path.key())
-            .is_some_and(|leaf| leaf.writing || matches!(leaf.there, Cached::Ours(_)))
+            .is_some_and(|leaf| leaf.writing || matches!(leaf.cached, Cached::Ours(_)))
         {
             self.mark_dirty(&path);
         }
@@ -424,7 +424,7 @@ impl Ledger {
             if leaf.via == Some(session) {
                 leaf.via = None;
             }
-            if matches!(leaf.there, Cached::Ours(owned) if owned.session == session) {
+            if matches!(leaf.cached, Cached::Ours(owned) if owned.session == session) {
                 leaf.becomes(Cached::Nothing, &mut self.ours);
                 orphaned.insert(path.clone());
             }
@@ -448,7 +448,7 @@ impl Ledger {
     /// Marks a leaf dirty by calling `mark`. Unless an event is already being handled for the leaf, a change that the
     /// read finds counts as unreported.
     fn unreported(&mut self, path: &dyn PathKey, mark: impl FnOnce(&mut Self)) {
-        let is_quiet = |leaf: &Leaf| !leaf.dirty && !leaf.writing && !leaf.reading;
+        let is_quiet = |leaf: &TrackedLeaf| !leaf.dirty && !leaf.writing && !leaf.reading;
         let is_audited = self.leaves.get(path).is_some_and(|leaf| is_quiet(leaf));
         mark(self);
         if is_audited && let Some(leaf) = self.leaves.get_mut(path) {
@@ -464,7 +464,7 @@ impl Ledger {
         let mut missing = Vec::new();
         let mut unknown = Vec::new();
         for (path, leaf) in &self.leaves {
-            let Cached::Ours(Owned { session, .. }) = leaf.there else { continue };
+            let Cached::Ours(Owned { session, .. }) = leaf.cached else { continue };
             let Some(rest) = unmatched.get_mut(&session) else { continue };
             while let Some(before) = rest.first().filter(|first| *first < path) {
                 unknown.push((session, before.clone()));
@@ -485,7 +485,7 @@ impl Ledger {
                 if leaf.holder.is_none()
                     && let Some(source) = self.source_of(&path).cloned()
                 {
-                    self.give(&path, source);
+                    self.set_holder(&path, source);
                 }
                 self.mark_dirty(&path);
             }
@@ -515,7 +515,7 @@ impl Ledger {
             let Some(leaf) = self.leaves.get_mut(&path) else { continue };
             leaf.reading = true;
             self.reading += 1;
-            let believed = if let Cached::Ours(owned) = leaf.there { Some(owned) } else { None };
+            let believed = if let Cached::Ours(owned) = leaf.cached { Some(owned) } else { None };
             let dirty = DirtyZnode { path: path.expand(), believed, via: leaf.via, wants_data: false };
             pending_reads.push(LeafRead { dirty, generation: leaf.generation });
         }
@@ -551,7 +551,7 @@ impl Ledger {
         leaf.via = None;
         let drift = if std::mem::take(&mut leaf.is_audited) { Drift::Unreported } else { Drift::Reported };
         let before = leaf.becomes(found, &mut self.ours);
-        let is_changed = before != leaf.there;
+        let is_changed = before != leaf.cached;
         let holder = leaf.holder.as_deref().cloned();
         let was_ours = is_changed && matches!(before, Cached::Ours(_));
         self.settle(path);
@@ -590,12 +590,13 @@ impl Ledger {
 
     /// Whether this leaf is ours, or is dirty.
     pub(super) fn has(&self, path: &ZnodePath) -> bool {
-        self.leaves.get(path.key()).is_some_and(|leaf| leaf.dirty || matches!(leaf.there, Cached::Ours(_)))
+        self.leaves.get(path.key()).is_some_and(|leaf| leaf.dirty || matches!(leaf.cached, Cached::Ours(_)))
     }
 
     /// Whether ZooKeeper has acknowledged this leaf, and nothing has happened to it since.
     pub(super) fn is_settled(&self, path: &ZnodePath) -> bool {
-        let is_settled = |leaf: &Leaf| !leaf.writing && !leaf.dirty && matches!(leaf.there, Cached::Ours(_));
+        let is_settled =
+            |leaf: &TrackedLeaf| !leaf.writing && !leaf.dirty && matches!(leaf.cached, Cached::Ours(_));
         self.leaves.get(path.key()).is_some_and(|leaf| is_settled(leaf))
     }
 
@@ -644,7 +645,7 @@ impl Ledger {
     }
 
     fn owned(&self, path: &dyn PathKey) -> Option<Owned> {
-        match self.leaves.get(path)?.there {
+        match self.leaves.get(path)?.cached {
             Cached::Ours(owned) => Some(owned),
             _ => None,
         }
@@ -652,7 +653,7 @@ impl Ledger {
 
     /// Whether the event that this znode was created needs no read, because the znode is ours or we are creating it.
     pub(super) fn expects(&self, path: &str) -> bool {
-        self.leaves.get(path.key()).is_some_and(|leaf| match leaf.there {
+        self.leaves.get(path.key()).is_some_and(|leaf| match leaf.cached {
             Cached::Nothing => leaf.writing,
             Cached::Ours(_) => !leaf.writing,
             Cached::Foreign(_) => false,
@@ -741,14 +742,17 @@ impl Ledger {
 }
 
 /// A leaf with the ledger's own copy of its path.
-fn entry_mut<'l>(leaves: &'l mut Leaves, path: &dyn PathKey) -> Option<(&'l CompactPath, &'l mut Leaf)> {
+fn entry_mut<'l>(
+    leaves: &'l mut TrackedLeaves,
+    path: &dyn PathKey,
+) -> Option<(&'l CompactPath, &'l mut TrackedLeaf)> {
     let mut from = leaves.range_mut::<dyn PathKey, _>((Bound::Included(path), Bound::Unbounded));
     from.next().filter(|(first, _)| first.key() == path).map(|(path, leaf)| (path, &mut **leaf))
 }
 
 /// Our leaves in a directory.
 fn ours_in<'l>(
-    leaves: &'l Leaves,
+    leaves: &'l TrackedLeaves,
     directory: &ZnodePath,
 ) -> impl Iterator<Item = (&'l CompactPath, &'l Owned)> + use<'l> {
     let prefix = format!("{directory}/");
@@ -756,7 +760,7 @@ fn ours_in<'l>(
     let start = prefix.len();
     let below = below.map(|(path, leaf)| (path, path.directory(), leaf));
     below.take_while(move |(_, directory, _)| directory.starts_with(&prefix)).filter_map(
-        move |(path, directory, leaf)| match &leaf.there {
+        move |(path, directory, leaf)| match &leaf.cached {
             Cached::Ours(owned) if directory.len() == start => Some((path, owned)),
             _ => None,
         },

@@ -93,7 +93,7 @@ impl Limits {
         self.breaker.created(changes.creates.len());
         if !changes.gone.is_empty()
             && !self.verified.contains(&draft.owner)
-            && let Err(mass_deletion) = self.breaker.ask(changes.gone.len(), || ledger.znodes())
+            && let Err(mass_deletion) = self.breaker.request_deletion(changes.gone.len(), || ledger.znodes())
         {
             changes.gone.clear();
             self.mass_deletion = mass_deletion.or(self.mass_deletion);

@@ -20,13 +20,13 @@ mod store;
 pub use audit::Audit;
 pub use event::{PoolEvent, RegistrationEvent};
 pub use exports::{Exports, REPORT_AFTER};
-pub use guard::{Applied, AppliedBindings, Guard, stored_expiry};
-pub use ledger::{Change, Counts, Drift, LeafRead, Ledger, ServiceState, Settled};
+pub use guard::{Applied, AppliedBindings, PublishGuard, stored_expiry};
+pub use ledger::{Counts, Drift, LeafRead, Ledger, OwnerChange, ServiceState, Settled};
 pub use limit::Limits;
 pub use outcome::{End, Outcome};
 pub use owned::{
     DirtyZnode, ForeignZnode, Inherited, InheritedLeaves, LeafLists, Owned, ReadResult, unreadable_stat,
 };
-pub use planner::{Leading, PendingRead, Planned, Planner, Registration, ServicePods};
+pub use planner::{Leading, PendingRead, Planned, Planner, RegistrationState, ServicePods};
 pub use postponed::Postponed;
 pub use store::StoreView;

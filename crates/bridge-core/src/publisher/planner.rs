@@ -28,8 +28,8 @@ use super::directories::Directories;
 use super::event::{PoolEvent, RegistrationEvent};
 use super::exports::Exports;
 use super::groups::GroupPlanner;
-use super::guard::{Applied, Guard, Withdrawal};
-use super::ledger::{Change, Counts, Drift, LeafRead, Ledger};
+use super::guard::{Applied, PublishGuard, Withdrawal};
+use super::ledger::{Counts, Drift, LeafRead, Ledger, OwnerChange};
 use super::limit::Limits;
 use super::outcome::{End, Outcome};
 use super::owned::{DirtyZnode, InheritedLeaves, LeafLists, ReadResult};
@@ -42,14 +42,14 @@ use crate::model::{Known, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
 use crate::owner::Owner;
 use crate::publish::budget::{Size, Usage};
 use crate::publish::{
-    Beside, Desired, Drains, Explained, FirstReady, KeepReason, KeptStatus, KeptZnodes, Overlay, PlanContext,
-    Refusal, Resolver, Roots, Source, WarmUp, awaits_slices, revoked_directories,
+    Desired, DirectoryState, Drains, Explained, ExportSource, FirstReady, KeepReason, KeptStatus, KeptZnodes,
+    Overlay, PlanContext, PublicationResolver, Refusal, Roots, WarmUp, awaits_slices, revoked_directories,
 };
 use crate::queue::Deadlines;
 use crate::rules::{Policy, Rules};
 use unready::serving_directories;
 
-pub use pods::{Registration, ServicePods};
+pub use pods::{RegistrationState, ServicePods};
 
 /// The bridge's view of Kubernetes and ZooKeeper, and its pending work.
 #[derive(Debug)]
@@ -65,7 +65,7 @@ pub struct Planner {
     directories: Directories,
     groups: GroupPlanner,
     /// The holds and the last known good requests.
-    pub guard: Guard,
+    pub guard: PublishGuard,
     /// What pods export.
     pub exports: Exports,
     /// Compares what pods register themselves with what the bridge would publish.
@@ -89,14 +89,14 @@ pub struct Planner {
     pub audit: Audit,
     is_synced: bool,
     /// The Services with a new request that has no Event yet.
-    unannounced: HashMap<ServiceKey, Request>,
+    unannounced: HashMap<ServiceKey, NewRequest>,
     /// Whether the previous leader has left leaves without records, so that their requests only seem new.
     is_upgraded: bool,
 }
 
 /// A new request of a Service.
 #[derive(Debug)]
-struct Request {
+struct NewRequest {
     /// Its directories, for a message.
     directories: String,
     /// See [`Planned::waits`].
@@ -109,7 +109,7 @@ pub struct Planned {
     /// The Service or group.
     pub owner: Owner,
     /// The change to write; `None` if the owner is in sync. Report its result with [`Planner::written`].
-    pub change: Option<Change>,
+    pub change: Option<OwnerChange>,
     /// Leaves that are omitted because other clients have registered the same endpoints, each with the foreign znode.
     pub foreign: BTreeMap<ZnodePath, ZnodePath>,
     /// Whether a leaf is omitted only until a read completes. Then another plan follows.
@@ -125,7 +125,7 @@ pub struct Leading {
     /// The groups to publish.
     pub groups: Groups,
     /// The holds and the last known good requests.
-    pub guard: Guard,
+    pub guard: PublishGuard,
     /// What pods export.
     pub exports: Exports,
     /// The start of the planner's clock, in milliseconds since 1970.
@@ -186,7 +186,7 @@ impl Planner {
             ledger: Ledger::new(roots.clone(), inherited),
             directories: Directories::new(roots.clone()),
             groups: GroupPlanner::default(),
-            guard: Guard::default(),
+            guard: PublishGuard::default(),
             exports: Exports::default(),
             comparison: Comparison::default(),
             roots,
@@ -326,9 +326,9 @@ impl Planner {
 
     /// Suspends or resumes deletions. They are suspended while the API server is unavailable, since the replacements
     /// are unknown.
-    pub fn keep_all(&mut self, keeps_all: bool, now: Duration) {
-        self.limits.is_api_unavailable = keeps_all;
-        if keeps_all {
+    pub fn set_deletions_suspended(&mut self, is_suspended: bool, now: Duration) {
+        self.limits.is_api_unavailable = is_suspended;
+        if is_suspended {
             self.groups.api_unavailable(now);
         }
         self.plan_resumed();
@@ -396,13 +396,13 @@ impl Planner {
         now: Duration,
     ) -> Option<(Desired, KeptZnodes)> {
         let Known::Known((service, slices)) = store.get(key) else { return None };
-        let source = service.map_or(Source::Service, |service| self.guard.source(service, &self.rules));
+        let source = service.map_or(ExportSource::Service, |service| self.guard.source(service, &self.rules));
         let wake = match service {
             // The pods are still there, and keep their exports.
             Some(service) if awaits_slices(service, &slices) && self.may_have_leaves(key, NO_SLICES, now) => {
                 None
             }
-            Some(service) if source != Source::Service => {
+            Some(service) if source != ExportSource::Service => {
                 let with_kept = self.slices_with_kept(store, key, now);
                 let slices =
                     with_kept.as_ref().map_or_else(|| slices.clone(), |slices| slices.iter().collect());
@@ -428,7 +428,7 @@ impl Planner {
             .map(|(service, resolution)| self.desired_for(store, service, &slices, resolution, now))
             .unwrap_or_default();
         let mut kept = kept_publications.leaves(&desired, &self.roots);
-        if source != Source::Registration {
+        if source != ExportSource::Registration {
             self.compare(store, key, &slices, &mut desired, now);
         }
         if let Some(service) =
@@ -481,7 +481,7 @@ impl Planner {
             self.unannounced.remove(key);
         } else {
             let directories = Vec::from_iter(directories).join(", ");
-            self.unannounced.insert(key.clone(), Request { directories, waits: true });
+            self.unannounced.insert(key.clone(), NewRequest { directories, waits: true });
         }
     }
 
@@ -505,9 +505,14 @@ impl Planner {
         let alone = store.service(key).filter(|_| !desired.theirs.is_empty()).map(|service| {
             let resolution = self.resolve(store, service, slices, now);
             self.with_context(store, key, now, |context| {
-                let beside = |_: &ZnodePath| Beside::nobody();
-                self.within_budget(service, slices, resolution, &PlanContext { beside: &beside, ..*context })
-                    .0
+                let directory_state = |_: &ZnodePath| DirectoryState::nobody();
+                self.within_budget(
+                    service,
+                    slices,
+                    resolution,
+                    &PlanContext { beside: &directory_state, ..*context },
+                )
+                .0
             })
         });
         let Some(alone) = alone else {
@@ -604,10 +609,17 @@ impl Planner {
         let rules = &self.rules;
         let overlay = &Overlay::None;
         let last_good = &self.guard.last_good(&service.key);
-        let source = Source::of(service, rules, last_good);
+        let source = ExportSource::of(service, rules, last_good);
         let partition = self.exports.partition(store, service, slices, rules, source, now);
-        let resolver =
-            Resolver { service, overlay, slices, nodes: store.nodes(), rules, previous, last_good };
+        let resolver = PublicationResolver {
+            service,
+            overlay,
+            slices,
+            nodes: store.nodes(),
+            rules,
+            previous,
+            last_good,
+        };
         Resolution::new(resolver, partition)
     }
 
@@ -670,8 +682,8 @@ impl Planner {
         now: Duration,
         with: impl FnOnce(&PlanContext<'_>) -> T,
     ) -> T {
-        let beside = |directory: &ZnodePath| {
-            self.directories.beside(key, directory, self.ledger.has_any_in(directory))
+        let directory_state = |directory: &ZnodePath| {
+            self.directories.directory_state(key, directory, self.ledger.has_any_in(directory))
         };
         with(&PlanContext {
             rules: &self.rules,
@@ -687,7 +699,7 @@ impl Planner {
                 there: &|directory| self.ledger.first_ready(directory),
             },
             is_there: &|path| self.ledger.has(path),
-            beside: &beside,
+            beside: &directory_state,
         })
     }
 
@@ -703,7 +715,7 @@ impl Planner {
         let failed_at = (end == End::Again).then_some(now);
         if failed_at.is_some() {
             // These changes may have waited for a whole window already.
-            self.limits.coalescer.hurry(owner);
+            self.limits.coalescer.skip_next_delay(owner);
         }
         self.ledger.written(owner, shared_znodes, &settled, refusals, failed_at, is_live);
         for (directory, names) in &listed {
@@ -738,8 +750,8 @@ impl Planner {
     pub fn take_pending_reads(&mut self, limit: usize) -> Vec<PendingRead> {
         let mut pending_reads: Vec<_> =
             self.ledger.take_pending_reads(limit).into_iter().map(PendingRead::Leaf).collect();
-        let beside = self.directories.take_pending_reads(limit - pending_reads.len());
-        pending_reads.extend(beside.into_iter().map(PendingRead::Foreign));
+        let foreign_reads = self.directories.take_pending_reads(limit - pending_reads.len());
+        pending_reads.extend(foreign_reads.into_iter().map(PendingRead::Foreign));
         pending_reads
     }
 

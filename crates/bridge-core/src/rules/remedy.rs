@@ -13,7 +13,7 @@ use crate::rules::rule::{Rule, Rules};
 impl Rules {
     /// What the Service's author can do, or the administrator who writes the rules.
     pub fn remedy(&self, service: &Service, format: Format, name: &str) -> String {
-        let for_format = || self.here().filter(|(_, rule)| rule.formats.contains(&format));
+        let for_format = || self.for_this_ensemble().filter(|(_, rule)| rule.formats.contains(&format));
         let selecting: Vec<_> =
             for_format().map(|(_, rule)| rule).filter(|rule| rule.is_about(service)).collect();
         // The names of Java interfaces cannot be chosen.
@@ -83,10 +83,10 @@ mod tests {
     use super::*;
     use crate::model::{ServiceKey, ServicePort};
     use crate::publish::tests::{roots, slice};
-    use crate::publish::{Beside, Desired, Drains, PlanContext, Refusal, WarmUp, desired};
+    use crate::publish::{Desired, DirectoryState, Drains, PlanContext, Refusal, WarmUp, desired};
 
     fn plan(service: &Service, rules: &Rules) -> Desired {
-        let given = PlanContext {
+        let context = PlanContext {
             rules,
             roots: &roots(),
             nodes: None,
@@ -94,9 +94,9 @@ mod tests {
             now: std::time::Duration::ZERO,
             warm_up: WarmUp::unknown(),
             is_there: &|_| false,
-            beside: &|_| Beside::nobody(),
+            beside: &|_| DirectoryState::nobody(),
         };
-        desired(Some(service), [slice(&[(1, true)])].iter(), &given)
+        desired(Some(service), [slice(&[(1, true)])].iter(), &context)
     }
 
     /// The rule that a refusal's message tells the administrator to add.

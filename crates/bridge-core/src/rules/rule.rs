@@ -16,7 +16,7 @@ use super::limits::{Budgets, DEFAULT_WINDOW};
 use super::pattern::{NamePattern, Pattern, anything, grants_parameter, matches};
 use super::publication_key::PublicationKey;
 use super::template::Template;
-use crate::format::{Claim, Format};
+use crate::format::{Format, NameClaim};
 use crate::guard::DEFAULT_HOLD;
 use crate::model::{AddressKind, EnsembleName, Service, ServiceKey, Texts, trimmed, words};
 
@@ -211,7 +211,7 @@ impl Rules {
 
     /// The formats in which the rules for this ensemble grant something to the Service.
     pub(crate) fn formats_of(&self, service: &Service) -> BTreeSet<Format> {
-        let about = self.here().filter(|(_, rule)| rule.is_about(service));
+        let about = self.for_this_ensemble().filter(|(_, rule)| rule.is_about(service));
         about.flat_map(|(_, rule)| rule.formats.iter().copied()).collect()
     }
 
@@ -222,7 +222,7 @@ impl Rules {
         format: Format,
         name: &str,
     ) -> impl Iterator<Item = &Rule> {
-        let rules = self.here().map(|(_, rule)| rule);
+        let rules = self.for_this_ensemble().map(|(_, rule)| rule);
         rules.filter(move |rule| {
             rule.formats.contains(&format) && rule.is_about(service) && rule.has_name(service, name)
         })
@@ -245,7 +245,7 @@ impl Rules {
             })
         };
         let about = self
-            .here()
+            .for_this_ensemble()
             .map(|(_, rule)| rule)
             .filter(|rule| rule.formats.contains(&format) && rule.is_about(service));
         let granting = about.filter(|rule| rule.has_name(service, name) || gives_name(rule));
@@ -304,7 +304,7 @@ impl Rules {
     /// Whether another ensemble grants this Service all these names in this format. If so, the Service is published
     /// there.
     #[must_use]
-    pub fn grant_elsewhere(&self, service: &Service, format: Format, names: &[Claim<'_>]) -> bool {
+    pub fn grant_elsewhere(&self, service: &Service, format: Format, names: &[NameClaim<'_>]) -> bool {
         let others: BTreeSet<_> = self.list.iter().flat_map(|rule| &rule.ensembles).collect();
         others.into_iter().filter(|other| **other != self.ensemble).any(|other| {
             let grant = |name: &str| {
@@ -327,7 +327,7 @@ impl Rules {
     }
 
     /// The rules for this ensemble, with their indices in the list.
-    pub(super) fn here(&self) -> impl Iterator<Item = (usize, &Rule)> {
+    pub(super) fn for_this_ensemble(&self) -> impl Iterator<Item = (usize, &Rule)> {
         self.list.iter().enumerate().filter(|(_, rule)| rule.is_for(&self.ensemble))
     }
 
@@ -347,7 +347,7 @@ impl Rules {
             )
         };
         let mut completed = Completed { annotations, from: BTreeMap::new() };
-        for (index, rule) in self.here() {
+        for (index, rule) in self.for_this_ensemble() {
             if rule.annotations.is_empty() || !rule.is_about(service) {
                 continue;
             }
@@ -374,7 +374,7 @@ impl Rules {
         service: &Service,
         by: &Completed<'_>,
         viewed: &PublicationKey,
-        name: impl Into<Claim<'n>>,
+        name: impl Into<NameClaim<'n>>,
     ) -> Option<Grant> {
         let parameters = viewed.format.parameters_annotation();
         let parameters = parameters.and_then(|parameter| viewed.view.said(&by.annotations, parameter));
@@ -404,7 +404,7 @@ impl Rules {
         service: &Service,
         by: &Completed<'_>,
         viewed: &PublicationKey,
-        name: impl Into<Claim<'n>>,
+        name: impl Into<NameClaim<'n>>,
     ) -> Option<usize> {
         self.all_granting(service, by, viewed, name.into()).map(|(index, _)| index).next()
     }
@@ -414,13 +414,13 @@ impl Rules {
         service: &Service,
         by: &Completed<'_>,
         viewed: &PublicationKey,
-        Claim { name, annotation }: Claim<'_>,
+        NameClaim { name, annotation }: NameClaim<'_>,
     ) -> impl Iterator<Item = (usize, &Rule)> {
         // An annotation that a rule adds is granted by this rule alone. The Service's own annotations need a rule that
         // allows the name.
         let said = annotation.and_then(|annotation| viewed.view.said(&by.annotations, annotation));
         let annotation = said.map_or_else(|| viewed.to_string(), |said| said.annotation);
-        self.here().filter(move |&(index, rule)| {
+        self.for_this_ensemble().filter(move |&(index, rule)| {
             rule.formats.contains(&viewed.format)
                 && rule.is_about(service)
                 && (by.is_from(&annotation, index) || rule.has_name(service, name))
@@ -677,7 +677,7 @@ mod tests {
         assert_eq!(grant(&legacy, &shop, Format::Curator, "shop.a"), None);
 
         let elsewhere = |rules: &Rules, names: &[&str]| {
-            let names: Vec<_> = names.iter().copied().map(Claim::from).collect();
+            let names: Vec<_> = names.iter().copied().map(NameClaim::from).collect();
             rules.grant_elsewhere(&shop, Format::Dubbo3, &names)
         };
         assert!(elsewhere(&first, &["app", "a.B"]) && elsewhere(&legacy, &["app"]));

@@ -48,16 +48,16 @@ impl Pauses {
 
 /// Adds a backoff after each failure of a watcher. `is_ready` probes the API server. When it recovers, the delay ends
 /// immediately and the backoff is reset.
-pub(super) fn with_backoff<K: Send, Asked: Future<Output = bool> + Send>(
+pub(super) fn with_backoff<K: Send, Probe: Future<Output = bool> + Send>(
     events: impl Stream<Item = watcher::Result<Event<K>>> + Send,
-    is_ready: impl Fn() -> Asked + Send + Sync,
+    is_ready: impl Fn() -> Probe + Send + Sync,
 ) -> impl Stream<Item = watcher::Result<Event<K>>> + Send {
     let state = (Box::pin(events), Pauses::new(Instant::now()), None, is_ready);
     futures::stream::unfold(state, |(mut events, mut pauses, pause, is_ready)| async move {
         if let Some(pause) = pause {
             tokio::select! {
                 () = sleep(pause) => {}
-                () = back(&is_ready) => pauses = Pauses::new(Instant::now()),
+                () = wait_for_recovery(&is_ready) => pauses = Pauses::new(Instant::now()),
             }
         }
         let event = events.next().await?;
@@ -67,7 +67,7 @@ pub(super) fn with_backoff<K: Send, Asked: Future<Output = bool> + Send>(
 }
 
 /// Completes when the API server recovers. If it is available from the start, this never completes.
-async fn back<Asked: Future<Output = bool>>(is_ready: impl Fn() -> Asked) {
+async fn wait_for_recovery<Probe: Future<Output = bool>>(is_ready: impl Fn() -> Probe) {
     if is_ready().await {
         return std::future::pending().await;
     }
@@ -118,10 +118,10 @@ mod tests {
 
     #[tokio::test]
     async fn backoff_ends_when_the_api_server_recovers() {
-        let asked = AtomicUsize::new(0);
-        let is_back = || std::future::ready(asked.fetch_add(1, Relaxed) > 0);
-        tokio::time::timeout(Duration::from_secs(20), back(is_back)).await.unwrap();
-        assert_eq!(asked.load(Relaxed), 2);
+        let attempts = AtomicUsize::new(0);
+        let is_back = || std::future::ready(attempts.fetch_add(1, Relaxed) > 0);
+        tokio::time::timeout(Duration::from_secs(20), wait_for_recovery(is_back)).await.unwrap();
+        assert_eq!(attempts.load(Relaxed), 2);
         // A server that refuses the list but is ready does not end the backoff.
         let events = with_backoff(stream::iter([refused(), Ok(Event::Init)]), || std::future::ready(true));
         let mut events = std::pin::pin!(events);

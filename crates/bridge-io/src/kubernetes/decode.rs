@@ -32,7 +32,7 @@ pub struct Malformed {
 }
 
 /// A value, or the name of the malformed field.
-type Read<T> = Result<T, &'static str>;
+type Decoded<T> = Result<T, &'static str>;
 
 /// The label that names the writer of a slice. The bridge ignores the slices that it wrote itself.
 pub const MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";
@@ -93,7 +93,7 @@ fn malformed(kind: &'static str, metadata: &Metadata, field: &'static str) -> Ma
 }
 
 /// Reads only these two fields, so that a delete event of an object with other malformed fields is still applied.
-fn key(metadata: &Metadata) -> Read<ServiceKey> {
+fn key(metadata: &Metadata) -> Decoded<ServiceKey> {
     let Metadata { known, malformed } = metadata;
     let namespace = known.namespace.as_deref().ok_or(malformed.unwrap_or("metadata.namespace"))?;
     let name = known.name.as_deref().ok_or(malformed.unwrap_or("metadata.name"))?;
@@ -104,7 +104,7 @@ fn read_service(
     metadata: &Metadata,
     spec: &Field<ServiceSpec>,
     status: &Field<ServiceStatus>,
-) -> Read<Service> {
+) -> Decoded<Service> {
     metadata.malformed.map_or(Ok(()), Err)?;
     let key = key(metadata)?;
     let known = &metadata.known;
@@ -149,7 +149,7 @@ fn read_service(
                 Some((name.to_owned(), value.clone()))
             })
             .collect(),
-        ports: ports.filter_map(|port| service_port(port).transpose()).collect::<Read<_>>()?,
+        ports: ports.filter_map(|port| service_port(port).transpose()).collect::<Decoded<_>>()?,
         is_imported: selector.is_empty()
             && known
                 .labels
@@ -169,7 +169,7 @@ fn read_service(
 }
 
 /// The addresses of the load balancer. If an entry has both an address and a name, the address is used.
-fn balancer(status: &Field<ServiceStatus>) -> Read<Vec<Point>> {
+fn balancer(status: &Field<ServiceStatus>) -> Decoded<Vec<Point>> {
     let Some(balancer) = status.get("status")? else { return Ok(Vec::new()) };
     let Some(LoadBalancerObject { ingress }) = balancer.load_balancer.get("status.loadBalancer")? else {
         return Ok(Vec::new());
@@ -237,7 +237,7 @@ pub fn node_name(object: &NodeObject) -> Result<Arc<str>, Malformed> {
 
 /// Whether a node takes traffic follows the service controller's rules: `nodeReadyPredicate` and its neighbours in
 /// `k8s.io/cloud-provider/controllers/service`.
-fn read_node(NodeObject { metadata, spec, status }: &NodeObject) -> Read<(Arc<str>, Node)> {
+fn read_node(NodeObject { metadata, spec, status }: &NodeObject) -> Decoded<(Arc<str>, Node)> {
     /// The label that excludes a node from external load balancers.
     const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
     /// The taint with which the cluster autoscaler marks a node that it is about to remove.
@@ -281,7 +281,7 @@ pub fn lease(object: &LeaseObject) -> Result<Lease, Malformed> {
     read_lease(object).map_err(|field| malformed("Lease", &object.metadata, field))
 }
 
-fn read_lease(LeaseObject { metadata, spec }: &LeaseObject) -> Read<Lease> {
+fn read_lease(LeaseObject { metadata, spec }: &LeaseObject) -> Decoded<Lease> {
     metadata.malformed.map_or(Ok(()), Err)?;
     let no_spec = LeaseSpec::default();
     let spec = spec.get("spec")?.unwrap_or(&no_spec);
@@ -319,7 +319,7 @@ pub(super) fn is_not_ready(pod: &PodObject) -> bool {
         .any(|condition| is(&condition.r#type, "Ready") && !is(&condition.status, "True"))
 }
 
-fn read_pod(PodObject { metadata, spec, status }: &PodObject) -> Read<Option<GatedPod>> {
+fn read_pod(PodObject { metadata, spec, status }: &PodObject) -> Decoded<Option<GatedPod>> {
     let spec = spec.get("spec")?;
     let mut gates = Vec::new();
     if let Some(spec) = spec {
@@ -356,7 +356,7 @@ fn read_pod(PodObject { metadata, spec, status }: &PodObject) -> Read<Option<Gat
 }
 
 /// `None` for an unknown protocol.
-fn service_port(port: &ServicePortObject) -> Read<Option<ServicePort>> {
+fn service_port(port: &ServicePortObject) -> Decoded<Option<ServicePort>> {
     let protocol = port.protocol.get("spec.ports.protocol")?;
     let name = port.name.get("spec.ports.name")?.cloned().unwrap_or_default();
     let number = port.port.get("spec.ports.port")?.copied().unwrap_or_default();
@@ -366,7 +366,7 @@ fn service_port(port: &ServicePortObject) -> Read<Option<ServicePort>> {
     Ok(protocol.map(|protocol| ServicePort { name, port, protocol, node_port }))
 }
 
-fn read_slice(object: &SliceObject, pods: &mut Vec<Option<PodId>>) -> Read<Option<(ServiceKey, Slice)>> {
+fn read_slice(object: &SliceObject, pods: &mut Vec<Option<PodId>>) -> Decoded<Option<(ServiceKey, Slice)>> {
     let SliceObject { metadata, address_type, endpoints, ports } = object;
     metadata.malformed.map_or(Ok(()), Err)?;
     let name = key(metadata)?;
@@ -409,7 +409,7 @@ fn read_slice(object: &SliceObject, pods: &mut Vec<Option<PodId>>) -> Read<Optio
     let mut slice = Slice {
         writer,
         family,
-        ports: ports.filter_map(|port| slice_port(port).transpose()).collect::<Read<_>>()?,
+        ports: ports.filter_map(|port| slice_port(port).transpose()).collect::<Decoded<_>>()?,
         endpoints: kept.into(),
         has_more_addresses,
         not_serving: not_serving.into(),
@@ -419,7 +419,7 @@ fn read_slice(object: &SliceObject, pods: &mut Vec<Option<PodId>>) -> Read<Optio
 }
 
 /// `None` for an unknown protocol.
-fn slice_port(port: &PortObject) -> Read<Option<SlicePort>> {
+fn slice_port(port: &PortObject) -> Decoded<Option<SlicePort>> {
     let name = port.name.get("ports.name")?.map(String::as_str).unwrap_or_default();
     let number = port.port.get("ports.port")?.copied().and_then(number_of_port);
     let protocol = Protocol::from_name(port.protocol.get("ports.protocol")?.map(String::as_str));
@@ -427,7 +427,11 @@ fn slice_port(port: &PortObject) -> Read<Option<SlicePort>> {
 }
 
 /// `None` if the endpoint has no address of the slice's family.
-fn endpoint(endpoint: &EndpointObject, addresses: &[&String], family: Family) -> Read<Option<SliceEndpoint>> {
+fn endpoint(
+    endpoint: &EndpointObject,
+    addresses: &[&String],
+    family: Family,
+) -> Decoded<Option<SliceEndpoint>> {
     let conditions = endpoint.conditions.get("endpoints.conditions")?.copied().unwrap_or_default();
     let ready = conditions.ready.get("endpoints.conditions.ready")?.copied();
     let serving = conditions.serving.get("endpoints.conditions.serving")?.copied();
@@ -446,10 +450,10 @@ fn endpoint(endpoint: &EndpointObject, addresses: &[&String], family: Family) ->
     Ok(ip.map(|ip| SliceEndpoint { ip, conditions, placement }))
 }
 
-fn hints(HintsObject { for_zones, for_nodes }: &HintsObject) -> Read<Option<Box<Hints>>> {
+fn hints(HintsObject { for_zones, for_nodes }: &HintsObject) -> Decoded<Option<Box<Hints>>> {
     /// The maximum number of hints that Kubernetes allows.
     const LIMIT: usize = 8;
-    let names = |names: Vec<&NamedObject>| -> Read<Vec<Arc<str>>> {
+    let names = |names: Vec<&NamedObject>| -> Decoded<Vec<Arc<str>>> {
         let mut read = Vec::new();
         for name in names.into_iter().take(LIMIT) {
             read.extend(short(name.name.get("endpoints.hints")?));

@@ -10,10 +10,10 @@ use super::objects::LeaseObject;
 
 /// The Leases that groups publish. Each has its own watch, so that the bridge needs no RBAC permission to read others.
 #[derive(Debug, Default)]
-pub(super) struct LeaseStore(BTreeMap<ServiceKey, Watched>);
+pub(super) struct LeaseStore(BTreeMap<ServiceKey, WatchedLease>);
 
 #[derive(Debug, Default)]
-struct Watched {
+struct WatchedLease {
     lease: Option<Lease>,
     /// Set while a list is in progress, with its result so far.
     staged: Option<Option<Lease>>,
@@ -22,7 +22,7 @@ struct Watched {
 
 impl LeaseStore {
     pub(super) fn of(names: &BTreeSet<ServiceKey>) -> Self {
-        LeaseStore(names.iter().map(|name| (name.clone(), Watched::default())).collect())
+        LeaseStore(names.iter().map(|name| (name.clone(), WatchedLease::default())).collect())
     }
 
     /// The Lease, if it exists; unknown before its first list is complete.

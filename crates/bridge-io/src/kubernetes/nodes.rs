@@ -44,8 +44,8 @@ impl NodeStore {
             }
             watcher::Event::Delete(object) => {
                 let name = decode::node_name(&object)?;
-                let was_there = self.staged.as_mut().unwrap_or(&mut self.nodes).remove(&name).is_some();
-                return Ok(was_there && self.staged.is_none());
+                let existed = self.staged.as_mut().unwrap_or(&mut self.nodes).remove(&name).is_some();
+                return Ok(existed && self.staged.is_none());
             }
             watcher::Event::InitDone => {
                 let Some(nodes) = self.staged.take() else { return Ok(false) };

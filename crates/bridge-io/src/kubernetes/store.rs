@@ -67,11 +67,11 @@ const LAST_CHANGE: &str = "endpoints.kubernetes.io/last-change-trigger-time";
 /// The current objects in Kubernetes.
 #[derive(Debug, Default)]
 pub struct Store {
-    entries: HashMap<ServiceKey, Entry>,
+    entries: HashMap<ServiceKey, ServiceEntry>,
     /// The Service of each slice, by the slice's namespace and name.
     slices: HashMap<ServiceKey, ServiceKey>,
     services_list: Listing<Service>,
-    slices_list: Listing<(ServiceKey, Held)>,
+    slices_list: Listing<(ServiceKey, StoredSlice)>,
     /// `None` if the bridge does not watch nodes.
     nodes: Option<NodeStore>,
     /// Whether [`Store::is_synced`] waits for the list of nodes.
@@ -91,21 +91,21 @@ pub struct Store {
 
 /// A Service and its slices. Either may be absent.
 #[derive(Debug)]
-struct Entry {
+struct ServiceEntry {
     service: Option<Service>,
-    slices: LiteMap<Arc<str>, Held>,
+    slices: LiteMap<Arc<str>, StoredSlice>,
 }
 
-impl Default for Entry {
+impl Default for ServiceEntry {
     fn default() -> Self {
         // Most Services have one slice.
-        Entry { service: None, slices: LiteMap::with_capacity(1) }
+        ServiceEntry { service: None, slices: LiteMap::with_capacity(1) }
     }
 }
 
 /// A slice and its version. If a new version changes nothing that a plan reads, only the version is replaced.
 #[derive(Debug)]
-struct Held {
+struct StoredSlice {
     slice: Slice,
     /// The pod of each endpoint.
     pods: Box<[Option<PodId>]>,
@@ -263,7 +263,7 @@ impl Store {
     /// The Service's slices with their versions, as far as the watches have reported them.
     pub fn slices_of(&self, key: &ServiceKey) -> impl Iterator<Item = (&Slice, &Origin)> + use<'_> {
         let slices = self.entries.get(key).into_iter().flat_map(|entry| entry.slices.values());
-        slices.map(|Held { slice, origin, .. }| (slice, origin))
+        slices.map(|StoredSlice { slice, origin, .. }| (slice, origin))
     }
 
     /// The pods of the endpoints of each slice, in the order of [`Store::slices_of`].
@@ -322,7 +322,11 @@ impl Store {
                 match decode::slice_with_pods(&object, &mut pods) {
                     Ok(Some((service, slice))) => {
                         let origin = origin(Kind::EndpointSlice, &object.metadata);
-                        return Ok(self.slice_is(name, service, Held { slice, pods: pods.into(), origin }));
+                        return Ok(self.slice_is(
+                            name,
+                            service,
+                            StoredSlice { slice, pods: pods.into(), origin },
+                        ));
                     }
                     Ok(None) => return Ok(self.slice_is_gone(&name)),
                     Err(malformed) => {
@@ -364,7 +368,7 @@ impl Store {
         let changed = self.pods.as_mut().map_or(Ok(BTreeSet::new()), |pods| pods.observe(event))?;
         let mut services = self.pods_changed(changed);
         if !annotated.is_empty() {
-            let has_one = |held: &Held| held.pods.iter().flatten().any(|pod| annotated.contains(pod));
+            let has_one = |held: &StoredSlice| held.pods.iter().flatten().any(|pod| annotated.contains(pod));
             let entries = self.entries.iter().filter(|(_, entry)| entry.slices.values().any(has_one));
             services.extend(entries.map(|(key, _)| key.clone()));
         }
@@ -436,7 +440,12 @@ impl Store {
     }
 
     /// Like [`Self::service_is`], for a slice.
-    fn slice_is(&mut self, name: ServiceKey, service: ServiceKey, mut held: Held) -> BTreeSet<ServiceKey> {
+    fn slice_is(
+        &mut self,
+        name: ServiceKey,
+        service: ServiceKey,
+        mut held: StoredSlice,
+    ) -> BTreeSet<ServiceKey> {
         self.gate(&mut held.slice);
         let belonged = self.slices.get(&name) == Some(&service);
         let before = self.entries.get_mut(&service).and_then(|entry| entry.slices.get_mut(&name.name));
@@ -519,7 +528,7 @@ impl Store {
         &mut self,
         name: ServiceKey,
         service: ServiceKey,
-        mut held: Held,
+        mut held: StoredSlice,
     ) -> impl Iterator<Item = ServiceKey> + use<> {
         // Pods may have changed while the slice was staged.
         self.gate(&mut held.slice);
@@ -544,7 +553,7 @@ impl Store {
         Some(service)
     }
 
-    fn forget_mentions(&mut self, name: &ServiceKey, before: Option<Held>) {
+    fn forget_mentions(&mut self, name: &ServiceKey, before: Option<StoredSlice>) {
         for (_, pod) in before.iter().flat_map(|before| &before.slice.not_serving) {
             self.not_serving.remove(&(*pod, name.clone()));
         }

@@ -147,10 +147,10 @@ mod tests {
     #[test]
     fn attached_sessions_are_preferred() {
         let detached = Room { used: 0, attached: false };
-        let there = Room { used: 100, attached: true };
-        assert_eq!(place(10, &[detached, there], 2), Placement::Into(1));
+        let attached = Room { used: 100, attached: true };
+        assert_eq!(place(10, &[detached, attached], 2), Placement::Into(1));
         assert_eq!(place(10, &[detached], 1), Placement::Into(0));
-        assert_eq!(place(10, &[detached, Room { used: PREFERRED, ..there }], 9), Placement::Into(0));
+        assert_eq!(place(10, &[detached, Room { used: PREFERRED, ..attached }], 9), Placement::Into(0));
     }
 
     #[test]

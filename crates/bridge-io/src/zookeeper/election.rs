@@ -26,7 +26,7 @@ pub(super) struct FenceListing {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Duty {
     /// Remain the leader.
-    GoOn,
+    Continue,
     /// Create `leader` again.
     ShowThatItLeads,
     /// Detach all sessions, since another replica is the leader.
@@ -74,11 +74,11 @@ impl FenceListing {
     }
 
     /// What the leader with this fence does next.
-    pub(super) fn duty(&self, fence: &str) -> Duty {
+    pub(super) fn next_duty(&self, fence: &str) -> Duty {
         match (self.fences.iter().any(|name| name == fence), self.has_leader) {
             (false, _) => Duty::LetGo,
             (true, false) => Duty::ShowThatItLeads,
-            (true, true) => Duty::GoOn,
+            (true, true) => Duty::Continue,
         }
     }
 }
@@ -148,10 +148,10 @@ mod tests {
 
     #[test]
     fn a_leader_leads_until_its_fence_is_gone() {
-        assert_eq!(listing(&["2-a", "leader"]).duty("2-a"), Duty::GoOn);
-        assert_eq!(listing(&["2-a"]).duty("2-a"), Duty::ShowThatItLeads);
+        assert_eq!(listing(&["2-a", "leader"]).next_duty("2-a"), Duty::Continue);
+        assert_eq!(listing(&["2-a"]).next_duty("2-a"), Duty::ShowThatItLeads);
         for names in [&["2-b", "leader"][..], &["2-b"], &["leader"], &[]] {
-            assert_eq!(listing(names).duty("2-a"), Duty::LetGo, "{names:?}");
+            assert_eq!(listing(names).next_duty("2-a"), Duty::LetGo, "{names:?}");
         }
     }
 

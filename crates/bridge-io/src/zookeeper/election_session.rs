@@ -149,7 +149,7 @@ impl ElectionSession {
     pub(super) async fn lead(&mut self, fence: &Fence) {
         loop {
             if let Ok(Some((session, listing))) = self.read_fences().await {
-                match listing.duty(fence.name()) {
+                match listing.next_duty(fence.name()) {
                     Duty::LetGo => {
                         tracing::warn!(
                             "the fence is gone, so another replica leads or ZooKeeper lost its data; standing by"
@@ -157,7 +157,7 @@ impl ElectionSession {
                         return;
                     }
                     Duty::ShowThatItLeads => self.create_leader(&session, fence).await,
-                    Duty::GoOn => {}
+                    Duty::Continue => {}
                 }
                 if let Some(us) = self.us() {
                     let has_changed = us != self.owner && !us.cluster.is_empty();
@@ -195,13 +195,13 @@ impl ElectionSession {
     }
 
     /// The poll interval: a fifteenth of the timeout of sessions with endpoints.
-    fn turn(&self) -> Duration {
+    fn poll_interval(&self) -> Duration {
         self.granted / 15
     }
 
     /// Waits for the poll interval, or for an event that requires an immediate listing.
     async fn rest(&mut self) {
-        let turn = if self.events.is_some() { self.turn() } else { RETRY };
+        let turn = if self.events.is_some() { self.poll_interval() } else { RETRY };
         let notified = async {
             match &mut self.events {
                 Some(events) => events.recv().await.is_some(),

@@ -32,11 +32,11 @@ pub enum FailedWrite {
 }
 
 /// The server's error for each kind and subject.
-pub type Answers = BTreeMap<(FailedWrite, String), String>;
+pub type ServerErrors = BTreeMap<(FailedWrite, String), String>;
 
 /// The failing writes of a leader.
 #[derive(Debug, Default)]
-pub(super) struct FailureList(Mutex<Answers>);
+pub(super) struct FailureList(Mutex<ServerErrors>);
 
 /// Access to the failing writes of a leader.
 pub struct Failures<'p>(pub(super) &'p Shared);
@@ -121,12 +121,12 @@ fn parse(key: &RecordKey) -> Option<(FailedWrite, String)> {
 ///
 /// # Errors
 /// The connection was lost.
-pub async fn read_failures(session: &Session, own: &Own) -> Result<Answers, RequestError> {
+pub async fn read_failures(session: &Session, own: &Own) -> Result<ServerErrors, RequestError> {
     Ok(stored_failures(&read_state(session, own, Some(DIRECTORY)).await?))
 }
 
 /// The failing writes in the leader's records.
-pub fn stored_failures(records: &Records) -> Answers {
+pub fn stored_failures(records: &Records) -> ServerErrors {
     let answers =
         records.iter().filter_map(|(key, data)| Some((parse(key)?, String::from_utf8_lossy(data).into())));
     answers.collect()

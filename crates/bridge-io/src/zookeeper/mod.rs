@@ -57,7 +57,7 @@ pub use end::PoolEnd;
 pub use ensemble::AttemptError;
 pub use ensemble::Ensemble;
 pub use error::{PlaceError, PoolError, WriteError};
-pub use failures::{Answers, FailedWrite, read_failures, stored_failures};
+pub use failures::{FailedWrite, ServerErrors, read_failures, stored_failures};
 pub use handover::Ownership;
 pub use holds::{confirm, read_holds, stored_holds};
 pub use identity::{IdentityError, IdentityFiles, TlsFiles};

@@ -168,7 +168,7 @@ impl Pool {
     ) -> Result<Started<InheritedLeaves>, PoolError> {
         let mut election_session =
             ElectionSession::new(&config, store.clone(), leadership.clone(), metrics.clone());
-        let fence = match stop.run_until_cancelled(election_session.stand_by(stage)).await {
+        let fence = match stop.run_until_cancelled(election_session.run_as_standby(stage)).await {
             Some(fence) => fence?,
             None => {
                 election_session.close().await;
@@ -255,7 +255,7 @@ impl Pool {
 
     /// Waits until this replica has recently seen its fence. Call it before writing anything outside
     /// ZooKeeper, where the fence does not protect the write.
-    pub async fn leads(&self) {
+    pub async fn wait_for_fence(&self) {
         let recent = self.0.config.ensemble.session_timeout / 5;
         let mut seen = self.0.fence_seen.clone();
         let is_recent = |seen: &Option<Instant>| seen.is_some_and(|seen| seen.elapsed() < recent);
@@ -263,6 +263,11 @@ impl Pool {
             // The pool has ended, so nothing may be written any more.
             std::future::pending::<()>().await;
         }
+    }
+
+    /// The former name of [`Self::wait_for_fence`].
+    pub async fn leads(&self) {
+        self.wait_for_fence().await;
     }
 
     /// Whether the fence is known to belong to our own cluster. A replica that took over while the API server was
@@ -330,8 +335,13 @@ impl Pool {
     }
 
     /// Reads these paths back. Returns one result for each, in the same order.
+    pub async fn read_back(&self, dirty: &[DirtyZnode]) -> Vec<ReadResult> {
+        self.0.read_back(dirty).await
+    }
+
+    /// The former name of [`Self::read_back`].
     pub async fn look(&self, dirty: &[DirtyZnode]) -> Vec<ReadResult> {
-        self.0.look(dirty).await
+        self.read_back(dirty).await
     }
 
     /// Lists all ephemerals of each session.
@@ -546,7 +556,7 @@ impl Pool {
                     }
                 }
                 Err(RequestError::Multi(MultiFailure { index, code, .. })) if index > count => {
-                    leaves.again(index - 1 - count, code, &attached, &self.0.own).await?;
+                    leaves.prepare_retry(index - 1 - count, code, &attached, &self.0.own).await?;
                 }
                 Err(RequestError::Multi(MultiFailure { index, code, .. })) => {
                     return Err(WriteError::Culprit { index: index - 1, code });

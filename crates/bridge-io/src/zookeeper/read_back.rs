@@ -19,7 +19,7 @@ use super::reads::{read, stat};
 use super::slots::Shared;
 
 impl Shared {
-    pub(super) async fn look(&self, znodes: &[DirtyZnode]) -> Vec<ReadResult> {
+    pub(super) async fn read_back(&self, znodes: &[DirtyZnode]) -> Vec<ReadResult> {
         let mut by_session: BTreeMap<Option<SessionId>, Vec<usize>> = BTreeMap::new();
         for (index, dirty) in znodes.iter().enumerate() {
             // Only the session that sent a request can confirm its result after a lost response. Otherwise use the

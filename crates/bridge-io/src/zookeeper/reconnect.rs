@@ -120,7 +120,7 @@ impl Shared {
     }
 
     /// Adds a session to the pool and starts its reconnect task.
-    pub(super) fn keep(self: &Arc<Self>, session: Session, events: Events, connector: Connector) {
+    pub(super) fn add_session(self: &Arc<Self>, session: Session, events: Events, connector: Connector) {
         lock(&self.ever).insert(session.credentials().id);
         let slot = Arc::new(Slot::new(session));
         lock(&self.slots).push(Arc::clone(&slot));
@@ -283,7 +283,7 @@ impl Shared {
         };
         self.own.record_session(&session).await;
         let id = session.credentials().id;
-        self.keep(session, events, connector);
+        self.add_session(session, events, connector);
         self.credentials_changed.notify_one();
         tracing::info!(session = %id, sessions = lock(&self.slots).len(), "session opened");
         Ok(())

@@ -212,7 +212,7 @@ impl Pool {
         trees: &[WrittenTree],
     ) -> Result<(), RotationError> {
         // The fence does not protect a change of an ACL.
-        self.leads().await;
+        self.wait_for_fence().await;
         let own = self.own();
         let acls = &self.0.own.acls;
         let record = own.bindings.as_str();

@@ -53,7 +53,9 @@ impl Shared {
                 if fence_seen.wait_for(Option::is_some).await.is_err() {
                     return;
                 }
-                if let Err(PoolError::Credentials(error)) = self.ask_store(|| self.write_secret()).await {
+                if let Err(PoolError::Credentials(error)) =
+                    self.retry_store_request(|| self.write_secret()).await
+                {
                     tracing::warn!("cannot write the sessions to the Secret: {error}");
                     Failures(&self).set(FailedWrite::Secret, "", Some(error.to_string()));
                 }
@@ -96,25 +98,26 @@ impl Shared {
     /// # Errors
     /// The stored content is not ours, or the pool has ended.
     pub(super) async fn load(&self) -> Result<Vec<Credentials>, PoolError> {
-        self.ask_store(|| self.store.load()).await
+        self.retry_store_request(|| self.store.load()).await
     }
 
     /// Retries a request until the store responds.
-    async fn ask_store<T, F>(&self, ask: impl Fn() -> F) -> Result<T, PoolError>
+    async fn retry_store_request<T, F>(&self, request: impl Fn() -> F) -> Result<T, PoolError>
     where
         F: Future<Output = Result<T, CredentialError>>,
     {
         let mut delays = Delays::new(BACKOFF);
         let mut is_logged = false;
         loop {
-            let error = match timeout(REQUEST_TIMEOUT, ask()).await.unwrap_or(Err(CredentialError::Timeout)) {
-                Ok(answer) => {
-                    Failures(self).set(FailedWrite::Secret, "", None);
-                    return Ok(answer);
-                }
-                Err(error @ CredentialError::Content { .. }) => return Err(error.into()),
-                Err(error) => error,
-            };
+            let error =
+                match timeout(REQUEST_TIMEOUT, request()).await.unwrap_or(Err(CredentialError::Timeout)) {
+                    Ok(answer) => {
+                        Failures(self).set(FailedWrite::Secret, "", None);
+                        return Ok(answer);
+                    }
+                    Err(error @ CredentialError::Content { .. }) => return Err(error.into()),
+                    Err(error) => error,
+                };
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::warn!("cannot write the sessions to the Secret, retrying: {error}");
             } else if matches!(error, CredentialError::Api { .. }) && self.leadership.sees_kubernetes() {

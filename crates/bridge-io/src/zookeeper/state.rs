@@ -172,7 +172,7 @@ impl Pool {
         let keeping = async {
             loop {
                 self.state().changed.notified().await;
-                self.leads().await;
+                self.wait_for_fence().await;
                 let mut backoff = Delays::new(BACKOFF);
                 while let Err(error) = self.flush().await {
                     if let WriteError::Culprit { code, .. }

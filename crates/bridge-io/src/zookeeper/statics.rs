@@ -45,7 +45,7 @@ impl LeafRecords {
     /// # Errors
     /// The record cannot be written, so the leaves must not be written either: nothing would show later that they are
     /// ours.
-    pub(super) async fn again(
+    pub(super) async fn prepare_retry(
         &mut self,
         index: usize,
         code: ErrorCode,

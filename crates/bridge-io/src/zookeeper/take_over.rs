@@ -49,7 +49,7 @@ impl Shared {
         let attached: Vec<_> = try_join_all(resuming).await?.into_iter().flatten().collect();
         let resumed = attached.len();
         for (session, events, connector) in attached {
-            self.keep(session, events, connector);
+            self.add_session(session, events, connector);
         }
         while self.slots().is_empty() {
             self.open_another().await?;

@@ -75,10 +75,10 @@ impl Tree {
     pub async fn with_statics(mut self, session: &Session, own: &Own) -> Result<Tree, RequestError> {
         let records = Tree::read(session, [own.created.clone()]).await?;
         let leaves = records.recorded(&own.created).into_iter().filter(|recorded| recorded.record.is_leaf);
-        let there = leaves.filter(|leaf| {
+        let existing = leaves.filter(|leaf| {
             self.znodes.get(&leaf.record.path).is_some_and(|znode| znode.stat.czxid == leaf.czxid)
         });
-        self.statics = there.map(|recorded| recorded.record.path).collect();
+        self.statics = existing.map(|recorded| recorded.record.path).collect();
         Ok(self)
     }
 
@@ -137,10 +137,10 @@ impl Znode {
     }
 }
 
-type Read = (ZnodePath, Znode, Option<Vec<String>>);
+type ReadZnode = (ZnodePath, Znode, Option<Vec<String>>);
 
 /// Reads a znode and the names of its children. `None` if it does not exist.
-async fn read(session: &Session, path: ZnodePath) -> Result<Option<Read>, RequestError> {
+async fn read(session: &Session, path: ZnodePath) -> Result<Option<ReadZnode>, RequestError> {
     let found = match session.get(path.as_str()).await {
         Ok(found) => found.map(|(data, stat)| Znode { stat, data: Some(data) }),
         Err(RequestError::Refused(ErrorCode::NoAuth)) => {

@@ -58,7 +58,7 @@ struct ProposedState {
 /// What the last proposal with changes has replaced.
 #[derive(Debug, Default)]
 struct Undo {
-    /// One for each record that it has touched; `None` if the record is new.
+    /// The previous state of each record that the proposal changed; `None` if the record is new.
     states: Vec<Option<ProposedState>>,
     digest: Digest,
 }

@@ -468,7 +468,7 @@ impl Learning {
         if is_later || member.is_empty() {
             member.set_voters(theirs);
         }
-        // Otherwise they are saved when the synchronization begins.
+        // Voters that arrive before the synchronization are saved when it begins.
         if self.phase > LearnerPhase::Positioned {
             member.save(commands);
         }
@@ -609,7 +609,7 @@ impl Learning {
     /// Sends `ACKEPOCH` with the last logged zxid, which has been durable since before the election.
     fn send_ack_epoch(&mut self, member: &LocalMember, epoch: i32, commands: &mut Vec<Command>) {
         self.phase = LearnerPhase::Positioned;
-        // The leader does not count this member in discovery then.
+        // With `ACCEPTED_BEFORE`, the leader does not count this member towards the quorum of discovery.
         let epoch = if self.has_outdated_voters(member) { ACCEPTED_BEFORE } else { epoch };
         // A failed truncation must not delay the acceptance of a later epoch: without this member there may be no
         // quorum for it.

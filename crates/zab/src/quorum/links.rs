@@ -313,24 +313,24 @@ mod tests {
     #[test]
     fn request_from_a_smaller_id_connects_back_to_its_configured_address() {
         let mut links = links(2);
-        let mut ask = |now, link| {
+        let mut request_callback = |now, link| {
             orders(|orders| {
                 links.opened(now, LinkId(link), None, orders);
                 links.greeted(now, LinkId(link), &greeting(1), orders);
             })
         };
-        assert_eq!(ask(START, 1), [Order::Call(Sid(1)), Order::HangUp(LinkId(1))]);
+        assert_eq!(request_callback(START, 1), [Order::Call(Sid(1)), Order::HangUp(LinkId(1))]);
         links.opened(START, LinkId(2), Some(Sid(1)), &mut Vec::new());
         // Its request crossed our connection, which is kept.
-        let mut ask = |now, link| {
+        let mut request_callback = |now, link| {
             orders(|orders| {
                 links.opened(now, LinkId(link), None, orders);
                 links.greeted(now, LinkId(link), &greeting(1), orders);
             })
         };
-        assert_eq!(ask(START, 3), [Order::HangUp(LinkId(3))]);
+        assert_eq!(request_callback(START, 3), [Order::HangUp(LinkId(3))]);
         // A later request means that it has lost the connection. Ours is kept until the new one is open.
-        assert_eq!(ask(START + CROSSING, 4), [Order::Call(Sid(1)), Order::HangUp(LinkId(4))]);
+        assert_eq!(request_callback(START + CROSSING, 4), [Order::Call(Sid(1)), Order::HangUp(LinkId(4))]);
         assert_eq!(links.link(Sid(1)), Some(LinkId(2)));
     }
 

@@ -54,7 +54,7 @@ impl AsideReason {
     }
 }
 
-/// One set.
+/// The files that were set aside together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct AsideSet {
     kind: AsideReason,

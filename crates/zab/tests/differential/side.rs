@@ -55,9 +55,9 @@ impl Side {
         let mut seen = Seen::new();
         let mut mine = Vec::new();
         match &step.action {
-            Action::Send(asks) => {
+            Action::Send(messages) => {
                 self.connected(step.client, &mut mine).await;
-                self.send_messages(step.client, asks, &mut mine).await;
+                self.send_messages(step.client, messages, &mut mine).await;
             }
             Action::Drop => self.clients[step.client].connection = None,
             Action::Resume => {
@@ -71,8 +71,8 @@ impl Side {
             Action::Close { before, behind } => {
                 self.connected(step.client, &mut mine).await;
                 let end = [ClientMessage::Request(Request::CloseSession)];
-                let asks: Vec<ClientMessage> = before.iter().chain(&end).chain(behind).cloned().collect();
-                self.send_messages(step.client, &asks, &mut mine).await;
+                let messages: Vec<ClientMessage> = before.iter().chain(&end).chain(behind).cloned().collect();
+                self.send_messages(step.client, &messages, &mut mine).await;
                 self.clients[step.client] = Client::default();
             }
             Action::Greet(greeting) => self.greet(greeting, &mut mine).await,
@@ -178,7 +178,7 @@ impl Side {
         Some((stream, response))
     }
 
-    async fn send_messages(&mut self, index: usize, asks: &[ClientMessage], mine: &mut Vec<Shape>) {
+    async fn send_messages(&mut self, index: usize, messages: &[ClientMessage], mine: &mut Vec<Shape>) {
         let now = self.step;
         let client = &mut self.clients[index];
         let Some(mut connection) = client.connection.take() else {
@@ -186,8 +186,8 @@ impl Side {
         };
         let mut bytes = Vec::new();
         let mut expected = Vec::new();
-        for ask in asks {
-            let (op, xid, payload) = connection.payload(ask, |steps_ago| client.zxid_at(now, steps_ago));
+        for message in messages {
+            let (op, xid, payload) = connection.payload(message, |steps_ago| client.zxid_at(now, steps_ago));
             bytes.extend_from_slice(&u32::try_from(payload.len()).unwrap().to_be_bytes());
             bytes.extend(payload);
             expected.push((op, xid));
@@ -236,9 +236,13 @@ impl Client {
 }
 
 impl Connection {
-    fn payload(&mut self, ask: &ClientMessage, zxid_at: impl Fn(usize) -> Zxid) -> (OpCode, i32, Vec<u8>) {
+    fn payload(
+        &mut self,
+        message: &ClientMessage,
+        zxid_at: impl Fn(usize) -> Zxid,
+    ) -> (OpCode, i32, Vec<u8>) {
         let mut payload = Vec::new();
-        let (op, xid) = match ask {
+        let (op, xid) = match message {
             ClientMessage::Request(request) => {
                 let xid = if matches!(request, Request::Auth(_)) { AUTH_XID } else { self.next_xid() };
                 request.encode(xid, &mut payload);

@@ -100,9 +100,10 @@ impl Generator {
             paths.push(format!("/zookeeper/quota{root}/zookeeper_limits"));
             paths.push(format!("/zookeeper/quota{root}/zookeeper_stats"));
         }
-        let ask = |request| Step { client: 0, action: Action::Send(vec![ClientMessage::Request(request)]) };
+        let message =
+            |request| Step { client: 0, action: Action::Send(vec![ClientMessage::Request(request)]) };
         let create = |path: String, data: Vec<u8>, mode| {
-            ask(Request::Create(CreateRequest { path, data: Some(data.into()), acl: Acl::open(), mode }))
+            message(Request::Create(CreateRequest { path, data: Some(data.into()), acl: Acl::open(), mode }))
         };
         let limits = b"count=-1,bytes=-1=;byteHardLimit=300;countHardLimit=12".to_vec();
         let plain = CreateMode::Persistent;
@@ -114,7 +115,7 @@ impl Generator {
         steps.push(create(format!("{root}/e"), Vec::new(), ephemeral));
         steps.push(create(format!("{root}/e/child"), Vec::new(), plain));
         let path = "/zookeeper/config".to_owned();
-        steps.push(ask(Request::SetData(SetDataRequest { path, data: None, version: -1 })));
+        steps.push(message(Request::SetData(SetDataRequest { path, data: None, version: -1 })));
         steps
     }
 
@@ -153,11 +154,13 @@ impl Generator {
     /// Several messages, sent at once. A setACL is always the last one: until it is applied, Apache ZooKeeper checks
     /// later requests against the old ACL.
     fn several(&mut self, count: usize) -> Vec<ClientMessage> {
-        let mut asks = Vec::new();
-        while asks.len() < count && !matches!(asks.last(), Some(ClientMessage::Request(Request::SetAcl(_)))) {
-            asks.push(self.next_message());
+        let mut messages = Vec::new();
+        while messages.len() < count
+            && !matches!(messages.last(), Some(ClientMessage::Request(Request::SetAcl(_))))
+        {
+            messages.push(self.next_message());
         }
-        asks
+        messages
     }
 
     fn greeting(&mut self) -> Greeting {

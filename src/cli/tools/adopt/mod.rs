@@ -14,7 +14,7 @@ use zk_wire::ids::SessionId;
 use zoobridge_core::adopt::{Adopted, Adoption, Live, NamespaceRule, adopt};
 use zoobridge_core::format::{Format, printable};
 use zoobridge_core::model::{ANNOTATION_PREFIX, ServiceKey};
-use zoobridge_core::publish::Source;
+use zoobridge_core::publish::ExportSource;
 
 use self::cluster::ClusterObjects;
 use self::patch::{Patch, PatchSettings};
@@ -48,7 +48,7 @@ pub(in crate::cli) struct Args {
     rules: bool,
 }
 
-/// The result.
+/// The result of `adopt`.
 #[derive(Debug, Serialize)]
 struct AdoptReport {
     services: Vec<Manifest>,
@@ -96,7 +96,9 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         };
         let mut adoption = adopt(
             &live,
-            args.registration.then_some(Source::Registration).or(args.annotations.then_some(Source::Service)),
+            args.registration
+                .then_some(ExportSource::Registration)
+                .or(args.annotations.then_some(ExportSource::Service)),
         );
         adoption
             .notes

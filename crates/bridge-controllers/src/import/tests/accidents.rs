@@ -11,8 +11,8 @@ use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
 use zoobridge_core::format::{Format, Overrides};
 use zoobridge_core::import::{
-    Backup, Change, Directory, Finding, Import, ImportHold, ImportPlanner, Leaf, Lookup, ProblemKind,
-    RegistryEvent, Version, WriteError, WriteFailure, service_name,
+    Backup, CandidateLeaf, Directory, Finding, Import, ImportHold, ImportPlanner, Lookup, ObjectChange,
+    ProblemKind, RegistryEvent, Version, WriteError, WriteFailure, service_name,
 };
 use zoobridge_core::model::{HostName, ServiceKey, ZnodePath};
 use zoobridge_core::problem::Problem;
@@ -148,7 +148,7 @@ impl World {
                     let data = format!(r#"{{"address": "{host}", "port": {port}}}"#);
                     let name = instance.replace('/', "%2F");
                     let data = if import.format == Format::Dubbo { "" } else { &data };
-                    (name.clone(), Leaf::read(import, service, &name, &stat, data.as_bytes()))
+                    (name.clone(), CandidateLeaf::read(import, service, &name, &stat, data.as_bytes()))
                 });
                 let service = service.clone();
                 let overrides = Overrides::default();
@@ -229,23 +229,23 @@ impl World {
         self.planner.advance_to(end);
     }
 
-    fn execute(&mut self, key: &ServiceKey, change: &Change) -> Result<Answer, WriteError> {
+    fn execute(&mut self, key: &ServiceKey, change: &ObjectChange) -> Result<Answer, WriteError> {
         self.requests += 1;
         if let Some(code) = self.status {
             return Err(failed(&kube::Error::Api(typed(&json!({"status": "Failure", "code": code})))));
         }
         let (id, was) = match change {
-            Change::Service { was, .. } => ((SERVICE, key.name.to_string()), was.as_ref()),
-            Change::Slice { was, slice } => ((SLICE, slice.name.clone()), was.as_ref()),
-            Change::DeleteService { was } => ((SERVICE, key.name.to_string()), Some(was)),
-            Change::DeleteSlice { was, name } => ((SLICE, name.clone()), Some(was)),
-            Change::Endpoints { .. } | Change::DeleteEndpoints { .. } => panic!("{change:?}"),
+            ObjectChange::Service { was, .. } => ((SERVICE, key.name.to_string()), was.as_ref()),
+            ObjectChange::Slice { was, slice } => ((SLICE, slice.name.clone()), was.as_ref()),
+            ObjectChange::DeleteService { was } => ((SERVICE, key.name.to_string()), Some(was)),
+            ObjectChange::DeleteSlice { was, name } => ((SLICE, name.clone()), Some(was)),
+            ObjectChange::Endpoints { .. } | ObjectChange::DeleteEndpoints { .. } => panic!("{change:?}"),
         };
-        let there = self.objects.get(&id).map(|object| {
+        let existing = self.objects.get(&id).map(|object| {
             let text = |field: &str| object["metadata"][field].as_str().unwrap().into();
             Version { uid: text("uid"), resource_version: text("resourceVersion") }
         });
-        if there.as_ref() != was {
+        if existing.as_ref() != was {
             return Err(WriteError::Conflict("another version".to_owned()));
         }
         let mut object = owner().body(key, change).unwrap_or_default();

@@ -20,7 +20,7 @@ use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
 use zoobridge_core::format::Overrides;
 use zoobridge_core::import::{
-    Change, Directory, Finding, Import, ImportPlanner, Leaf, RegistryEvent, WriteError,
+    CandidateLeaf, Directory, Finding, Import, ImportPlanner, ObjectChange, RegistryEvent, WriteError,
 };
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 
@@ -96,7 +96,7 @@ enum Fault {
     Late,
 }
 
-type Registered = BTreeMap<String, BTreeMap<String, Leaf>>;
+type Registered = BTreeMap<String, BTreeMap<String, CandidateLeaf>>;
 
 struct World {
     runtime: Rc<Runtime>,
@@ -111,7 +111,7 @@ struct World {
     zxid: i64,
     /// What the planner has seen of each kind of objects.
     seen: [BTreeMap<String, serde_json::Value>; 3],
-    late: Vec<(ServiceKey, Change)>,
+    late: Vec<(ServiceKey, ObjectChange)>,
     /// Foreign objects, as their writer left them.
     foreign: BTreeMap<String, Service>,
     writes: usize,
@@ -167,7 +167,7 @@ impl World {
         self.seen = Default::default();
         self.planner.lead(Box::new(|_, session| session == OURS));
         self.audit();
-        (0..3).for_each(|kind| self.see(kind, true));
+        (0..3).for_each(|kind| self.observe_kind(kind, true));
     }
 
     fn audit(&mut self) {
@@ -214,7 +214,7 @@ impl World {
         self.notified[import] = self.registered[import].clone();
     }
 
-    fn see(&mut self, kind: usize, is_list: bool) {
+    fn observe_kind(&mut self, kind: usize, is_list: bool) {
         match kind {
             0 => self.see_kind::<Service>(kind, is_list, Observation::Service),
             1 => self.see_kind::<EndpointSlice>(kind, is_list, Observation::Slice),
@@ -296,7 +296,7 @@ impl World {
         true
     }
 
-    fn execute(&mut self, key: &ServiceKey, change: &Change) -> Result<Answer, WriteError> {
+    fn execute(&mut self, key: &ServiceKey, change: &ObjectChange) -> Result<Answer, WriteError> {
         self.writes += 1;
         self.runtime.block_on(execute(&self.client, &self.owner, key, change))
     }
@@ -304,9 +304,9 @@ impl World {
     fn foreign(&mut self, name: &str, what: u8) {
         let api = Api::<Service>::default_namespaced(self.client.clone());
         let runtime = Rc::clone(&self.runtime);
-        let there = runtime.block_on(api.get_opt(name)).unwrap();
+        let existing = runtime.block_on(api.get_opt(name)).unwrap();
         let is_foreign = self.foreign.contains_key(name);
-        match (there, what) {
+        match (existing, what) {
             (None, 0) => {
                 let service = json!({"metadata": {"name": name}, "spec": {"ports": [{"port": 1}], "selector": {"a": "b"}}});
                 let service = serde_json::from_value(service).unwrap();
@@ -338,7 +338,8 @@ impl World {
                 let stat = Stat { ephemeral_owner: owner, czxid: Zxid(self.zxid), ..Stat::default() };
                 let data =
                     json!({"address": format!("10.0.0.{host}"), "port": port, "enabled": ready}).to_string();
-                let leaf = Leaf::read(&self.imports[import], NAMES[name], "x", &stat, data.as_bytes());
+                let leaf =
+                    CandidateLeaf::read(&self.imports[import], NAMES[name], "x", &stat, data.as_bytes());
                 let directory = self.registered[import].entry(NAMES[name].to_owned()).or_default();
                 directory.insert(host.to_string(), leaf);
             }
@@ -351,7 +352,7 @@ impl World {
             Step::Hear { import } => self.notify(import),
             Step::Lose { import } => self.notified[import] = self.registered[import].clone(),
             Step::Audit => self.audit(),
-            Step::See { kind, is_list } => self.see(kind.into(), is_list),
+            Step::See { kind, is_list } => self.observe_kind(kind.into(), is_list),
             Step::Write { fault } => drop(self.write(fault)),
             Step::Foreign { name, what } => self.foreign(NAMES[name], what),
             Step::Wait { seconds } => {
@@ -374,7 +375,7 @@ impl World {
             let begun = self.writes;
             self.audit();
             self.collect_garbage();
-            (0..3).for_each(|kind| self.see(kind, true));
+            (0..3).for_each(|kind| self.observe_kind(kind, true));
             while self.write(Fault::None) {}
             // Longer than the backoff after any failure, and shorter than `keepFor`.
             self.now += Duration::from_secs(10);
@@ -423,12 +424,12 @@ impl World {
             prop_assert_eq!(services.get(name), Some(left), "a foreign Service has changed");
         }
         for name in NAMES {
-            let mut there = BTreeSet::new();
+            let mut existing = BTreeSet::new();
             for slice in self.list::<EndpointSlice>() {
                 let labels = slice.metadata.labels.unwrap_or_default();
                 if labels.get("kubernetes.io/service-name").is_some_and(|of| of == name) {
                     let port = slice.ports.unwrap()[0].port.unwrap();
-                    there.extend(slice.endpoints.into_iter().map(|endpoint| {
+                    existing.extend(slice.endpoints.into_iter().map(|endpoint| {
                         (
                             format!("{}:{port}", endpoint.addresses[0]),
                             endpoint.conditions.unwrap().ready.unwrap(),
@@ -440,7 +441,7 @@ impl World {
             let foreign = self.registered_as(name, false);
             let has_only_pods = foreign.iter().all(BTreeSet::is_empty);
             if self.foreign.contains_key(name) {
-                prop_assert!(there.is_empty(), "a Service that is not ours has {there:?}");
+                prop_assert!(existing.is_empty(), "a Service that is not ours has {existing:?}");
             } else if !services.contains_key(name) {
                 prop_assert!(has_only_pods, "{name} has no Service for {foreign:?}");
             } else if join {
@@ -448,18 +449,18 @@ impl World {
                     all.iter().map(|(ip, _)| ip.clone()).collect::<BTreeSet<_>>()
                 };
                 let all: BTreeSet<_> = each.iter().flatten().cloned().collect();
-                prop_assert_eq!(ips(&there), ips(&all), "{}", name);
+                prop_assert_eq!(ips(&existing), ips(&all), "{}", name);
             } else {
                 // An import with foreign instances takes the Service from one that has only published pods.
                 let mut holders =
                     each.iter().zip(&foreign).filter(|(_, foreign)| has_only_pods || !foreign.is_empty());
-                let is_one = holders.any(|(one, _)| *one == there && !one.is_empty());
+                let is_one = holders.any(|(one, _)| *one == existing && !one.is_empty());
                 prop_assert!(
-                    is_one || there.is_empty() && each.iter().all(BTreeSet::is_empty),
-                    "{name} has {there:?} of {each:?}"
+                    is_one || existing.is_empty() && each.iter().all(BTreeSet::is_empty),
+                    "{name} has {existing:?} of {each:?}"
                 );
             }
-            prop_assert!(there.is_empty() || services.contains_key(name));
+            prop_assert!(existing.is_empty() || services.contains_key(name));
         }
         Ok(())
     }

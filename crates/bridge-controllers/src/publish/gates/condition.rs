@@ -12,7 +12,7 @@ use zoobridge_io::kubernetes::PodObject;
 
 /// The condition [`GATE`] of a pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Condition {
+pub(super) struct GateCondition {
     pub(super) is_true: bool,
     reason: &'static str,
     message: String,
@@ -23,10 +23,10 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum message length, so that a Service with many errors does not fill the pod's status.
 const MESSAGE_CHARS: usize = 1_000;
 
-impl Condition {
+impl GateCondition {
     pub(super) fn registered() -> Self {
         let message = "all znodes of the pod are in ZooKeeper".to_owned();
-        Condition { is_true: true, reason: "Registered", message }
+        GateCondition { is_true: true, reason: "Registered", message }
     }
 
     /// Nothing is to be published for the pod, so it waits for nothing.
@@ -36,12 +36,12 @@ impl Condition {
         } else {
             joined(reasons)
         };
-        Condition { is_true: true, reason: "NotPublished", message }
+        GateCondition { is_true: true, reason: "NotPublished", message }
     }
 
     /// The pod cannot be registered without user action.
     pub(super) fn refused(reasons: &BTreeSet<String>) -> Self {
-        Condition { is_true: false, reason: "Refused", message: joined(reasons) }
+        GateCondition { is_true: false, reason: "Refused", message: joined(reasons) }
     }
 }
 
@@ -55,7 +55,7 @@ fn joined(reasons: &BTreeSet<String>) -> String {
 pub(super) async fn write_condition(
     client: Client,
     pod: &GatedPod,
-    Condition { is_true, reason, message }: &Condition,
+    GateCondition { is_true, reason, message }: &GateCondition,
 ) -> Result<(), kube::Error> {
     let status = if *is_true { "True" } else { "False" };
     let mut condition = json!({"type": GATE, "status": status, "reason": reason, "message": message});

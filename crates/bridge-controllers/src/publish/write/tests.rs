@@ -7,7 +7,7 @@ use bytes::Bytes;
 use zk_client::{Lost, RequestError};
 use zk_wire::ids::Zxid;
 use zk_wire::stat::Stat;
-use zoobridge_core::model::{Holds, ServiceKey};
+use zoobridge_core::model::{RequiredContent, ServiceKey};
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::{Because, Changes, Roots};
 use zoobridge_io::zookeeper::{Note, OverBudget, PlaceError};
@@ -104,12 +104,12 @@ fn directory(path: &str) -> SharedZnode {
     SharedZnode::directory(ZnodePath::new(path).unwrap())
 }
 
-fn change(creates: &[&str], sets: &[&str], gone: &[&str], replaced: &[&str]) -> Change {
+fn change(creates: &[&str], sets: &[&str], gone: &[&str], replaced: &[&str]) -> OwnerChange {
     let data = |names: &[&str]| names.iter().map(|name| (path(name), Bytes::from("x"))).collect();
     let paths = |names: &[&str]| names.iter().map(|name| path(name)).collect();
     let held = [sets, gone, replaced].concat();
     let held = held.iter().map(|name| (path(name), Owned::new(&stat(1), Some(b"old")))).collect();
-    Change {
+    OwnerChange {
         changes: Changes {
             companions: [directory("/s")].into(),
             creates: data(creates),
@@ -125,12 +125,12 @@ fn change(creates: &[&str], sets: &[&str], gone: &[&str], replaced: &[&str]) -> 
 }
 
 /// A script in which all held leaves exist.
-fn script(change: &Change) -> Script {
+fn script(change: &OwnerChange) -> Script {
     let stats = change.held.keys().map(|path| (path.clone(), stat(1))).collect();
     Script { stats, ..Script::default() }
 }
 
-async fn run_change(script: &Script, change: Change) -> (Vec<String>, Outcome) {
+async fn run_change(script: &Script, change: OwnerChange) -> (Vec<String>, Outcome) {
     let outcome = write(script, change, None).await;
     (std::mem::take(&mut *script.calls.lock().unwrap()), outcome)
 }
@@ -244,7 +244,7 @@ async fn a_refused_directory_blocks_only_its_own_leaves() {
 }
 
 /// Replaces leaf `o` with `c` in one transaction, so that consumers see a single change.
-fn swap() -> Change {
+fn swap() -> OwnerChange {
     let mut change = change(&["c"], &[], &[], &["o"]);
     change.changes.swaps = [(path("o"), path("c"))].into();
     change
@@ -262,7 +262,7 @@ async fn a_leaf_gets_another_name_in_one_transaction() {
 }
 
 /// A change that makes the leaf `s` and the new leaf `c` persistent.
-fn persistent() -> Change {
+fn persistent() -> OwnerChange {
     let mut change = change(&["c"], &["s"], &[], &[]);
     change.changes.statics = [path("c"), path("s")].into();
     change
@@ -361,10 +361,10 @@ async fn leaves_that_need_a_refused_shared_znode_are_not_written() {
     let mut change = change(&["c"], &["s"], &["g"], &[]);
     let content = |needed_below: &str| {
         let needed_below = ZnodePath::new(needed_below).unwrap();
-        let holds = Holds::Content { data: "x".into(), needed_below };
+        let holds = RequiredContent::Content { data: "x".into(), needed_below };
         SharedZnode { path: ZnodePath::new("/beside/content").unwrap(), holds }
     };
-    let holds = Holds::Item { item: "a".to_owned(), leaves: ZnodePath::new("/s").unwrap() };
+    let holds = RequiredContent::Item { item: "a".to_owned(), leaves: ZnodePath::new("/s").unwrap() };
     let item = SharedZnode { path: ZnodePath::new("/beside/list").unwrap(), holds };
     for (refused, writes) in [
         (content("/s"), &["multi -/s/g v0"][..]),
@@ -374,7 +374,7 @@ async fn leaves_that_need_a_refused_shared_znode_are_not_written() {
         change.changes.companions = [directory("/s"), refused.clone()].into();
         let script = Script { refused: [refused].into(), ..script(&change) };
         let again =
-            Change { changes: change.changes.clone(), held: change.held.clone(), lost: BTreeMap::new() };
+            OwnerChange { changes: change.changes.clone(), held: change.held.clone(), lost: BTreeMap::new() };
         let (calls, outcome) = run_change(&script, again).await;
         let written: Vec<_> = calls.iter().filter(|calls| calls.starts_with("multi")).collect();
         assert_eq!(written, writes);

@@ -252,6 +252,6 @@ fn parents_are_removed_only_if_they_were_created_together() {
     left.by_others("/zoobridge", "");
     let judged = left.judge();
     assert_eq!(judged.last.last().unwrap().as_str(), "/zoobridge/test");
-    assert_eq!(judged.kept, BTreeMap::from([(path("/zoobridge"), Kept::NotOurs)]));
+    assert_eq!(judged.kept, BTreeMap::from([(path("/zoobridge"), LeftoverReason::NotOurs)]));
     assert!(Leftovers::judge(&own(), &Tree::default(), &BTreeSet::new()).is_nothing());
 }

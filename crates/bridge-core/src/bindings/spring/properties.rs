@@ -3,13 +3,13 @@
 //!
 //! Only a comment never continues on the next line. In Spring, one that consists of a backslash does.
 
-use super::{Budget, Document, Error, Property};
+use super::{Document, Error, ExpansionBudget, Property};
 
 /// A UTF-16 code unit, and whether it was escaped.
 type Unit = (u16, bool);
 
 /// The documents of a file.
-pub(super) fn read(bytes: &[u8], mut budget: Budget) -> Result<Vec<Document>, Error> {
+pub(super) fn read(bytes: &[u8], mut budget: ExpansionBudget) -> Result<Vec<Document>, Error> {
     let text: String = bytes.iter().map(|&byte| char::from(byte)).collect();
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut lines = (1..).zip(text.split('\n'));
@@ -75,7 +75,12 @@ fn logical_line<'t>(first: &'t str, lines: &mut impl Iterator<Item = (usize, &'t
 }
 
 /// Adds the properties of a logical line.
-fn add(units: &[Unit], line: usize, document: &mut Document, budget: &mut Budget) -> Result<(), Error> {
+fn add(
+    units: &[Unit],
+    line: usize,
+    document: &mut Document,
+    budget: &mut ExpansionBudget,
+) -> Result<(), Error> {
     let end = units.iter().position(|unit| is(unit, &['=', ':']) || is(unit, &BLANKS)).unwrap_or(units.len());
     let name = text(&units[..end]);
     let rest = skip_blanks(&units[end..]);
@@ -83,7 +88,7 @@ fn add(units: &[Unit], line: usize, document: &mut Document, budget: &mut Budget
     let rest = &rest[usize::from(rest.first().is_some_and(|unit| is(unit, &['=', ':'])))..];
     let mut push = |name: String, value: &[Unit]| {
         document.push(Property { value: text(skip_blanks(value)), line, name });
-        budget.spend(end + value.len(), line)
+        budget.charge_item(end + value.len(), line)
     };
     match name.strip_suffix("[]") {
         Some(list) => {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use serde_saphyr::granit_parser::{self, ErrorKind, Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
 
-use super::{Budget, Document, Error, Property, scalar};
+use super::{Document, Error, ExpansionBudget, Property, scalar};
 
 /// A node. Aliases share it.
 struct YamlNode {
@@ -27,11 +27,11 @@ enum Value {
 struct YamlReader<'t> {
     parser: Parser<'t, StrInput<'t>>,
     anchors: BTreeMap<usize, Rc<YamlNode>>,
-    budget: Budget,
+    budget: ExpansionBudget,
 }
 
 /// The documents of a file.
-pub(super) fn read(bytes: &[u8], budget: Budget) -> Result<Vec<Document>, Error> {
+pub(super) fn read(bytes: &[u8], budget: ExpansionBudget) -> Result<Vec<Document>, Error> {
     let text = std::str::from_utf8(bytes).map_err(|error| {
         (
             bytes[..error.valid_up_to()].split(|&byte| byte == b'\n').count(),
@@ -70,7 +70,7 @@ impl YamlReader<'_> {
             let fits = |tag: Option<&Tag>, name| tag.is_none_or(|tag| tag.core_suffix() == Some(name));
             let (value, height) = match &event {
                 Event::Alias(id) => {
-                    self.budget.spend(0, line)?;
+                    self.budget.charge_item(0, line)?;
                     let node = self.anchors.get(id).cloned();
                     return node.map(Some).ok_or_else(|| (line, "an alias is inside its anchor".to_owned()));
                 }
@@ -95,7 +95,7 @@ impl YamlReader<'_> {
             if height > MAX_DEPTH + 1 {
                 return Err(too_deep());
             }
-            self.budget.spend(0, line)?;
+            self.budget.charge_item(0, line)?;
             let node = Rc::new(YamlNode { line, height, value });
             self.anchors.extend(event.anchor_id().map(|id| (id, Rc::clone(&node))));
             return Ok(Some(node));
@@ -125,7 +125,7 @@ impl YamlReader<'_> {
                     Some(entry) if replaces => entry.1 = Rc::clone(value),
                     Some(_) => {}
                 }
-                self.budget.spend(name.len(), key.line)
+                self.budget.charge_item(name.len(), key.line)
             };
             let name = match (&key.value, &value.value) {
                 (Value::Merge, merged) => {
@@ -138,7 +138,7 @@ impl YamlReader<'_> {
                         entries.iter().try_for_each(|(name, value)| add(name, value, false))?;
                     }
                     // Merging empty mappings takes time too.
-                    self.budget.spend(merged.len(), key.line)?;
+                    self.budget.charge_item(merged.len(), key.line)?;
                     continue;
                 }
                 (Value::Scalar(text, true), _) => Rc::from(text.as_str()),
@@ -167,9 +167,14 @@ fn read_scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Option<Valu
     })
 }
 
-fn flatten(name: &str, node: &YamlNode, document: &mut Document, budget: &mut Budget) -> Result<(), Error> {
+fn flatten(
+    name: &str,
+    node: &YamlNode,
+    document: &mut Document,
+    budget: &mut ExpansionBudget,
+) -> Result<(), Error> {
     let YamlNode { line, .. } = *node;
-    budget.spend(name.len(), line)?;
+    budget.charge_item(name.len(), line)?;
     let value = match &node.value {
         Value::Scalar(text, _) => text,
         Value::Merge => return Err((line, "`<<` is not a value; put it in quotes".to_owned())),
@@ -187,7 +192,7 @@ fn flatten(name: &str, node: &YamlNode, document: &mut Document, budget: &mut Bu
         }
     };
     document.push(Property { name: name.to_owned(), value: value.to_owned(), line });
-    budget.spend(value.len(), line)
+    budget.charge_item(value.len(), line)
 }
 
 fn syntax(error: &ScanError) -> Error {

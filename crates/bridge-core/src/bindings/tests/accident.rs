@@ -206,7 +206,7 @@ impl World {
         for _ in 0..40 {
             let decision = self.round(false);
             match decision.verdict {
-                Verdict::Wait(milliseconds) => self.now_ms += milliseconds as i64,
+                DeletionVerdict::Wait(milliseconds) => self.now_ms += milliseconds as i64,
                 _ if decision.plan.revision.is_none() => return decision,
                 _ => {}
             }
@@ -216,7 +216,7 @@ impl World {
 
     /// Settles, and confirms a hold.
     pub(super) fn confirm(&mut self) -> Decision {
-        if let Verdict::Hold(held) = self.settle().verdict {
+        if let DeletionVerdict::Hold(held) = self.settle().verdict {
             self.confirmed = Some(held.fingerprint);
         }
         let decision = self.settle();
@@ -480,7 +480,7 @@ fn a_hold_survives_time_failovers_and_new_keys_and_ends_by_a_revert_or_a_confirm
         let mut world = World::new(direction, wins, numbered(10));
         world.settle();
         world.edit(side, |values| *values = numbered(4));
-        let Verdict::Hold(first) = world.settle().verdict else { panic!("{direction:?}") };
+        let DeletionVerdict::Hold(first) = world.settle().verdict else { panic!("{direction:?}") };
         assert_eq!((first.keys, first.of, first.side), (6, 10, side));
         (0..30).for_each(|key| world.set(side, &format!("new{key}"), ""));
         (0..30).for_each(|key| world.set(side, &format!("new{key}"), "1"));
@@ -488,7 +488,7 @@ fn a_hold_survives_time_failovers_and_new_keys_and_ends_by_a_revert_or_a_confirm
         world.settle();
         world.now_ms += 365 * 24 * 3_600_000;
         world.fail_over();
-        assert_eq!(world.settle().verdict, Verdict::Hold(first.clone()));
+        assert_eq!(world.settle().verdict, DeletionVerdict::Hold(first.clone()));
         assert_eq!(
             (world.values(other(side)).len(), &world.values(other(side))["k0"][..]),
             (40, &b"changed"[..])
@@ -500,7 +500,7 @@ fn a_hold_survives_time_failovers_and_new_keys_and_ends_by_a_revert_or_a_confirm
         world.edit(side, |values| values.extend(numbered(9)));
         assert_eq!((reasons(&world.settle()), world.values(other(side)).len()), (vec!["DeletionsHeld"], 40));
         world.edit(side, |values| values.extend(numbered(10)));
-        assert_eq!((world.settle().verdict, world.values(other(side)).len()), (Verdict::Pass, 40));
+        assert_eq!((world.settle().verdict, world.values(other(side)).len()), (DeletionVerdict::Pass, 40));
         world.edit(side, Values::clear);
         assert_eq!((reasons(&world.confirm()), world.values(other(side)).len()), (vec![], 0));
     }
@@ -595,7 +595,7 @@ fn an_emptied_side_is_held_while_most_keys_differ_after_a_restore() {
         world.create_object(older);
         world.settle();
         world.edit(side, Values::clear);
-        assert!(matches!(world.settle().verdict, Verdict::Hold(_)), "{side:?}");
+        assert!(matches!(world.settle().verdict, DeletionVerdict::Hold(_)), "{side:?}");
         assert_eq!(world.values(other(side)).len(), 7);
     }
 }
@@ -607,7 +607,7 @@ fn an_emptied_side_is_held_while_most_keys_have_edits_that_are_not_copied_yet() 
         world.settle();
         world.edit(other(side), |values| values.values_mut().skip(2).for_each(|value| *value = "new".into()));
         world.edit(side, Values::clear);
-        assert!(matches!(world.settle().verdict, Verdict::Hold(_)), "{side:?}");
+        assert!(matches!(world.settle().verdict, DeletionVerdict::Hold(_)), "{side:?}");
         assert_eq!(world.values(other(side)).len(), 7);
     }
 }
@@ -618,7 +618,10 @@ fn ordinary_deletions_are_not_held() {
     let mut step = |keys, pause_ms| {
         world.now_ms += pause_ms as i64;
         world.edit(Side::Kubernetes, |values| *values = numbered(keys));
-        assert_eq!((world.settle().verdict, world.values(Side::Zookeeper).len()), (Verdict::Pass, keys));
+        assert_eq!(
+            (world.settle().verdict, world.values(Side::Zookeeper).len()),
+            (DeletionVerdict::Pass, keys)
+        );
     };
     for (keys, pause_ms) in
         [(4, 0), (2, 0), (4, 0), (2, 0), (1, WINDOW_MS + 1), (0, WINDOW_MS + 1), (1, 0), (0, WINDOW_MS + 1)]

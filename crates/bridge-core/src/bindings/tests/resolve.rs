@@ -10,13 +10,13 @@ const RULES: &str = "[{formats: [], bindings: {paths: ['/config/{namespace}.*', 
     {formats: [], bindings: {paths: [/shared], keys: ['{namespace}.*'], directions: [to-zookeeper]}}]";
 
 /// The request of `namespace/name`, with annotations as `key=value;…`.
-fn request(object: &str, created: i64, annotations: &str) -> Arc<Request> {
+fn request(object: &str, created: i64, annotations: &str) -> Arc<BindingRequest> {
     let (namespace, name) = object.split_once('/').unwrap();
     let pairs = annotations.split(';').filter_map(|part| part.split_once('='));
     let annotations = pairs.map(|(key, value)| (format!("zoobridge.io/{key}"), value.to_owned())).collect();
     let labels = [(LABEL.to_owned(), "true".to_owned())].into();
     Arc::new(
-        Request::new(
+        BindingRequest::new(
             namespace.to_owned(),
             name.to_owned(),
             object.to_owned(),
@@ -30,15 +30,15 @@ fn request(object: &str, created: i64, annotations: &str) -> Arc<Request> {
 
 /// A resolver with the decisions that it has made.
 struct Leader {
-    resolver: Resolver,
-    requests: BTreeMap<String, Vec<Arc<Request>>>,
-    decided: BTreeMap<String, Resolved>,
+    resolver: BindingResolver,
+    requests: BTreeMap<String, Vec<Arc<BindingRequest>>>,
+    decided: BTreeMap<String, ResolvedBinding>,
 }
 
 impl Leader {
     fn new(file: &str) -> Leader {
         let rules: Rules = serde_saphyr::from_str(RULES).unwrap();
-        let mut resolver = Resolver::default();
+        let mut resolver = BindingResolver::default();
         resolver.configure(serde_saphyr::from_str(file).unwrap(), &rules);
         Leader { resolver, requests: BTreeMap::new(), decided: BTreeMap::new() }
     }
@@ -54,7 +54,7 @@ impl Leader {
             self.resolver.set_candidates(name.clone(), candidates.clone(), Succession::default());
         }
         self.requests = new;
-        let resolution = self.resolver.resolve(|_| Placement::Here, Duration::from_secs(second));
+        let resolution = self.resolver.resolve(|_| BindingPlacement::Here, Duration::from_secs(second));
         let work = (resolution.bindings.len(), resolution.comparisons);
         self.decided.extend(resolution.bindings);
         work
@@ -324,6 +324,6 @@ fn a_tree_creates_and_deletes_its_directories() {
     assert_eq!(writes, ["-a", "+a", "+a/x", "+a/x/1", "+a/x/2", "+b/new", "-b/old", "-c/old", "-c"]);
     assert_eq!(
         plan.problems.into_keys().collect::<Vec<_>>(),
-        [Subject::key(Reason::KeyNotBound, "d_x2F__x2F_e")]
+        [Subject::key(BindingReason::KeyNotBound, "d_x2F__x2F_e")]
     );
 }

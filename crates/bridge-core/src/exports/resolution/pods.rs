@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::IpAddr;
 
 use super::{Cohort, Resolution};
-use crate::exports::partition::Members;
+use crate::exports::partition::CohortMembers;
 use crate::format::{BadValue, DubboError, Format, Target};
 use crate::model::{AddressKind, PodId};
-use crate::publish::{Desired, ExportProblem, Overlay, Publication, Refusal, Roots, Source};
+use crate::publish::{Desired, ExportProblem, ExportSource, Overlay, Publication, Refusal, Roots};
 
 /// The exports of a pod that is ready, or waits only for its gate.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ pub struct PodExports {
     pub withheld: BTreeSet<String>,
 }
 
-fn ready_pods(members: &Members) -> BTreeSet<PodId> {
+fn ready_pods(members: &CohortMembers) -> BTreeSet<PodId> {
     members.values().filter(|place| place.is_ready).map(|place| place.pod).collect()
 }
 
@@ -29,8 +29,10 @@ impl Resolution {
     pub fn pods(&self, desired: &Desired, roots: &Roots) -> BTreeMap<PodId, PodExports> {
         let mut pods = BTreeMap::<_, PodExports>::new();
         let members = self.cohorts.iter().flat_map(|cohort| &cohort.members).chain([&self.unknown]);
-        for place in
-            members.chain(self.withheld.values()).flat_map(Members::values).filter(|place| place.is_ready)
+        for place in members
+            .chain(self.withheld.values())
+            .flat_map(CohortMembers::values)
+            .filter(|place| place.is_ready)
         {
             pods.entry(place.pod).or_default().addresses.insert(place.ip);
         }
@@ -66,7 +68,7 @@ impl Resolution {
                         }
                     }
                 };
-                if cohort.asked.wanted.iter().any(is_missing) {
+                if cohort.requested.wanted.iter().any(is_missing) {
                     pod.withheld.extend(refusals().map(Refusal::to_string));
                 }
                 pod.withheld.extend(reasons.iter().cloned());
@@ -80,15 +82,15 @@ impl Cohort {
     /// The refusals that withhold all of its exports, or one under a granted name.
     pub(super) fn withholding(&self) -> impl Iterator<Item = &Refusal> {
         let is_kept = |format: Format, target: &dyn Target| {
-            self.asked
+            self.requested
                 .wanted
                 .iter()
                 .any(|kept| kept.viewed.format == format && kept.target.identity() == target.identity())
         };
         let lost: Vec<_> =
-            self.asked.denied.iter().filter(|(format, target)| !is_kept(*format, &**target)).collect();
-        self.asked.refusals.iter().filter(move |refusal| match refusal {
-            _ if self.asked.wanted.is_empty() => true,
+            self.requested.denied.iter().filter(|(format, target)| !is_kept(*format, &**target)).collect();
+        self.requested.refusals.iter().filter(move |refusal| match refusal {
+            _ if self.requested.wanted.is_empty() => true,
             Refusal::ParameterNotGranted { viewed, parameter, annotation, .. } => {
                 // An application is published without the interface that has the parameter.
                 let is_of_interface = viewed.format == Format::Dubbo3 && **annotation == viewed.to_string();
@@ -111,7 +113,7 @@ impl Cohort {
                     ..
                 } => false,
                 Refusal::BadAnnotation { .. } => {
-                    self.overlay.source() == Source::Registration || !self.keeps_any
+                    self.overlay.source() == ExportSource::Registration || !self.keeps_any
                 }
                 _ => false,
             },

@@ -12,16 +12,16 @@ use std::time::Duration;
 use serde::Serialize;
 use zk_wire::ids::SessionId;
 
-use super::{Ownership, Pod, SESSION_EXPIRY, Tracked, Tracker};
+use super::{Ownership, SESSION_EXPIRY, Tracked, TrackedPod, Tracker};
 use crate::exports::Grants;
 use crate::exports::partition::{Member, PodSlice, members};
-use crate::exports::registrations::Stored;
+use crate::exports::registrations::StoredRegistration;
 use crate::format::{Export, Format, shortened};
 use crate::model::PodId;
 use crate::publish::overlay::requested;
 
 /// An address at which a pod may have registered.
-pub(super) struct Address<'a> {
+pub(super) struct PodAddress<'a> {
     pub(super) ip: IpAddr,
     member: &'a Member<'a>,
     grants: &'a Grants<'a>,
@@ -31,7 +31,7 @@ pub(super) struct Address<'a> {
 
 /// The sessions at the addresses of a pod.
 #[derive(Default)]
-pub(super) struct Sessions {
+pub(super) struct PodSessions {
     pub(super) own: BTreeSet<(IpAddr, SessionId)>,
     /// Those of other pods in the network of its node.
     pub(super) of_neighbors: BTreeSet<SessionId>,
@@ -50,7 +50,7 @@ pub struct IgnoredRegistration {
     pub because: String,
 }
 
-impl Address<'_> {
+impl PodAddress<'_> {
     pub(super) fn is_of_node(&self) -> bool {
         self.ip != self.member.endpoint.ip
     }
@@ -72,10 +72,10 @@ impl Tracker {
     /// The addresses of a pod with these endpoints: its own, and then its node's.
     pub(super) fn addresses_of<'a>(
         &self,
-        pod: &Pod,
+        pod: &TrackedPod,
         members: &'a [Member<'a>],
         grants: &'a Grants<'a>,
-    ) -> Vec<Address<'a>> {
+    ) -> Vec<PodAddress<'a>> {
         let own = members.iter().map(|member| {
             let ip = member.endpoint.ip;
             let has_granted = |format: Format| {
@@ -84,23 +84,23 @@ impl Tracker {
             };
             let formats = [Format::Curator, Format::Spring].into_iter();
             let renamed = formats.filter(|format| grants.renames(*format) && !has_granted(*format)).collect();
-            Address { ip, member, grants, renamed }
+            PodAddress { ip, member, grants, renamed }
         });
         let of_node = members.iter().filter_map(|member| {
             let ip = member.in_family(pod.node).or_else(|| member.node_address(grants.nodes?))?;
-            Some(Address { ip, member, grants, renamed: Vec::new() }).filter(Address::is_of_node)
+            Some(PodAddress { ip, member, grants, renamed: Vec::new() }).filter(PodAddress::is_of_node)
         });
         own.chain(of_node).collect()
     }
 
     /// The other Services that have another pod at this address. The Service that is updated is not in `services`.
-    fn neighbors(&self, address: &Address<'_>) -> Vec<&Tracked> {
+    fn neighbors(&self, address: &PodAddress<'_>) -> Vec<&Tracked> {
         let others = self.services_at(address.ip).filter_map(|key| self.services.get(key));
         others.filter(|other| !other.pods.contains_key(&address.member.id())).collect()
     }
 
     /// The names without a grant that seem to be the pod's.
-    pub(super) fn ungranted(&self, address: &Address<'_>) -> Vec<(Format, String)> {
+    pub(super) fn ungranted(&self, address: &PodAddress<'_>) -> Vec<(Format, String)> {
         let is_shared = address.grants.service.ports.is_empty() && !self.neighbors(address).is_empty();
         let exports = self.registrations.at(address.ip).iter().map(|one| &*one.export);
         exports
@@ -113,10 +113,10 @@ impl Tracker {
     /// Adds the sessions at one address of a pod.
     pub(super) fn attribute(
         &mut self,
-        address: &Address<'_>,
+        address: &PodAddress<'_>,
         is_new: bool,
         now: Duration,
-        sessions: &mut Sessions,
+        sessions: &mut PodSessions,
     ) {
         let pod = address.member.id();
         let stored = self.registrations.at(address.ip).iter();
@@ -166,7 +166,7 @@ impl Tracker {
     /// Keeps the sessions of the application that has the Service's name, or else of the only one that no neighbor has.
     fn keep_own_application(
         &self,
-        address: &Address<'_>,
+        address: &PodAddress<'_>,
         neighbors: &[&Tracked],
         found: &mut BTreeMap<SessionId, &Export>,
     ) {
@@ -216,9 +216,9 @@ impl Tracker {
 
     fn why_ignored(
         &self,
-        pod: &Pod,
-        address: &Address<'_>,
-        Stored { export, session, .. }: &Stored,
+        pod: &TrackedPod,
+        address: &PodAddress<'_>,
+        StoredRegistration { export, session, .. }: &StoredRegistration,
     ) -> Option<String> {
         let is_current = pod.exports().any(|current| current == export);
         let reason = match self.owner(address.ip, *session) {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use zk_wire::ids::SessionId;
 
 use crate::exports::Grants;
-use crate::exports::registrations::{MAX_EXPORTS, Stored};
+use crate::exports::registrations::{MAX_EXPORTS, StoredRegistration};
 use crate::format::Export;
 use crate::guard::fingerprint;
 use crate::publish::Refusal;
@@ -24,7 +24,7 @@ pub(in crate::exports) const SETTLE: Duration = Duration::from_secs(30);
 pub(in crate::exports) const REREGISTRATION: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
-pub(in crate::exports) struct Pod {
+pub(in crate::exports) struct TrackedPod {
     /// Sorted. Each has the session that registered it, which is none after a failover.
     exports: Box<[(Arc<Export>, SessionId)]>,
     /// The address of its node, if it has registered that.
@@ -41,10 +41,10 @@ pub(in crate::exports) struct Pod {
     pub(super) changed: Duration,
 }
 
-impl Pod {
+impl TrackedPod {
     pub(super) fn restored(exports: &[Arc<Export>], node: Option<IpAddr>) -> Self {
         let exports = exports.iter().map(|export| (Arc::clone(export), SessionId::NONE)).collect();
-        Pod { exports, node, ..Pod::default() }
+        TrackedPod { exports, node, ..TrackedPod::default() }
     }
 
     pub(in crate::exports) fn exports(&self) -> impl Iterator<Item = &Arc<Export>> {
@@ -70,7 +70,7 @@ impl Pod {
     /// Takes the pod's current registrations. Returns when the next absent export is dropped.
     pub(super) fn update(
         &mut self,
-        mut stored: Vec<&Stored>,
+        mut stored: Vec<&StoredRegistration>,
         serves: bool,
         grants: &Grants<'_>,
         now: Duration,
@@ -107,7 +107,7 @@ impl Pod {
         self.drop_absent(&stored, now)
     }
 
-    fn drop_absent(&mut self, stored: &[&Stored], now: Duration) -> Option<Duration> {
+    fn drop_absent(&mut self, stored: &[&StoredRegistration], now: Duration) -> Option<Duration> {
         if self.absent.is_empty() {
             return None;
         }

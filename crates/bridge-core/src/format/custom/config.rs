@@ -6,9 +6,9 @@ use std::net::Ipv4Addr;
 use serde::Deserialize;
 use zk_wire::path::validate_component;
 
-use super::layout::{Layout, Reader};
-use super::publication::{Writer, Znode};
-use super::template::{Part, Template, Variable};
+use super::layout::{CustomLayout, Reader};
+use super::publication::{FormatWriter, ParsedTemplates};
+use super::template::{FormatPart, FormatTemplate, Variable};
 use super::{Custom, intern};
 use crate::format::{Format, OptionName, shortened};
 use crate::model::{Host, ZnodePath, is_qualified_name, trimmed};
@@ -185,7 +185,7 @@ impl CustomFormat {
             }
             _ => {}
         }
-        Ok(Format::Custom(Custom::defined(self, Layout { between, writer, reader })))
+        Ok(Format::Custom(Custom::defined(self, CustomLayout { between, writer, reader })))
     }
 
     fn check_name(&self) -> Result<(), InvalidFormat> {
@@ -213,7 +213,7 @@ impl CustomFormat {
     }
 
     /// The components above `{name}`, and the one below it.
-    fn directory(&self) -> Result<(Option<Vec<Template>>, Option<&'static str>), InvalidFormat> {
+    fn directory(&self) -> Result<(Option<Vec<FormatTemplate>>, Option<&'static str>), InvalidFormat> {
         if self.directory.is_empty() {
             return Ok((None, None));
         }
@@ -222,15 +222,18 @@ impl CustomFormat {
         let mut components = vec![Vec::new()];
         for part in self.template("directory", &self.directory)?.0 {
             let pieces = match part {
-                Part::Host | Part::Port => {
+                FormatPart::Host | FormatPart::Port => {
                     return Err(error(format!("contains {part}; move that to `znode.name`")));
                 }
-                Part::Text(text) => text.split('/').map(|piece| Part::Text(piece.to_owned())).collect(),
+                FormatPart::Text(text) => {
+                    text.split('/').map(|piece| FormatPart::Text(piece.to_owned())).collect()
+                }
                 variable => vec![variable],
             };
             for (index, piece) in pieces.into_iter().enumerate() {
                 components.extend((index > 0).then(Vec::new));
-                if let Some(last) = components.last_mut().filter(|_| piece != Part::Text(String::new())) {
+                if let Some(last) = components.last_mut().filter(|_| piece != FormatPart::Text(String::new()))
+                {
                     last.push(piece);
                 }
             }
@@ -239,27 +242,28 @@ impl CustomFormat {
             validate_component(&component.iter().map(sample_text).collect::<String>())
                 .map_err(|reason| error(format!("is not a valid relative path: {reason}")))?;
         }
-        let name = components.iter().position(|component| component[..] == [Part::Variable(Variable::Name)]);
+        let name =
+            components.iter().position(|component| component[..] == [FormatPart::Variable(Variable::Name)]);
         let below = components.split_off(name.ok_or_else(|| {
             error("must have {name} as a whole component, since rules grant directories by name".to_owned())
         })?);
         let between = match below.iter().map(Vec::as_slice).collect::<Vec<_>>()[1..] {
             [] => None,
-            [[Part::Text(between)]] => Some(*intern(between)),
+            [[FormatPart::Text(between)]] => Some(*intern(between)),
             _ => {
                 return Err(error(
                     "may have only one fixed component after {name}, like {name}/providers".to_owned(),
                 ));
             }
         };
-        Ok((Some(components.into_iter().map(Template).collect()), between))
+        Ok((Some(components.into_iter().map(FormatTemplate).collect()), between))
     }
 
     fn writer(
         &self,
         written: &ZnodeTemplates,
-        above: Option<Vec<Template>>,
-    ) -> Result<Writer, InvalidFormat> {
+        above: Option<Vec<FormatTemplate>>,
+    ) -> Result<FormatWriter, InvalidFormat> {
         let Some(root) = self.root.as_deref().map(trimmed) else {
             let reason = format!("is required with `znode`; set a path like /{}", self.name);
             return Err(InvalidFormat { key: "root", reason });
@@ -270,7 +274,7 @@ impl CustomFormat {
         let data = self.template("znode.data", &written.data)?;
         let pattern = name.to_pattern().map_err(|reason| invalid("znode.name", &written.name, reason))?;
         for key in self.parameters.keys() {
-            let placeholder = Part::Variable(Variable::Parameter(key.clone()));
+            let placeholder = FormatPart::Variable(Variable::Parameter(key.clone()));
             if key.contains(['=', '&']) {
                 return Err(invalid(
                     "parameters",
@@ -288,27 +292,32 @@ impl CustomFormat {
             }
         }
         let option = || intern(&format!("{}-parameters", self.name));
-        Ok(Writer {
+        Ok(FormatWriter {
             annotation: intern(&self.name),
             options: if self.parameters.is_empty() { &[] } else { std::slice::from_ref(option()) },
             parameters: self.parameters.clone(),
             root: intern(root),
             above,
-            znode: Znode { name, form_encoded: written.form_encoded, data, data_type: written.data_type },
+            znode: ParsedTemplates {
+                name,
+                form_encoded: written.form_encoded,
+                data,
+                data_type: written.data_type,
+            },
             pattern: Reader::Name(pattern),
         })
     }
 
     /// Parses a template that writes.
-    fn template(&self, key: &'static str, text: &str) -> Result<Template, InvalidFormat> {
-        let template = Template::parse(text).map_err(|reason| invalid(key, text, reason))?;
+    fn template(&self, key: &'static str, text: &str) -> Result<FormatTemplate, InvalidFormat> {
+        let template = FormatTemplate::parse(text).map_err(|reason| invalid(key, text, reason))?;
         for part in &template.0 {
             let reason = match part {
-                Part::Any => "which is valid only in the patterns of `import`",
-                Part::Variable(Variable::Label(label)) if !is_qualified_name(label) => {
+                FormatPart::Any => "which is valid only in the patterns of `import`",
+                FormatPart::Variable(Variable::Label(label)) if !is_qualified_name(label) => {
                     "which no label can match"
                 }
-                Part::Variable(Variable::Parameter(name)) if !self.parameters.contains_key(name) => {
+                FormatPart::Variable(Variable::Parameter(name)) if !self.parameters.contains_key(name) => {
                     "which is not declared; add it to `parameters` with its default"
                 }
                 _ => continue,
@@ -320,18 +329,18 @@ impl CustomFormat {
 }
 
 /// An example of a part's text. `x` is valid in JSON only inside a string, and not after a backslash.
-fn sample_text(part: &Part) -> String {
+fn sample_text(part: &FormatPart) -> String {
     match part {
-        Part::Text(text) => text.clone(),
-        Part::Variable(Variable::Created) => "1".to_owned(),
+        FormatPart::Text(text) => text.clone(),
+        FormatPart::Variable(Variable::Created) => "1".to_owned(),
         _ => "x".to_owned(),
     }
 }
 
 impl ZnodeTemplates {
     /// Writes an example leaf, and reads it back.
-    fn check_sample(&self, znode: &Znode, reader: &Reader) -> Result<(), InvalidFormat> {
-        let znode = znode.bind(|variable| Ok(sample_text(&Part::Variable(variable.clone()))))?;
+    fn check_sample(&self, znode: &ParsedTemplates, reader: &Reader) -> Result<(), InvalidFormat> {
+        let znode = znode.bind(|variable| Ok(sample_text(&FormatPart::Variable(variable.clone()))))?;
         znode.check_size().map_err(|reason| InvalidFormat { key: "znode", reason: reason.to_string() })?;
         let host = Host::Ip(Ipv4Addr::new(192, 0, 2, 1).into());
         let port = 8080;
@@ -383,11 +392,14 @@ impl AddressSource {
     }
 }
 
-fn pattern(key: &'static str, text: &str) -> Result<Template, InvalidFormat> {
-    let pattern = Template::parse(text).map_err(|reason| invalid(key, text, reason))?;
+fn pattern(key: &'static str, text: &str) -> Result<FormatTemplate, InvalidFormat> {
+    let pattern = FormatTemplate::parse(text).map_err(|reason| invalid(key, text, reason))?;
     let placeholders: Vec<_> =
-        pattern.0.iter().filter(|part| !matches!(part, Part::Text(_) | Part::Any)).collect();
-    if !matches!(placeholders[..], [Part::Host, Part::Port] | [Part::Port, Part::Host]) {
+        pattern.0.iter().filter(|part| !matches!(part, FormatPart::Text(_) | FormatPart::Any)).collect();
+    if !matches!(
+        placeholders[..],
+        [FormatPart::Host, FormatPart::Port] | [FormatPart::Port, FormatPart::Host]
+    ) {
         return Err(invalid(
             key,
             text,

@@ -5,34 +5,34 @@ use std::net::IpAddr;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
-use super::publication::Writer;
-use super::template::Template;
-use crate::format::definition::{Asking, BadAnnotation, Definition, Target};
+use super::publication::FormatWriter;
+use super::template::FormatTemplate;
+use crate::format::definition::{BadAnnotation, Definition, FormatRequest, Target};
 use crate::format::registered::{self, MAX_RECORD_BYTES, Registered, Unreadable};
 use crate::format::shortened;
 use crate::model::Host;
 
 /// A valid custom format.
 #[derive(Debug)]
-pub(super) struct Layout {
+pub(super) struct CustomLayout {
     /// The path component between a service's znode and its instances.
     pub(super) between: Option<&'static str>,
     /// `None` if the format is only for imports.
-    pub(super) writer: Option<Writer>,
+    pub(super) writer: Option<FormatWriter>,
     pub(super) reader: Reader,
 }
 
 /// Where an instance has its address.
 #[derive(Debug, Clone)]
 pub(super) enum Reader {
-    Name(Template),
-    Data(Template),
+    Name(FormatTemplate),
+    Data(FormatTemplate),
     Json { host: String, port: String },
 }
 
 /// The layout of a name without a definition. Its empty pattern finds no address.
-pub(super) static UNDEFINED: Layout =
-    Layout { between: None, writer: None, reader: Reader::Name(Template(Vec::new())) };
+pub(super) static UNDEFINED: CustomLayout =
+    CustomLayout { between: None, writer: None, reader: Reader::Name(FormatTemplate(Vec::new())) };
 
 impl Reader {
     pub(super) fn address(&self, name: &str, data: &[u8]) -> Result<(Host, u16), Unreadable> {
@@ -40,7 +40,7 @@ impl Reader {
         if length > MAX_RECORD_BYTES {
             return Err(Unreadable::TooLong(length));
         }
-        let find = |pattern: &Template, what, text: &str| {
+        let find = |pattern: &FormatTemplate, what, text: &str| {
             let no_match = || Unreadable::NotProvider { what, value: shortened(text) };
             let (host, port) = pattern.find_address(text).ok_or_else(no_match)?;
             Ok((registered::host(host)?, registered::member_port(Some(&port.into()))?))
@@ -72,7 +72,7 @@ fn any_address(name: &str) -> Option<Host> {
     words.find_map(|word| word.parse::<IpAddr>().ok()).map(Host::Ip)
 }
 
-impl Definition for Layout {
+impl Definition for CustomLayout {
     fn root(&self) -> &'static str {
         self.writer.as_ref().map_or("", |writer| writer.root)
     }
@@ -93,8 +93,8 @@ impl Definition for Layout {
         self.writer.as_ref().is_some_and(|writer| writer.only_name().is_none())
     }
 
-    fn targets(&self, asked: &Asking<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
-        self.writer.as_ref().map(|writer| writer.targets(asked, self.between)).unwrap_or_default()
+    fn targets(&self, request: &FormatRequest<'_>) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        self.writer.as_ref().map(|writer| writer.targets(request, self.between)).unwrap_or_default()
     }
 
     /// A leaf that does not match the template was written under an earlier definition. With its host known, the leaf
@@ -105,7 +105,7 @@ impl Definition for Layout {
     }
 
     fn service_of(&self, child: &str) -> Option<String> {
-        let of_root = self.writer.as_ref().and_then(Writer::only_name).filter(|_| child.is_empty());
+        let of_root = self.writer.as_ref().and_then(FormatWriter::only_name).filter(|_| child.is_empty());
         Some(of_root.unwrap_or(child).to_owned())
     }
 

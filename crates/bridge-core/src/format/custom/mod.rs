@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 pub use config::{CustomFormat, InvalidFormat};
-use layout::Layout;
+use layout::CustomLayout;
 
 use super::{Definition, Format};
 
@@ -24,7 +24,7 @@ use super::{Definition, Format};
 #[derive(Clone, Copy)]
 pub struct Custom {
     name: &'static str,
-    layout: &'static Layout,
+    layout: &'static CustomLayout,
 }
 
 impl Custom {
@@ -37,8 +37,8 @@ impl Custom {
         Custom { name: intern(name), layout: &layout::UNDEFINED }
     }
 
-    fn defined(written: &CustomFormat, layout: Layout) -> Custom {
-        static LAYOUTS: Mutex<BTreeMap<CustomFormat, &'static Layout>> = Mutex::new(BTreeMap::new());
+    fn defined(written: &CustomFormat, layout: CustomLayout) -> Custom {
+        static LAYOUTS: Mutex<BTreeMap<CustomFormat, &'static CustomLayout>> = Mutex::new(BTreeMap::new());
         let mut layouts = LAYOUTS.lock().unwrap_or_else(PoisonError::into_inner);
         let layout = *layouts.entry(written.clone()).or_insert_with(|| Box::leak(Box::new(layout)));
         Custom { name: intern(&written.name), layout }

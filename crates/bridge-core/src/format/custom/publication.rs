@@ -7,8 +7,8 @@ use zk_wire::path::{self, PathError};
 
 use super::config::DataType;
 use super::layout::Reader;
-use super::template::{Template, Variable, json_escape, percent_escape};
-use crate::format::definition::{Asking, BadAnnotation, NoIpv6, Target};
+use super::template::{FormatTemplate, Variable, json_escape, percent_escape};
+use crate::format::definition::{BadAnnotation, FormatRequest, NoIpv6, Target};
 use crate::format::dubbo::form_encode;
 use crate::format::dubbo_text::MAX_KEYS;
 use crate::format::name::below;
@@ -18,7 +18,7 @@ use crate::model::{Host, HostName, ZnodePath};
 
 /// The templates of a format that can be published.
 #[derive(Debug)]
-pub(super) struct Writer {
+pub(super) struct FormatWriter {
     /// The format's name.
     pub(super) annotation: &'static str,
     /// `NAME-parameters`, if there are parameters.
@@ -27,24 +27,24 @@ pub(super) struct Writer {
     pub(super) parameters: BTreeMap<String, String>,
     pub(super) root: &'static str,
     /// The components of the directory above `{name}`; `None` if the root is the only directory.
-    pub(super) above: Option<Vec<Template>>,
-    pub(super) znode: Znode,
+    pub(super) above: Option<Vec<FormatTemplate>>,
+    pub(super) znode: ParsedTemplates,
     /// Reads the address from a name that `znode` has written.
     pub(super) pattern: Reader,
 }
 
 /// The templates of an instance znode.
 #[derive(Debug)]
-pub(super) struct Znode {
-    pub(super) name: Template,
+pub(super) struct ParsedTemplates {
+    pub(super) name: FormatTemplate,
     pub(super) form_encoded: bool,
-    pub(super) data: Template,
+    pub(super) data: FormatTemplate,
     pub(super) data_type: DataType,
 }
 
 /// The directory that a Service publishes.
 #[derive(Debug)]
-struct Publication {
+struct CustomTarget {
     name: String,
     /// The path of the service's znode below the root; `None` for the root itself.
     path: Option<String>,
@@ -52,13 +52,13 @@ struct Publication {
     /// The parameters that the Service sets.
     parameters: Vec<String>,
     /// Without variables.
-    znode: Znode,
+    znode: ParsedTemplates,
 }
 
 /// The start of a serialized `java.lang.String`: `STREAM_MAGIC`, `STREAM_VERSION` and `TC_STRING`.
 const JAVA_STRING: [u8; 5] = [0xac, 0xed, 0x00, 0x05, 0x74];
 
-impl Writer {
+impl FormatWriter {
     /// The name of the root, if that is the only directory.
     pub(super) fn only_name(&self) -> Option<&'static str> {
         self.above.is_none().then(|| self.root.rsplit('/').next()).flatten()
@@ -66,30 +66,32 @@ impl Writer {
 
     pub(super) fn targets(
         &self,
-        asked: &Asking<'_>,
+        request: &FormatRequest<'_>,
         between: Option<&'static str>,
     ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
         let mut parameters = BTreeMap::new();
         for &annotation in self.options {
-            match self.read_parameters(asked.option(annotation).unwrap_or_default()) {
+            match self.read_parameters(request.option(annotation).unwrap_or_default()) {
                 Ok(read) => parameters = read,
                 Err(reason) => return vec![Err(BadAnnotation { annotation, reason })],
             }
         }
         let bad = |reason| BadAnnotation { annotation: self.annotation, reason };
-        let mut names: BTreeSet<_> = match list::items(asked.value, Items::Names).into_iter().collect() {
+        let mut names: BTreeSet<_> = match list::items(request.value, Items::Names).into_iter().collect() {
             Ok(names) => names,
             Err(error) => return vec![Err(bad(BadValue::from(error)))],
         };
         if names.is_empty() {
-            names.insert(self.only_name().unwrap_or(&asked.service.key.name));
+            names.insert(self.only_name().unwrap_or(&request.service.key.name));
         }
         if names.len() > MAX_KEYS {
             return vec![Err(bad(BadValue::Interfaces(names.len())))];
         }
         let targets =
-            names.into_iter().flat_map(|name| match self.publication(asked, name, &parameters, between) {
-                Ok(publication) => Asking { value: name, ..*asked }.single(self.annotation, |_| publication),
+            names.into_iter().flat_map(|name| match self.publication(request, name, &parameters, between) {
+                Ok(publication) => {
+                    FormatRequest { value: name, ..*request }.single(self.annotation, |_| publication)
+                }
                 Err(reason) => vec![Err(bad(reason))],
             });
         targets.collect()
@@ -117,11 +119,11 @@ impl Writer {
 
     fn publication(
         &self,
-        Asking { service, .. }: &Asking<'_>,
+        FormatRequest { service, .. }: &FormatRequest<'_>,
         name: &str,
         parameters: &BTreeMap<&str, &str>,
         between: Option<&'static str>,
-    ) -> Result<Publication, BadValue> {
+    ) -> Result<CustomTarget, BadValue> {
         if let Some(only) = self.only_name().filter(|only| *only != name) {
             return Err(BadValue::NoneOf { value: shortened(name), allowed: only.to_owned() });
         }
@@ -137,7 +139,7 @@ impl Writer {
                 Ok(parameters.get(key.as_str()).copied().unwrap_or(&self.parameters[key]).to_owned())
             }
         };
-        let component = |template: &Template| {
+        let component = |template: &FormatTemplate| {
             let component: String =
                 template.bind(value, percent_escape)?.0.iter().map(ToString::to_string).collect();
             match path::validate_component(&component) {
@@ -151,7 +153,7 @@ impl Writer {
             self.above.as_ref().map(|above| above.iter().map(component).collect::<Result<String, _>>());
         let znode = self.znode.bind(value)?;
         znode.check_size()?;
-        Ok(Publication {
+        Ok(CustomTarget {
             name: name.to_owned(),
             path: above.transpose()?.map(|above| above + name),
             between,
@@ -161,11 +163,14 @@ impl Writer {
     }
 }
 
-impl Znode {
+impl ParsedTemplates {
     /// Replaces the variables with values that are escaped for their place.
-    pub(super) fn bind<E>(&self, value: impl Fn(&Variable) -> Result<String, E>) -> Result<Znode, E> {
+    pub(super) fn bind<E>(
+        &self,
+        value: impl Fn(&Variable) -> Result<String, E>,
+    ) -> Result<ParsedTemplates, E> {
         let escape = if self.data_type == DataType::Json { json_escape } else { percent_escape };
-        Ok(Znode {
+        Ok(ParsedTemplates {
             name: self.name.bind(&value, percent_escape)?,
             data: self.data.bind(&value, escape)?,
             ..*self
@@ -196,7 +201,7 @@ impl Znode {
     }
 }
 
-impl Target for Publication {
+impl Target for CustomTarget {
     fn name(&self) -> &str {
         &self.name
     }

@@ -6,10 +6,10 @@ use crate::model::{Host, HostName};
 
 /// Text with placeholders. A brace that no letter or `*` follows is literal, so JSON needs no quoting.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Template(pub(super) Vec<Part>);
+pub(super) struct FormatTemplate(pub(super) Vec<FormatPart>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum FormatPart {
     Text(String),
     Host,
     Port,
@@ -45,20 +45,20 @@ pub(super) fn json_escape(value: &str) -> String {
     quoted[1..quoted.len() - 1].to_owned()
 }
 
-impl Template {
+impl FormatTemplate {
     /// The error is a phrase that follows the quoted text.
-    pub(super) fn parse(text: &str) -> Result<Template, String> {
+    pub(super) fn parse(text: &str) -> Result<FormatTemplate, String> {
         let begins = |rest: &str| rest.starts_with(|c: char| c.is_ascii_alphabetic() || c == '*');
         let mut parts = Vec::new();
         let mut rest = text;
         while let Some((at, _)) = rest.match_indices('{').find(|(at, _)| begins(&rest[at + 1..])) {
             let (inside, after) = rest[at + 1..].split_once('}').ok_or("has a '{' that is not closed")?;
-            parts.extend([Part::Text(rest[..at].to_owned()), Part::parse(inside)?]);
+            parts.extend([FormatPart::Text(rest[..at].to_owned()), FormatPart::parse(inside)?]);
             rest = after;
         }
-        parts.push(Part::Text(rest.to_owned()));
-        parts.retain(|part| *part != Part::Text(String::new()));
-        Ok(Template(parts))
+        parts.push(FormatPart::Text(rest.to_owned()));
+        parts.retain(|part| *part != FormatPart::Text(String::new()));
+        Ok(FormatTemplate(parts))
     }
 
     /// Replaces the variables with escaped values.
@@ -66,12 +66,12 @@ impl Template {
         &self,
         value: impl Fn(&Variable) -> Result<String, E>,
         escape: fn(&str) -> String,
-    ) -> Result<Template, E> {
-        let bind = |part: &Part| match part {
-            Part::Variable(variable) => Ok(Part::Text(escape(&value(variable)?))),
+    ) -> Result<FormatTemplate, E> {
+        let bind = |part: &FormatPart| match part {
+            FormatPart::Variable(variable) => Ok(FormatPart::Text(escape(&value(variable)?))),
             other => Ok(other.clone()),
         };
-        self.0.iter().map(bind).collect::<Result<_, _>>().map(Template)
+        self.0.iter().map(bind).collect::<Result<_, _>>().map(FormatTemplate)
     }
 
     /// The text of a template without variables. An IPv6 address has brackets before a colon, or if `always_brackets`.
@@ -79,15 +79,15 @@ impl Template {
         let mut filled = String::new();
         for (index, part) in self.0.iter().enumerate() {
             let before_colon =
-                matches!(self.0.get(index + 1), Some(Part::Text(next)) if next.starts_with(':'));
+                matches!(self.0.get(index + 1), Some(FormatPart::Text(next)) if next.starts_with(':'));
             match part {
-                Part::Text(text) => filled += text,
-                Part::Host if host.is_ipv6() && (always_brackets || before_colon) => {
+                FormatPart::Text(text) => filled += text,
+                FormatPart::Host if host.is_ipv6() && (always_brackets || before_colon) => {
                     filled += &format!("[{host}]")
                 }
-                Part::Host => filled += &host.to_string(),
-                Part::Port => filled += &port.to_string(),
-                Part::Any | Part::Variable(_) => {}
+                FormatPart::Host => filled += &host.to_string(),
+                FormatPart::Port => filled += &port.to_string(),
+                FormatPart::Any | FormatPart::Variable(_) => {}
             }
         }
         filled
@@ -95,9 +95,9 @@ impl Template {
 
     /// A pattern for the texts that this template writes. It ignores everything after the address, so that part may
     /// change between configurations.
-    pub(super) fn to_pattern(&self) -> Result<Template, String> {
-        let first = |wanted: Part| self.0.iter().position(|part| *part == wanted);
-        let (Some(host), Some(port)) = (first(Part::Host), first(Part::Port)) else {
+    pub(super) fn to_pattern(&self) -> Result<FormatTemplate, String> {
+        let first = |wanted: FormatPart| self.0.iter().position(|part| *part == wanted);
+        let (Some(host), Some(port)) = (first(FormatPart::Host), first(FormatPart::Port)) else {
             return Err(
                 "must contain {host} and {port}: the bridge identifies an endpoint by its znode's name"
                     .into(),
@@ -105,16 +105,16 @@ impl Template {
         };
         let end = host.max(port) + 1;
         self.check_separators(end)?;
-        Ok(Template([&self.0[..end], &[Part::Any]].concat()))
+        Ok(FormatTemplate([&self.0[..end], &[FormatPart::Any]].concat()))
     }
 
     /// Checks that it is clear where each placeholder among the first `parts` ends.
     pub(super) fn check_separators(&self, parts: usize) -> Result<(), String> {
         for (part, next) in self.0.iter().zip(self.0.iter().skip(1)).take(parts) {
             let is_separated = match (part, next) {
-                (Part::Text(_) | Part::Any, _) | (_, Part::Any) => true,
+                (FormatPart::Text(_) | FormatPart::Any, _) | (_, FormatPart::Any) => true,
                 // In a form-encoded name, the digits after a '%' would look like a value.
-                (_, Part::Text(text)) => !text.starts_with(|c| c == '%' || part.may_contain(c)),
+                (_, FormatPart::Text(text)) => !text.starts_with(|c| c == '%' || part.may_contain(c)),
                 _ => false,
             };
             if !is_separated {
@@ -129,7 +129,7 @@ impl Template {
 
     /// The host and the port in a text that matches this pattern. Each `{*}` takes as little as it can.
     pub(super) fn find_address<'t>(&self, text: &'t str) -> Option<(&'t str, &'t str)> {
-        let segments: Vec<_> = self.0.split(|part| *part == Part::Any).collect();
+        let segments: Vec<_> = self.0.split(|part| *part == FormatPart::Any).collect();
         let mut rest = text;
         let mut address = ("", "");
         for (index, segment) in segments.iter().enumerate() {
@@ -145,24 +145,25 @@ impl Template {
 
 /// Matches parts without `{*}`. Returns the rest of the text, and `address` with the host and port among the parts.
 fn match_prefix<'t>(
-    parts: &[Part],
+    parts: &[FormatPart],
     mut rest: &'t str,
     mut address: (&'t str, &'t str),
 ) -> Option<(&'t str, (&'t str, &'t str))> {
     for part in parts {
         // The limit keeps the search linear in the length of a foreign znode.
-        let limit = if matches!(part, Part::Variable(_)) { usize::MAX } else { HostName::MAX_BYTES + 1 };
+        let limit =
+            if matches!(part, FormatPart::Variable(_)) { usize::MAX } else { HostName::MAX_BYTES + 1 };
         let mut bytes = rest.bytes().take(limit);
         let length = match part {
-            Part::Text(text) => rest.starts_with(text).then_some(text.len())?,
-            Part::Host if rest.starts_with('[') => bytes.position(|byte| byte == b']')? + 1,
+            FormatPart::Text(text) => rest.starts_with(text).then_some(text.len())?,
+            FormatPart::Host if rest.starts_with('[') => bytes.position(|byte| byte == b']')? + 1,
             _ => bytes.take_while(|&byte| part.may_contain(byte.into())).count(),
         };
         let (matched, after) = rest.split_at(length);
         match part {
-            Part::Host | Part::Port if matched.is_empty() => return None,
-            Part::Host => address.0 = matched,
-            Part::Port => address.1 = matched,
+            FormatPart::Host | FormatPart::Port if matched.is_empty() => return None,
+            FormatPart::Host => address.0 = matched,
+            FormatPart::Port => address.1 = matched,
             _ => {}
         }
         rest = after;
@@ -170,12 +171,12 @@ fn match_prefix<'t>(
     Some((rest, address))
 }
 
-impl Part {
-    fn parse(inside: &str) -> Result<Part, String> {
-        Ok(Part::Variable(match (inside, inside.split_once(':')) {
-            ("host", _) => return Ok(Part::Host),
-            ("port", _) => return Ok(Part::Port),
-            ("*", _) => return Ok(Part::Any),
+impl FormatPart {
+    fn parse(inside: &str) -> Result<FormatPart, String> {
+        Ok(FormatPart::Variable(match (inside, inside.split_once(':')) {
+            ("host", _) => return Ok(FormatPart::Host),
+            ("port", _) => return Ok(FormatPart::Port),
+            ("*", _) => return Ok(FormatPart::Any),
             ("name", _) => Variable::Name,
             ("namespace", _) => Variable::Namespace,
             ("service", _) => Variable::Service,
@@ -194,26 +195,26 @@ impl Part {
     /// Whether this placeholder's text in a znode's name may contain this character.
     fn may_contain(&self, c: char) -> bool {
         match self {
-            Part::Port | Part::Variable(Variable::Created) => c.is_ascii_digit(),
-            Part::Host => c.is_ascii_alphanumeric() || matches!(c, '.' | '-'),
+            FormatPart::Port | FormatPart::Variable(Variable::Created) => c.is_ascii_digit(),
+            FormatPart::Host => c.is_ascii_alphanumeric() || matches!(c, '.' | '-'),
             _ => c.is_ascii_alphanumeric() || c == '%' || PLAIN.contains(c),
         }
     }
 }
 
-impl std::fmt::Display for Part {
+impl std::fmt::Display for FormatPart {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Part::Text(text) => f.write_str(text),
-            Part::Host => f.write_str("{host}"),
-            Part::Port => f.write_str("{port}"),
-            Part::Any => f.write_str("{*}"),
-            Part::Variable(Variable::Name) => f.write_str("{name}"),
-            Part::Variable(Variable::Namespace) => f.write_str("{namespace}"),
-            Part::Variable(Variable::Service) => f.write_str("{service}"),
-            Part::Variable(Variable::Created) => f.write_str("{created}"),
-            Part::Variable(Variable::Label(key)) => write!(f, "{{label:{key}}}"),
-            Part::Variable(Variable::Parameter(key)) => write!(f, "{{parameter:{key}}}"),
+            FormatPart::Text(text) => f.write_str(text),
+            FormatPart::Host => f.write_str("{host}"),
+            FormatPart::Port => f.write_str("{port}"),
+            FormatPart::Any => f.write_str("{*}"),
+            FormatPart::Variable(Variable::Name) => f.write_str("{name}"),
+            FormatPart::Variable(Variable::Namespace) => f.write_str("{namespace}"),
+            FormatPart::Variable(Variable::Service) => f.write_str("{service}"),
+            FormatPart::Variable(Variable::Created) => f.write_str("{created}"),
+            FormatPart::Variable(Variable::Label(key)) => write!(f, "{{label:{key}}}"),
+            FormatPart::Variable(Variable::Parameter(key)) => write!(f, "{{parameter:{key}}}"),
         }
     }
 }

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use serde_json::json;
 
 use super::*;
-use crate::format::{Asking, BadValue, Instance, Leaf, Target};
+use crate::format::{BadValue, FormatRequest, Instance, Leaf, Target};
 use crate::model::{Endpoint, Host, Service, ViewName, ZnodePath};
 
 fn define(keys: &str) -> Result<Format, InvalidFormat> {
@@ -19,7 +19,7 @@ fn targets(
 ) -> Vec<Result<Box<dyn Target>, BadValue>> {
     let mut service = Service::sample(&[("x-parameters", parameters)], Vec::new());
     service.labels = [("example.com/a".to_owned(), label.to_owned())].into_iter().collect();
-    let targets = format.targets(&Asking { value, service: &service, view: &ViewName::UNNAMED });
+    let targets = format.targets(&FormatRequest { value, service: &service, view: &ViewName::UNNAMED });
     targets.into_iter().map(|target| target.map_err(|bad| bad.reason)).collect()
 }
 

@@ -8,8 +8,8 @@ use zk_wire::ids::{SessionId, Zxid};
 
 use super::ImportPlanner;
 use crate::import::{
-    Backup, Departures, Guard, HoldCause, ImportHold, KeptEndpoints, Loss, LossContext, Protection, Registry,
-    State, WrittenEndpoints, has_registered_since, have_most_hosts_vanished, revived, written,
+    Backup, Departures, HoldCause, ImportGuard, ImportHold, KeptEndpoints, Loss, LossContext, Protection,
+    Registry, State, WrittenEndpoints, has_registered_since, have_most_hosts_vanished, revived, written,
 };
 use crate::model::{ServiceKey, ZnodePath};
 
@@ -24,7 +24,7 @@ const BACKUP_EXPIRY: Duration = Duration::from_secs(90);
 pub(super) struct GuardState {
     /// `deletionGuard.holdFor`.
     pub(super) hold_for: Duration,
-    guard: Guard,
+    guard: ImportGuard,
     departures: Departures,
     /// Services whose instances have changed since their departures were recorded.
     pub(super) uncounted: BTreeSet<ServiceKey>,

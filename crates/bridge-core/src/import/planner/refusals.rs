@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::format::{shortened, without_query};
 use crate::import::problem::{LOG_TARGET, warning};
-use crate::import::{Caveat, Denied, Import, Obstacle, Reason, Refused, ServiceThere, WriteFailure};
+use crate::import::{
+    Caveat, Denied, Import, ImportReason, ImportRefusal, ObservedService, Obstacle, WriteFailure,
+};
 use crate::metric_label::Label;
 use crate::model::{ServiceKey, ZnodePath};
 use crate::problem::{Problem, group_by_reason};
@@ -16,7 +18,7 @@ pub(super) struct Refusals {
     /// The new warnings of each Service whose warnings may have changed.
     warnings: BTreeMap<ServiceKey, Vec<Problem>>,
     /// The refusals in the plan of each Service, and why its writes fail.
-    planned: BTreeMap<ServiceKey, (BTreeSet<Refused>, Option<WriteFailure>)>,
+    planned: BTreeMap<ServiceKey, (BTreeSet<ImportRefusal>, Option<WriteFailure>)>,
     /// The caveats of each Service.
     caveats: BTreeMap<ServiceKey, Vec<Caveat>>,
     /// Write failures that have begun, changed or ended since they were last taken.
@@ -26,9 +28,9 @@ pub(super) struct Refusals {
     /// Refused instances that are not logged yet.
     unlogged: Vec<(ZnodePath, String)>,
     /// Refusals of instances that are to be reported with the next plan of their Service.
-    unreported: BTreeMap<ServiceKey, BTreeMap<Reason, RefusedGroup>>,
+    unreported: BTreeMap<ServiceKey, BTreeMap<ImportReason, RefusedGroup>>,
     /// The current refusals of instances of each Service, by reason, import and directory.
-    denied: BTreeMap<ServiceKey, BTreeMap<(Reason, usize, ZnodePath), RefusedGroup>>,
+    denied: BTreeMap<ServiceKey, BTreeMap<(ImportReason, usize, ZnodePath), RefusedGroup>>,
     /// The number of refusals of each kind.
     counts: BTreeMap<Obstacle, usize>,
     /// The number of refused instances.
@@ -38,7 +40,7 @@ pub(super) struct Refusals {
 }
 
 /// Refused instances, by the Service that they would belong to and the kind of refusal.
-type Instances = BTreeMap<(ServiceKey, Reason), BTreeMap<ZnodePath, Denied>>;
+type Instances = BTreeMap<(ServiceKey, ImportReason), BTreeMap<ZnodePath, Denied>>;
 
 /// Instances of one Service that are refused for the same reason.
 struct RefusedGroup {
@@ -52,8 +54,8 @@ impl RefusedGroup {
     fn warning(
         &self,
         key: &ServiceKey,
-        there: Option<&ServiceThere>,
-        reason: Reason,
+        existing: Option<&ObservedService>,
+        reason: ImportReason,
         others: usize,
     ) -> Problem {
         let RefusedGroup { first, why, .. } = self;
@@ -62,7 +64,7 @@ impl RefusedGroup {
             0 => format!("{path} is not imported: {why}"),
             more => format!("{path} is not imported: {why}; there are {more} more such instances"),
         };
-        warning(key, there, Some(first), reason.name(), message)
+        warning(key, existing, Some(first), reason.name(), message)
     }
 }
 
@@ -86,16 +88,17 @@ impl Refusals {
     }
 
     /// The warnings about everything that is refused or fails now, one for each reason.
-    pub(super) fn current(&self, key: &ServiceKey, there: Option<&ServiceThere>) -> Vec<Problem> {
+    pub(super) fn current(&self, key: &ServiceKey, existing: Option<&ObservedService>) -> Vec<Problem> {
         let denied = Vec::from_iter(self.denied.get(key).into_iter().flatten());
         let of_instances = denied.chunk_by(|(one, _), (other, _)| one.0 == other.0).map(|groups| {
             let ((reason, ..), first) = groups[0];
-            first.warning(key, there, *reason, groups[1..].iter().map(|(_, group)| 1 + group.more).sum())
+            first.warning(key, existing, *reason, groups[1..].iter().map(|(_, group)| 1 + group.more).sum())
         });
         let planned = self.planned.get(key).into_iter();
-        let of_plan =
-            planned.flat_map(|(now, failure)| of_plan(key, there, &BTreeSet::new(), now, failure.as_ref()));
-        let caveats = self.caveats.get(key).into_iter().flatten().map(|caveat| of_caveat(key, there, caveat));
+        let of_plan = planned
+            .flat_map(|(now, failure)| of_plan(key, existing, &BTreeSet::new(), now, failure.as_ref()));
+        let caveats =
+            self.caveats.get(key).into_iter().flatten().map(|caveat| of_caveat(key, existing, caveat));
         of_instances.chain(of_plan).chain(caveats).collect()
     }
 
@@ -109,7 +112,7 @@ impl Refusals {
         self.planned.contains_key(key) || self.caveats.contains_key(key)
     }
 
-    pub(super) fn of_plan(&self, key: &ServiceKey) -> BTreeSet<Refused> {
+    pub(super) fn of_plan(&self, key: &ServiceKey) -> BTreeSet<ImportRefusal> {
         self.planned.get(key).map(|(refused, _)| refused.clone()).unwrap_or_default()
     }
 
@@ -131,11 +134,11 @@ impl Refusals {
     }
 
     /// The Services with a refusal of this kind in their plan.
-    pub(super) fn of(&self, reason: Reason) -> Vec<ServiceKey> {
+    pub(super) fn of(&self, reason: ImportReason) -> Vec<ServiceKey> {
         if self.counts.get(&Obstacle::Refusal(reason)).is_none_or(|count| *count == 0) {
             return Vec::new();
         }
-        let is_of = |refused: &BTreeSet<Refused>| refused.iter().any(|one| one.reason() == reason);
+        let is_of = |refused: &BTreeSet<ImportRefusal>| refused.iter().any(|one| one.reason() == reason);
         self.planned.iter().filter(|(_, (refused, _))| is_of(refused)).map(|(key, _)| key.clone()).collect()
     }
 
@@ -219,8 +222,8 @@ impl Refusals {
     pub(super) fn report(
         &mut self,
         key: &ServiceKey,
-        there: Option<&ServiceThere>,
-        now: BTreeSet<Refused>,
+        existing: Option<&ObservedService>,
+        now: BTreeSet<ImportRefusal>,
         failure: Option<WriteFailure>,
     ) {
         let (before, former_failure) = self.planned.remove(key).unwrap_or_default();
@@ -230,17 +233,17 @@ impl Refusals {
             || former_failure.is_some()
             || self.denied.contains_key(key)
         {
-            let warnings = unreported.iter().map(|(reason, group)| group.warning(key, there, *reason, 0));
+            let warnings = unreported.iter().map(|(reason, group)| group.warning(key, existing, *reason, 0));
             self.warnings.entry(key.clone()).or_default().extend(warnings);
         }
         let new_failure = failure.as_ref().filter(|_| failure != former_failure);
-        of_plan(key, there, &before, &now, new_failure)
+        of_plan(key, existing, &before, &now, new_failure)
             .into_iter()
             .for_each(|warning| self.warn(key, warning));
         if failure != former_failure {
             self.failures.insert(key.clone(), failure.clone());
         }
-        let obstacles = |refused: &BTreeSet<Refused>, failure: &Option<WriteFailure>| {
+        let obstacles = |refused: &BTreeSet<ImportRefusal>, failure: &Option<WriteFailure>| {
             let refused = refused.iter().map(|refused| Obstacle::Refusal(refused.reason()));
             refused
                 .chain(failure.iter().map(|failure| Obstacle::WriteFailure(failure.kind)))
@@ -263,7 +266,7 @@ impl Refusals {
     pub(super) fn report_caveats(
         &mut self,
         key: &ServiceKey,
-        there: Option<&ServiceThere>,
+        existing: Option<&ObservedService>,
         mut now: Vec<Caveat>,
     ) {
         now.sort_by_key(|caveat| caveat.kind);
@@ -273,7 +276,7 @@ impl Refusals {
             self.warnings.entry(key.clone()).or_default();
         }
         for caveat in now.iter().filter(|caveat| before.iter().all(|old| old.kind != caveat.kind)) {
-            self.warn(key, of_caveat(key, there, caveat));
+            self.warn(key, of_caveat(key, existing, caveat));
         }
         before.iter().for_each(|caveat| *self.counts.entry(Obstacle::Caveat(caveat.kind)).or_default() -= 1);
         now.iter().for_each(|caveat| *self.counts.entry(Obstacle::Caveat(caveat.kind)).or_default() += 1);
@@ -292,28 +295,28 @@ impl Refusals {
     }
 }
 
-fn of_caveat(key: &ServiceKey, there: Option<&ServiceThere>, caveat: &Caveat) -> Problem {
-    warning(key, there, Some(&caveat.directory), caveat.kind.name(), caveat.message.clone())
+fn of_caveat(key: &ServiceKey, existing: Option<&ObservedService>, caveat: &Caveat) -> Problem {
+    warning(key, existing, Some(&caveat.directory), caveat.kind.name(), caveat.message.clone())
 }
 
 /// The warnings about the refusals of `now` that `before` lacks, and about a write failure.
 fn of_plan(
     key: &ServiceKey,
-    there: Option<&ServiceThere>,
-    before: &BTreeSet<Refused>,
-    now: &BTreeSet<Refused>,
+    existing: Option<&ObservedService>,
+    before: &BTreeSet<ImportRefusal>,
+    now: &BTreeSet<ImportRefusal>,
     failure: Option<&WriteFailure>,
 ) -> Vec<Problem> {
-    let refused = group_by_reason(now.difference(before), Refused::reason).map(|new| {
+    let refused = group_by_reason(now.difference(before), ImportRefusal::reason).map(|new| {
         let first = new[0];
         let more = new.len() - 1;
         let message = match more {
             0 => first.to_string(),
             _ => format!("{first}; there are {more} more such refusals"),
         };
-        warning(key, there, Some(&first.what().directory), first.reason().name(), message)
+        warning(key, existing, Some(&first.what().directory), first.reason().name(), message)
     });
-    let failure =
-        failure.map(|WriteFailure { kind, message }| warning(key, there, None, kind.name(), message.clone()));
+    let failure = failure
+        .map(|WriteFailure { kind, message }| warning(key, existing, None, kind.name(), message.clone()));
     refused.chain(failure).collect()
 }

@@ -8,14 +8,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Planning, add_missing, protocol_ports};
-use crate::import::change::{Change, ServiceWanted, SliceWanted};
+use crate::import::change::{ObjectChange, ServiceWanted, SliceWanted};
 use crate::import::instance::Backends;
 use crate::import::ports::PortLayout;
 use crate::import::registry::Registry;
 use crate::import::slices::{SliceWriter, deleted, slices};
-use crate::import::state::{EndpointsThere, OurService, ServiceThere, SliceThere};
+use crate::import::state::{ObservedEndpoints, ObservedService, ObservedSlice, OurService};
 use crate::import::takeover::IMPORT_ANNOTATION;
-use crate::import::{Refused, election};
+use crate::import::{ImportRefusal, election};
 
 impl Planning<'_> {
     pub(super) fn plan_released(&mut self, service: &OurService) {
@@ -24,9 +24,9 @@ impl Planning<'_> {
         if self.plan.changes.is_empty() && !failpoints::is_active("freezes-released") {
             self.follow_instances(service);
         }
-        if matches!(self.state.service, Some(ServiceThere::Ours(_))) {
+        if matches!(self.state.service, Some(ObservedService::Ours(_))) {
             let was = Some(service.version.clone());
-            self.plan.changes.push(Change::Service { was, service: ServiceWanted::release(service) });
+            self.plan.changes.push(ObjectChange::Service { was, service: ServiceWanted::release(service) });
         }
     }
 
@@ -67,7 +67,7 @@ impl Planning<'_> {
         let layout = PortLayout::fixed(&service.ports, &protocol_ports, &written);
         if protocol_ports.keys().any(|protocol| !service.ports.contains_key(layout.name(protocol))) {
             let claim = self.claims.of(self.key).keys().find(|claim| feeding.contains(&claim.import));
-            self.plan.refused.extend(claim.map(|claim| Refused::Selector(claim.source.clone())));
+            self.plan.refused.extend(claim.map(|claim| ImportRefusal::Selector(claim.source.clone())));
         }
         let mut is_complete = true;
         for &index in &feeding {
@@ -95,7 +95,7 @@ impl Planning<'_> {
             if feeding.contains(&claim.import) && !is_second {
                 add_missing(sharing.entry(claim.import).or_default(), backends);
             } else {
-                self.plan.refused.insert(Refused::Foreign(claim.source.clone()));
+                self.plan.refused.insert(ImportRefusal::Foreign(claim.source.clone()));
             }
         }
         // With a selector, the published pods are its own.
@@ -128,7 +128,7 @@ impl Planning<'_> {
         }
         election::limit(self.state, backends);
         for mut change in election::slices(self.key, uid, layout, backends, self.state) {
-            if let Change::Slice { slice, .. } = &mut change {
+            if let ObjectChange::Slice { slice, .. } = &mut change {
                 slice.import = Some(import.name.clone());
             }
             self.plan.changes.push(change);
@@ -137,24 +137,28 @@ impl Planning<'_> {
 
     /// Updates the `Endpoints` that the bridge has written, and deletes them with the last slice.
     fn follow_in_endpoints(&mut self, backends: Backends, layout: &PortLayout, service: &OurService) {
-        let Some(EndpointsThere::Ours(version, found)) = &self.state.endpoints else { return };
+        let Some(ObservedEndpoints::Ours(version, found)) = &self.state.endpoints else { return };
         let backends = super::for_endpoints(backends, layout);
-        let is_deleted = |change: &&Change| matches!(change, Change::DeleteSlice { .. });
+        let is_deleted = |change: &&ObjectChange| matches!(change, ObjectChange::DeleteSlice { .. });
         if backends.is_empty()
             && self.plan.changes.iter().filter(is_deleted).count() == self.state.slices.len()
         {
             // Before the slices, since nothing is planned for the Service without them.
-            self.plan.changes.insert(0, Change::DeleteEndpoints { was: version.clone() });
+            self.plan.changes.insert(0, ObjectChange::DeleteEndpoints { was: version.clone() });
         } else if found.as_ref() != Some(&backends) {
             let service_uid = service.version.uid.clone();
-            self.plan.changes.push(Change::Endpoints { was: Some(version.clone()), backends, service_uid });
+            self.plan.changes.push(ObjectChange::Endpoints {
+                was: Some(version.clone()),
+                backends,
+                service_uid,
+            });
         }
     }
 }
 
 /// Writes a slice as it is, with the label of an import. One that does not have the bridge's form is deleted.
-fn labelled(name: &str, slice: &SliceThere, import: &str) -> Change {
-    let SliceThere {
+fn labelled(name: &str, slice: &ObservedSlice, import: &str) -> ObjectChange {
+    let ObservedSlice {
         version,
         family,
         port: Some(port),
@@ -164,7 +168,7 @@ fn labelled(name: &str, slice: &SliceThere, import: &str) -> Change {
         ..
     } = slice
     else {
-        return Change::DeleteSlice { was: slice.version.clone(), name: name.to_owned() };
+        return ObjectChange::DeleteSlice { was: slice.version.clone(), name: name.to_owned() };
     };
     let slice = SliceWanted {
         name: name.to_owned(),
@@ -175,5 +179,5 @@ fn labelled(name: &str, slice: &SliceThere, import: &str) -> Change {
         members: members.clone(),
         service_uid: uid.clone(),
     };
-    Change::Slice { was: Some(version.clone()), slice }
+    ObjectChange::Slice { was: Some(version.clone()), slice }
 }

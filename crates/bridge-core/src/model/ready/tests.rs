@@ -64,29 +64,33 @@ fn shown<'a>(endpoints: impl IntoIterator<Item = &'a Endpoint>) -> String {
     endpoints.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }
 
-fn see<'s>(view: &Selection, service: &'s Service, slices: &'s [Slice]) -> Result<Endpoints<'s>, ReadyError> {
+fn select_endpoints<'s>(
+    view: &Selection,
+    service: &'s Service,
+    slices: &'s [Slice],
+) -> Result<Endpoints<'s>, ReadyError> {
     view.of(service, slices.iter(), None, |_| true)
 }
 
 /// The ready endpoints of a Service without special annotations.
 fn ready(slices: &[Slice]) -> String {
-    shown(see(&view(), &http(), slices).unwrap().ready.keys())
+    shown(select_endpoints(&view(), &http(), slices).unwrap().ready.keys())
 }
 
 fn draining(slices: &[Slice]) -> String {
-    shown(see(&view(), &http(), slices).unwrap().draining.keys())
+    shown(select_endpoints(&view(), &http(), slices).unwrap().draining.keys())
 }
 
 fn ignored(slices: &[Slice]) -> Vec<Ignored> {
-    see(&view(), &http(), slices).unwrap().ignored.into_iter().collect()
+    select_endpoints(&view(), &http(), slices).unwrap().ignored.into_iter().collect()
 }
 
 fn with_readiness(readiness: Readiness, slices: &[Slice]) -> String {
-    shown(see(&Selection { readiness, ..view() }, &http(), slices).unwrap().ready.keys())
+    shown(select_endpoints(&Selection { readiness, ..view() }, &http(), slices).unwrap().ready.keys())
 }
 
 fn error(choice: PortChoice, service: &Service, slices: &[Slice]) -> ReadyError {
-    see(&Selection { port: choice, ..view() }, service, slices).unwrap_err()
+    select_endpoints(&Selection { port: choice, ..view() }, service, slices).unwrap_err()
 }
 
 // Known pitfalls of EndpointSlices.
@@ -186,7 +190,9 @@ fn p09_each_family_has_its_own_slices_and_fqdn_slices_are_reported() {
     ] {
         let service = Service { families: Families { ipv4: has_ipv4, ipv6: has_ipv6 }, ..http() };
         let seen = FamilyPolicy::ALL.map(|(_, families)| {
-            shown(see(&Selection { families, ..view() }, &service, &slices).unwrap().ready.keys())
+            shown(
+                select_endpoints(&Selection { families, ..view() }, &service, &slices).unwrap().ready.keys(),
+            )
         });
         assert_eq!(seen, expected, "IPv4 {has_ipv4}, IPv6 {has_ipv6}");
     }
@@ -215,7 +221,10 @@ fn p12_a_slice_without_ports_needs_a_number_from_the_service() {
         ReadyError::NoPort
     );
     let numbered = Selection { port: PortChoice::Numbered(7), ..view() };
-    assert_eq!(shown(see(&numbered, &service(&[]), &[none]).unwrap().ready.keys()), "10.0.0.1:7");
+    assert_eq!(
+        shown(select_endpoints(&numbered, &service(&[]), &[none]).unwrap().ready.keys()),
+        "10.0.0.1:7"
+    );
 }
 
 /// Invariant (EndpointSlices): A named port is resolved per slice, since its number can differ between pods.
@@ -256,7 +265,7 @@ fn p18_an_external_name_has_no_endpoints_whatever_slices_are_left() {
     assert_eq!(error(PortChoice::Only, &external, &left), no_name);
     assert!(ready_hosts(&external, &left, None).is_empty());
     let external = named("orders.example");
-    let seen = see(&view(), &external, &left).unwrap();
+    let seen = select_endpoints(&view(), &external, &left).unwrap();
     assert_eq!((shown(seen.ready.keys()), seen.ignored), ("orders.example:80".to_owned(), [].into()));
     assert_eq!(ready_hosts(&external, &left, None), [Host::parse("orders.example").unwrap()].into());
 }
@@ -269,7 +278,7 @@ fn p19_slices_left_over_from_a_removed_selector_are_reported() {
         Slice { writer: Writer::Other, ..slice(&HTTP, &[("10.0.0.2", YES)]) },
     ];
     let service = Service { has_selector: false, ..http() };
-    let seen = see(&view(), &service, &slices).unwrap();
+    let seen = select_endpoints(&view(), &service, &slices).unwrap();
     assert_eq!(
         (shown(seen.ready.keys()), seen.ignored),
         ("10.0.0.2:8080".to_owned(), [Ignored::LeftOver].into())
@@ -286,7 +295,7 @@ fn p27_hints_exclude_no_endpoint() {
     slices[0].endpoints[1].placement.hints = hint("b");
     assert_eq!(ready(&slices), "10.0.0.1:8080 10.0.0.2:8080");
     let service = http();
-    let seen = see(&view(), &service, &slices).unwrap();
+    let seen = select_endpoints(&view(), &service, &slices).unwrap();
     let reported = seen
         .ready
         .values()
@@ -310,7 +319,7 @@ fn without_ready_endpoints_proxy_readiness_uses_serving_terminating_ones_per_fam
     let service = Service { families: Families { ipv4: true, ipv6: true }, ..http() };
     let seen = |readiness| {
         let view = Selection { readiness, families: FamilyPolicy::Both, ..view() };
-        let endpoints = see(&view, &service, &slices).unwrap();
+        let endpoints = select_endpoints(&view, &service, &slices).unwrap();
         (shown(endpoints.ready.keys()), shown(endpoints.draining.keys()))
     };
     let strings = |ready: &str, draining: &str| (ready.to_owned(), draining.to_owned());
@@ -337,9 +346,9 @@ fn ambiguous_and_missing_ports_are_errors() {
     assert!(matches!(error(PortChoice::Named("grpc".into())), ReadyError::NoSuchPort { .. }));
     assert!(matches!(error(PortChoice::Named("admin".into())), ReadyError::PortInNoSlice { .. }));
     let numbered = Selection { port: PortChoice::Numbered(80), ..view() };
-    assert_eq!(shown(see(&numbered, &two, &slices).unwrap().ready.keys()), "10.0.0.1:8080");
+    assert_eq!(shown(select_endpoints(&numbered, &two, &slices).unwrap().ready.keys()), "10.0.0.1:8080");
     let unready = [slice(&[], &[("10.0.0.1", NO)])];
-    assert_eq!(shown(see(&numbered, &two, &unready).unwrap().ready.keys()), "");
+    assert_eq!(shown(select_endpoints(&numbered, &two, &unready).unwrap().ready.keys()), "");
 }
 
 #[test]
@@ -351,7 +360,12 @@ fn udp_port_next_to_a_tcp_port_is_ignored() {
     slices[0].ports[0].protocol = Protocol::Udp;
     for choice in [PortChoice::Only, PortChoice::Numbered(53), PortChoice::Named("dns-tcp".into())] {
         let view = Selection { port: choice, ..view() };
-        assert_eq!(shown(see(&view, &dns, &slices).unwrap().ready.keys()), "10.0.0.1:5353", "{}", view.port);
+        assert_eq!(
+            shown(select_endpoints(&view, &dns, &slices).unwrap().ready.keys()),
+            "10.0.0.1:5353",
+            "{}",
+            view.port
+        );
     }
     let no_such = error(PortChoice::Named("dns".into()), &dns, &slices).to_string();
     assert!(
@@ -484,8 +498,12 @@ fn each_load_balancer_address_uses_its_own_port_status() {
     let slices = [slice(&[("http", Some(8080)), ("admin", Some(8081))], &[("10.0.0.1", YES)])];
     let seen = |port: &str| {
         let port = PortChoice::Named(port.to_owned());
-        let seen = see(&Selection { address: AddressKind::LoadBalancer, port, ..view() }, &service, &slices)
-            .unwrap();
+        let seen = select_endpoints(
+            &Selection { address: AddressKind::LoadBalancer, port, ..view() },
+            &service,
+            &slices,
+        )
+        .unwrap();
         (shown(seen.ready.keys()), seen.ignored)
     };
     let broken = Ignored::Broken(Host::parse("a.lb.example").unwrap());
@@ -539,7 +557,7 @@ fn a_pod_that_waits_only_for_the_bridge_is_published_at_its_own_address() {
     // Nothing else routes to the pod before Kubernetes marks it ready.
     let points = [(AddressKind::ClusterIp, points(&["10.96.0.1"]))].into_iter().collect();
     let view = Selection { address: AddressKind::ClusterIp, ..view() };
-    assert_eq!(see(&view, &Service { points, ..http() }, &slices).unwrap().ready.len(), 0);
+    assert_eq!(select_endpoints(&view, &Service { points, ..http() }, &slices).unwrap().ready.len(), 0);
     slices[0].gate(|_| false);
     assert_eq!(ready(&slices), "");
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::*;
 use crate::model::ServicePort;
 use crate::publish::tests::{roots, slice};
-use crate::publish::{Beside, Drains, MAX_VIEWS, PlanContext, Reason, WarmUp, desired_for};
+use crate::publish::{DirectoryState, Drains, MAX_VIEWS, PlanContext, Reason, WarmUp, desired_for};
 
 const RULES: &str = "[{formats: [curator, dubbo, dubbo3], names: ['shop.*', 'orders']}]";
 
@@ -63,7 +63,7 @@ impl History {
         let roots = roots();
         let History { last_good, rules, previous, .. } = &*self;
         let previous = previous.as_ref();
-        let resolver = Resolver {
+        let resolver = PublicationResolver {
             service: &service,
             overlay: &Overlay::None,
             slices: &[&slice],
@@ -72,8 +72,8 @@ impl History {
             previous,
             last_good,
         };
-        let Resolved { asked, last_good, withdrawn, .. } = resolver.resolve();
-        let given = PlanContext {
+        let ResolvedPublications { requested, last_good, withdrawn, .. } = resolver.resolve();
+        let context = PlanContext {
             rules,
             roots: &roots,
             nodes: None,
@@ -81,9 +81,9 @@ impl History {
             now: Duration::ZERO,
             warm_up: WarmUp::unknown(),
             is_there: &|_| false,
-            beside: &|_| Beside::nobody(),
+            beside: &|_| DirectoryState::nobody(),
         };
-        let desired = desired_for(&service, std::iter::once(&slice), asked, &given);
+        let desired = desired_for(&service, std::iter::once(&slice), requested, &context);
         self.last_good = last_good;
         let leaves = desired.leaves.iter().map(|(path, data)| roots.registered(path, data).unwrap());
         let mapped = desired

@@ -75,7 +75,7 @@ impl World {
         let others = BTreeMap::from(others);
         let none = Drains::new();
         let has_ours = |directory: &ZnodePath| self.ours.keys().any(|path| path.is_below(directory));
-        let given = PlanContext {
+        let context = PlanContext {
             rules: &rules,
             roots: &roots,
             nodes: None,
@@ -83,19 +83,19 @@ impl World {
             now: Duration::ZERO,
             warm_up: WarmUp::unknown(),
             is_there: &|path| self.ours.contains_key(path),
-            beside: &|directory| Beside {
+            beside: &|directory| DirectoryState {
                 is_held: self.held.contains(directory) || has_ours(directory),
                 others: others.get(directory).filter(|_| self.is_known),
                 filled: FilledAs::Any,
             },
         };
-        let desired = desired(Some(&service), [slice].iter(), &given);
+        let desired = desired(Some(&service), [slice].iter(), &context);
         let ours = self.ours.iter().map(|(path, data)| (path.clone(), Fingerprint::of(data))).collect();
         let changes = diff(&Known::Known(desired.clone()), &ours, &roots, |_| true);
         (desired, changes)
     }
 
-    fn carry_out(&mut self, op: &Op) {
+    fn apply_op(&mut self, op: &Op) {
         let mut create = |path: &ZnodePath, data: &Bytes| {
             assert!(!self.theirs.contains_key(path), "{path}");
             assert_eq!(self.ours.insert(path.clone(), data.clone()), None, "{path}");
@@ -122,7 +122,7 @@ impl World {
             }
         }
         for op in steps(changes).steps.iter().flat_map(|step| &step.ops) {
-            self.carry_out(op);
+            self.apply_op(op);
             let now = self.seen();
             always.retain(|seen| now.contains(seen));
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 
-use super::{Leaves, carry_out, roots, slice};
+use super::{Leaves, apply_op, roots, slice};
 use crate::format::Format;
 use crate::model::{
     Fingerprint, Host, HostName, Known, Point, Service, ServicePort, ServiceType, Slice, Texts, ViewName,
@@ -151,7 +151,7 @@ proptest! {
             let before = seen(leaves.keys());
             let after = seen(desired.leaves.keys());
             for op in steps(changes(&desired, &leaves)).steps.iter().flat_map(|step| &step.ops) {
-                carry_out(op, &mut leaves);
+                apply_op(op, &mut leaves);
                 let now = seen(leaves.keys());
                 let missing = before.intersection(&after).find(|path| !now.contains(*path));
                 prop_assert_eq!(missing, None, "after {:?}", op);
@@ -352,7 +352,7 @@ fn a_service_gets_another_type_without_a_gap() {
         let desired = desire(&service(kind, &annotations), slices, &rules);
         let mut done = Vec::new();
         for op in steps(changes(&desired, &leaves)).steps.iter().flat_map(|step| &step.ops) {
-            carry_out(op, &mut leaves);
+            apply_op(op, &mut leaves);
             done.push(if op.creates().is_some() { "create" } else { "delete" }.to_owned());
         }
         done.dedup();

@@ -65,7 +65,7 @@ fn answer_reads(directories: &mut Directories, answer: &ReadResult) -> Vec<Znode
 
 fn others(directories: &Directories) -> Option<Vec<ZnodePath>> {
     directories
-        .beside(&key(), &directory(), false)
+        .directory_state(&key(), &directory(), false)
         .others
         .map(|others| others.instances.keys().cloned().collect())
 }
@@ -132,8 +132,9 @@ fn only_changes_lead_to_a_new_plan() {
 #[test]
 fn a_directory_is_held_from_its_first_leaf_until_no_service_wants_it() {
     let mut directories = directories();
-    let is_held = |directories: &Directories| directories.beside(&key(), &directory(), false).is_held;
-    assert!(!is_held(&directories) && directories.beside(&key(), &directory(), true).is_held);
+    let is_held =
+        |directories: &Directories| directories.directory_state(&key(), &directory(), false).is_held;
+    assert!(!is_held(&directories) && directories.directory_state(&key(), &directory(), true).is_held);
     let full = Desired { leaves: [(child(1), "x".into())].into(), ..wanted() };
     directories.planned(&key(), &full, &BTreeSet::new());
     // The Service has no endpoint for a while, and another Service joins.
@@ -159,12 +160,12 @@ fn the_number_of_remembered_instances_is_limited() {
     // Most of the instances are deleted. Then the directory is listed again, to find the ones that did not
     // fit.
     for name in many.iter().take(MAX_FOREIGN_INSTANCES) {
-        assert!(!directories.beside(&key(), &directory(), false).others.unwrap().is_empty());
+        assert!(!directories.directory_state(&key(), &directory(), false).others.unwrap().is_empty());
         directories.deleted(directory().child(name).unwrap().as_str());
     }
     assert_eq!(directories.take_unlisted(), [directory()].into());
     directories.listed(&directory(), &[], |_| false);
-    assert!(directories.beside(&key(), &directory(), false).others.unwrap().is_empty());
+    assert!(directories.directory_state(&key(), &directory(), false).others.unwrap().is_empty());
 }
 
 fn named(name: &str) -> ServiceKey {
@@ -175,14 +176,19 @@ fn named(name: &str) -> ServiceKey {
 fn plans(directories: &mut Directories, name: &str, format: Option<Format>, has_leaf: bool) -> Vec<String> {
     let formats = format.map(|format| (directory(), format)).into_iter().collect();
     let leaf = has_leaf.then(|| (path(&format!("/services/orders/{name}")), bytes::Bytes::new()));
-    let companions = format.map(|_| SharedZnode::directory(directory())).into_iter().collect();
-    let desired = Desired { companions, formats, leaves: leaf.into_iter().collect(), ..Desired::default() };
+    let shared_znodes = format.map(|_| SharedZnode::directory(directory())).into_iter().collect();
+    let desired = Desired {
+        companions: shared_znodes,
+        formats,
+        leaves: leaf.into_iter().collect(),
+        ..Desired::default()
+    };
     directories.planned(&named(name), &desired, &BTreeSet::new());
     directories.take_due().into_iter().map(|key| key.name.to_string()).collect()
 }
 
 fn found(directories: &Directories, name: &str, has_ours: bool) -> FilledAs {
-    directories.beside(&named(name), &directory(), has_ours).filled
+    directories.directory_state(&named(name), &directory(), has_ours).filled
 }
 
 const CURATOR: Option<Format> = Some(Format::Curator);
@@ -355,7 +361,7 @@ impl World {
     }
 
     fn settle(&mut self) {
-        if self.is_blind || self.directories.beside(&key(), &directory(), false).others.is_none() {
+        if self.is_blind || self.directories.directory_state(&key(), &directory(), false).others.is_none() {
             self.take(Step::List);
         }
         for _ in 0..1_000 {
@@ -396,7 +402,7 @@ proptest! {
             _ => None,
         });
         let expected: BTreeMap<_, _> = instances.collect();
-        let cached = world.directories.beside(&key(), &directory(), false).others.unwrap();
+        let cached = world.directories.directory_state(&key(), &directory(), false).others.unwrap();
         prop_assert_eq!(&cached.instances, &expected);
         // No instance was left out of the plan.
         prop_assert!(!cached.and_more);

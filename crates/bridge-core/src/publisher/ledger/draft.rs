@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Change, Ledger, ours_in};
+use super::{Ledger, OwnerChange, ours_in};
 use crate::compact_path::{CompactPath, PathKey};
 use crate::model::{Known, SharedZnode, ZnodePath};
 use crate::owner::Owner;
@@ -87,7 +87,7 @@ impl Ledger {
     }
 
     /// Returns the change to write, if there is any. Its leaves count as being written until [`Ledger::written`].
-    pub(in crate::publisher) fn record(&mut self, draft: Draft) -> Option<Change> {
+    pub(in crate::publisher) fn record(&mut self, draft: Draft) -> Option<OwnerChange> {
         let owner = draft.owner.clone();
         let change = self.begin_write(draft);
         if self.unplanned.as_mut().is_some_and(|unplanned| unplanned.remove(&owner)) {
@@ -96,7 +96,7 @@ impl Ledger {
         change
     }
 
-    fn begin_write(&mut self, Draft { owner, changes, held, deferred, .. }: Draft) -> Option<Change> {
+    fn begin_write(&mut self, Draft { owner, changes, held, deferred, .. }: Draft) -> Option<OwnerChange> {
         let holder = Arc::new(owner);
         let owner = &*holder;
         let lost = self.causes_of(owner, &changes);
@@ -121,7 +121,7 @@ impl Ledger {
             leaf.writing = true;
             leaf.generation = self.generation;
         }
-        Some(Change { changes, held, lost })
+        Some(OwnerChange { changes, held, lost })
     }
 
     /// Whether leaves of this owner were lost through no action of ours.

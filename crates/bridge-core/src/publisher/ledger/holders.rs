@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Cached, Leaf, Ledger, entry_mut};
+use super::{Cached, Ledger, TrackedLeaf, entry_mut};
 use crate::compact_path::{CompactPath, PathKey};
 use crate::model::ZnodePath;
 use crate::owner::Owner;
@@ -22,8 +22,8 @@ impl Ledger {
             let Some((path, leaf)) = entry_mut(&mut self.leaves, whole) else {
                 return true;
             };
-            let is_unknown = leaf.there == Cached::Nothing && leaf.dirty;
-            let whose = match (&leaf.holder, &leaf.there) {
+            let is_unknown = leaf.cached == Cached::Nothing && leaf.dirty;
+            let whose = match (&leaf.holder, &leaf.cached) {
                 (_, Cached::Foreign(whose)) => Some(whose.clone()),
                 (Some(holder), _) if holder == owner => {
                     unknown.extend(leaf.dirty.then(|| whole.clone()));
@@ -41,9 +41,9 @@ impl Ledger {
                     claimed.push((path.clone(), leaf.holder.replace(Arc::clone(owner))));
                     return true;
                 }
-                (Some(holder), there) if **holder != Owner::Nobody => {
-                    let is_there = matches!(there, Cached::Ours(_)) && !leaf.writing && !leaf.dirty;
-                    unknown.extend((!is_there).then(|| whole.clone()));
+                (Some(holder), cached) if **holder != Owner::Nobody => {
+                    let exists = matches!(cached, Cached::Ours(_)) && !leaf.writing && !leaf.dirty;
+                    unknown.extend((!exists).then(|| whole.clone()));
                     Some(format!("Service {holder}"))
                 }
                 _ => {
@@ -59,7 +59,7 @@ impl Ledger {
         let is_absent = |path: &&ZnodePath| {
             let leaf = self.leaves.get(path.key());
             leaf.is_some_and(|leaf| {
-                leaf.there == Cached::Nothing && leaf.holder.as_ref().is_none_or(|holder| holder == owner)
+                leaf.cached == Cached::Nothing && leaf.holder.as_ref().is_none_or(|holder| holder == owner)
             })
         };
         desired.withheld.extend(unknown.iter().filter(is_absent).cloned());
@@ -132,7 +132,7 @@ impl Ledger {
             self.queue_dirty(path);
             return;
         }
-        match &leaf.there {
+        match &leaf.cached {
             Cached::Ours(_) if leaf.holder.is_none() => {
                 // Until all Services have been planned, one of them may still claim it.
                 if is_settled {
@@ -142,7 +142,7 @@ impl Ledger {
             // A waiting Service may have kept an old leaf until this one was known to exist.
             Cached::Ours(_) => self.push_waiting(path),
             Cached::Nothing | Cached::Foreign(_) => {
-                let is_foreign = leaf.there != Cached::Nothing;
+                let is_foreign = leaf.cached != Cached::Nothing;
                 if let Some(holder) = leaf.holder.take() {
                     if let Some(state) = self.owners.get_mut(&holder) {
                         state.leaves.remove(path);
@@ -167,7 +167,7 @@ impl Ledger {
         waiting.into_iter().flatten().for_each(|owner| self.push(owner));
     }
 
-    pub(super) fn give(&mut self, path: &CompactPath, next_holder: Owner) {
+    pub(super) fn set_holder(&mut self, path: &CompactPath, next_holder: Owner) {
         if let Some(leaf) = self.leaves.get_mut(path) {
             leaf.holder = Some(Arc::new(next_holder.clone()));
         }
@@ -177,12 +177,12 @@ impl Ledger {
 
     /// Forgets a leaf that does not exist and that no Service wants.
     pub(super) fn drop_if_idle(&mut self, path: &CompactPath) {
-        let is_idle = |leaf: &Leaf| {
+        let is_idle = |leaf: &TrackedLeaf| {
             !leaf.writing
                 && !leaf.dirty
                 && !leaf.reading
                 && leaf.holder.is_none()
-                && !matches!(leaf.there, Cached::Ours(_))
+                && !matches!(leaf.cached, Cached::Ours(_))
         };
         if !self.waiting.contains_key(path) && self.leaves.get(path).is_some_and(|leaf| is_idle(leaf)) {
             self.leaves.remove(path);

@@ -37,12 +37,11 @@ impl Ledger {
     /// Removes what a write has created from the missing leaves of its Service.
     pub(super) fn note_written(&mut self, owner: &Owner) {
         let Some(state) = self.owners.get_mut(owner) else { return };
-        let is_there = |path: &CompactPath| {
-            self.leaves.get(path).is_some_and(|leaf| matches!(leaf.there, Cached::Ours(_)))
+        let exists = |path: &CompactPath| {
+            self.leaves.get(path).is_some_and(|leaf| matches!(leaf.cached, Cached::Ours(_)))
         };
         // A set that was emptied in place would keep its memory.
-        state.missing =
-            std::mem::take(&mut state.missing).into_iter().filter(|path| !is_there(path)).collect();
+        state.missing = std::mem::take(&mut state.missing).into_iter().filter(|path| !exists(path)).collect();
     }
 
     /// The number of missing leaves: those of the last plans, and those that have disappeared since.

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use super::{Cached, Leaf, Ledger};
+use super::{Cached, Ledger, TrackedLeaf};
 use crate::compact_path::CompactPath;
 use crate::format::Format;
 use crate::model::Host;
 use crate::owner::Owner;
 
 /// The Services that an orphan may go to. They are collected for all orphans at once, since that reads every leaf.
-struct Candidates {
+struct OwnerCandidates {
     /// For each endpoint that has an orphan, the first Service with another leaf for it.
     by_endpoint: BTreeMap<(Format, Host), Option<Owner>>,
     /// The Services for which an invalid annotation leaves undetermined what they want.
     undetermined: Vec<Owner>,
 }
 
-impl Candidates {
+impl OwnerCandidates {
     fn holds(&mut self, owner: &Owner, endpoint: Option<(Format, Host)>) {
         if let Some(first) = endpoint.and_then(|endpoint| self.by_endpoint.get_mut(&endpoint))
             && *owner != Owner::Nobody
@@ -27,9 +27,9 @@ impl Candidates {
     }
 }
 
-impl Leaf {
+impl TrackedLeaf {
     fn is_orphan(&self) -> bool {
-        self.holder.is_none() && matches!(self.there, Cached::Ours(_))
+        self.holder.is_none() && matches!(self.cached, Cached::Ours(_))
     }
 }
 
@@ -58,14 +58,14 @@ impl Ledger {
         for path in orphans {
             let holder = self.next_holder(&path, &candidates);
             candidates.holds(&holder, self.roots.endpoint_of(&path.expand()));
-            self.give(&path, holder);
+            self.set_holder(&path, holder);
         }
     }
 
-    fn candidates<'p>(&self, orphans: impl Iterator<Item = &'p CompactPath>) -> Candidates {
+    fn candidates<'p>(&self, orphans: impl Iterator<Item = &'p CompactPath>) -> OwnerCandidates {
         let endpoint = |path: &CompactPath| self.roots.endpoint_of(&path.expand());
         let by_endpoint = orphans.filter_map(endpoint).map(|endpoint| (endpoint, None)).collect();
-        let mut candidates = Candidates { by_endpoint, undetermined: Vec::new() };
+        let mut candidates = OwnerCandidates { by_endpoint, undetermined: Vec::new() };
         for (owner, state) in self.owners.iter().filter(|(owner, _)| **owner != Owner::Nobody) {
             state.leaves.iter().for_each(|path| candidates.holds(owner, endpoint(path)));
             candidates.undetermined.extend((!state.undetermined.is_empty()).then(|| owner.clone()));
@@ -80,7 +80,7 @@ impl Ledger {
     ///   exists;
     /// - a Service that might want it, if an invalid annotation leaves that undetermined;
     /// - [`Owner::Nobody`], so that the leaf is deleted.
-    fn next_holder(&self, path: &CompactPath, candidates: &Candidates) -> Owner {
+    fn next_holder(&self, path: &CompactPath, candidates: &OwnerCandidates) -> Owner {
         if let Some(waiting) = self.waiting.get(path).and_then(|waiting| waiting.first()) {
             return waiting.clone();
         }

@@ -19,11 +19,11 @@ const B: SessionId = SessionId(2);
 pub(super) const FAILED: Option<Duration> = Some(Duration::ZERO);
 
 impl Ledger {
-    pub(super) fn plan(&mut self, owner: &Owner, desired: Desired) -> Option<Change> {
-        self.plan_under(Policy::Sync, owner, desired)
+    pub(super) fn plan(&mut self, owner: &Owner, desired: Desired) -> Option<OwnerChange> {
+        self.plan_with_policy(Policy::Sync, owner, desired)
     }
 
-    fn plan_under(&mut self, policy: Policy, owner: &Owner, desired: Desired) -> Option<Change> {
+    fn plan_with_policy(&mut self, policy: Policy, owner: &Owner, desired: Desired) -> Option<OwnerChange> {
         let mut draft = self.diff(owner, desired);
         policy.limit(&mut draft.changes);
         self.record(draft)
@@ -80,16 +80,21 @@ fn lasts(paths: impl IntoIterator<Item = ZnodePath>) -> Vec<String> {
 }
 
 /// Plans a Service and applies the whole change.
-pub(super) fn publish(ledger: &mut Ledger, name: &str, leaves: &[u8]) -> Option<Change> {
-    carry_out(ledger, name, desired(leaves))
+pub(super) fn publish(ledger: &mut Ledger, name: &str, leaves: &[u8]) -> Option<OwnerChange> {
+    apply_plan(ledger, name, desired(leaves))
 }
 
-fn carry_out(ledger: &mut Ledger, name: &str, desired: Desired) -> Option<Change> {
-    carry_out_under(Policy::Sync, ledger, name, desired)
+fn apply_plan(ledger: &mut Ledger, name: &str, desired: Desired) -> Option<OwnerChange> {
+    apply_with_policy(Policy::Sync, ledger, name, desired)
 }
 
-fn carry_out_under(policy: Policy, ledger: &mut Ledger, name: &str, desired: Desired) -> Option<Change> {
-    let change = ledger.plan_under(policy, &key(name), desired)?;
+fn apply_with_policy(
+    policy: Policy,
+    ledger: &mut Ledger,
+    name: &str,
+    desired: Desired,
+) -> Option<OwnerChange> {
+    let change = ledger.plan_with_policy(policy, &key(name), desired)?;
     let created = change.changes.creates.keys().map(|path| (path.clone(), Settled::Ours(owned(A, 1))));
     let gone = change.changes.gone.iter().map(|path| (path.clone(), Settled::Gone));
     let settled = created.chain(gone).collect();
@@ -138,7 +143,7 @@ pub(super) fn providers(leaves: &[(u8, u8)]) -> Desired {
     Desired { leaves: leaves.collect(), ..Desired::default() }
 }
 
-fn carried_out(ledger: &mut Ledger, change: &Change) {
+fn carried_out(ledger: &mut Ledger, change: &OwnerChange) {
     let Changes { creates, gone, replaced, .. } = &change.changes;
     let created = creates.keys().map(|path| (path.clone(), Settled::Ours(owned(A, 1))));
     let gone = gone.iter().chain(replaced).map(|path| (path.clone(), Settled::Gone));

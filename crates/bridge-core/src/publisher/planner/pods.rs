@@ -7,12 +7,12 @@ use super::Planner;
 use crate::exports::{Grants, IgnoredRegistration, PodExports};
 use crate::model::{Host, PodId, Service, Slice, ZnodePath};
 use crate::owner::Owner;
-use crate::publish::{Desired, Refusal, Source};
+use crate::publish::{Desired, ExportSource, Refusal};
 use crate::publisher::store::StoreView;
 
 /// The registration state of a pod for one or several Services. Of several, the maximum applies.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Registration {
+pub enum RegistrationState {
     /// There is nothing to publish, for these reasons if the Service asks for something.
     NotPublished(BTreeSet<String>),
     /// All its leaves exist.
@@ -26,7 +26,7 @@ pub enum Registration {
 /// What a Service should have, and the exports of its ready pods.
 pub struct ServicePods<'a> {
     service: &'a Service,
-    source: Source,
+    source: ExportSource,
     desired: Desired,
     /// Empty if the Service's annotations have the exports.
     pods: BTreeMap<PodId, PodExports>,
@@ -47,7 +47,7 @@ impl Planner {
         let desired = self.desired(store, &Owner::Service(service.key.clone()), now);
         let source = self.guard.source(service, &self.rules);
         let pods = match source {
-            Source::Service => BTreeMap::new(),
+            ExportSource::Service => BTreeMap::new(),
             _ => self.resolve(store, service, &slices(store, service), now).pods(&desired, &self.roots),
         };
         ServicePods { service, source, desired, pods }
@@ -55,7 +55,7 @@ impl Planner {
 
     /// Why consumers lack exports of a Service's ready pods.
     pub fn withheld(&self, store: &impl StoreView, service: &Service, now: Duration) -> BTreeSet<String> {
-        if self.guard.source(service, &self.rules) == Source::Service {
+        if self.guard.source(service, &self.rules) == ExportSource::Service {
             return BTreeSet::new();
         }
         let ServicePods { source, mut pods, .. } = self.service_pods(store, service, now);
@@ -81,25 +81,25 @@ impl Planner {
         ServicePods { service, source, desired, pods }: &ServicePods<'_>,
         pod: PodId,
         now: Duration,
-    ) -> Registration {
+    ) -> RegistrationState {
         let key = &service.key;
         let addresses = match pods.get(&pod) {
-            _ if *source == Source::Service => {
+            _ if *source == ExportSource::Service => {
                 store.slices_of(key).flat_map(|(slice, _)| slice.addresses_of(pod)).collect()
             }
             // Kubernetes has not listed the pod yet.
-            None => return Registration::Waits,
-            Some(_) if self.exports.registers_itself(key, pod) => return Registration::Registered,
+            None => return RegistrationState::Waits,
+            Some(_) if self.exports.registers_itself(key, pod) => return RegistrationState::Registered,
             Some(exports) if exports.is_unknown => {
                 let problem = self.exports.problem(key, *source, now);
-                return problem.map_or(Registration::Waits, |problem| {
-                    Registration::Refused([problem.to_string()].into())
+                return problem.map_or(RegistrationState::Waits, |problem| {
+                    RegistrationState::Refused([problem.to_string()].into())
                 });
             }
             Some(exports) if !exports.withheld.is_empty() => {
-                return Registration::Refused(exports.withheld.clone());
+                return RegistrationState::Refused(exports.withheld.clone());
             }
-            Some(_) if self.exports.is_registering(key, pod, now) => return Registration::Waits,
+            Some(_) if self.exports.is_registering(key, pod, now) => return RegistrationState::Waits,
             Some(exports) => exports.addresses.clone(),
         };
         let hosts: BTreeSet<_> = addresses.into_iter().map(Host::Ip).collect();
@@ -107,15 +107,15 @@ impl Planner {
             |path: &ZnodePath| self.roots.endpoint_of(path).is_some_and(|(_, host)| hosts.contains(&host));
         let reasons = || desired.refusals.iter().map(Refusal::to_string).collect();
         if desired.companions.is_empty() && desired.undetermined.is_empty() {
-            return Registration::NotPublished(reasons());
+            return RegistrationState::NotPublished(reasons());
         }
         // Kubernetes has not listed the pod yet, or the bridge does not know the directory's other instances yet.
         if hosts.is_empty() || desired.waits {
-            return Registration::Waits;
+            return RegistrationState::Waits;
         }
         // The leaves of older pods stay, but this pod would not get any.
         if desired.undetermined.values().any(|kept| hosts.iter().any(|host| kept.has(host))) {
-            return Registration::Refused(reasons());
+            return RegistrationState::Refused(reasons());
         }
         let leaves = || desired.leaves.keys().filter(|path| is_its(path));
         let missing: Vec<_> = leaves().filter(|path| !self.ledger.is_settled(path)).collect();
@@ -123,12 +123,12 @@ impl Planner {
         let refused = missing.iter().filter_map(|path| self.ledger.refusal_of(&owner, path));
         let refused: BTreeSet<_> = refused.map(Refusal::to_string).collect();
         match (refused.is_empty(), missing.is_empty()) {
-            (false, _) => Registration::Refused(refused),
-            (true, false) => Registration::Waits,
+            (false, _) => RegistrationState::Refused(refused),
+            (true, false) => RegistrationState::Waits,
             (true, true) if leaves().next().is_some() || desired.theirs.keys().any(is_its) => {
-                Registration::Registered
+                RegistrationState::Registered
             }
-            (true, true) => Registration::NotPublished(reasons()),
+            (true, true) => RegistrationState::NotPublished(reasons()),
         }
     }
 }

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use super::Planner;
 use crate::guard::{NO_SLICES, NOT_READY};
-use crate::model::{Holds, Host, PodId, Service, ServiceKey, Slice, SliceEndpoint, Writer, ZnodePath};
+use crate::model::{
+    Host, PodId, RequiredContent, Service, ServiceKey, Slice, SliceEndpoint, Writer, ZnodePath,
+};
 use crate::owner::Owner;
 use crate::publish::budget::Size;
 use crate::publish::{Desired, Emptied, KeepReason, KeptZnodes, PodCheck, PodList, awaits_slices};
@@ -175,7 +177,11 @@ pub(super) fn serving_directories(
 }
 
 fn directories(desired: &Desired) -> impl Iterator<Item = &ZnodePath> {
-    desired.companions.iter().filter(|znode| znode.holds == Holds::Anything).map(|znode| &znode.path)
+    desired
+        .companions
+        .iter()
+        .filter(|znode| znode.holds == RequiredContent::Anything)
+        .map(|znode| &znode.path)
 }
 
 /// The endpoints of a Service, each with its slice and its pod.

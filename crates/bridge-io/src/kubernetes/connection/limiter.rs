@@ -25,14 +25,14 @@ const CLASSES: usize = Priority::Event as usize + 1;
 
 #[derive(Debug, Default)]
 pub(super) struct Limiter {
-    state: Mutex<State>,
+    state: Mutex<LimiterState>,
     /// Keeps the waiting requests of each class in order. Only the first one checks the limit.
     queues: [tokio::sync::Mutex<()>; CLASSES],
     released: Notify,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct LimiterState {
     /// The requests of each class that wait for their response or for the end of their `Retry-After`.
     in_flight: [usize; CLASSES],
     throttled: Option<Throttled>,
@@ -80,7 +80,7 @@ impl Limiter {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, LimiterState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -101,7 +101,7 @@ impl Drop for Permit<'_> {
     }
 }
 
-impl State {
+impl LimiterState {
     fn limit(&self, now: Instant) -> usize {
         self.throttled.map_or(usize::MAX, |Throttled { limit, until }| {
             limit + now.saturating_duration_since(until).div_duration_f64(GROWTH_INTERVAL) as usize

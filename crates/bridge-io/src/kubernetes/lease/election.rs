@@ -55,8 +55,14 @@ impl Timing {
 
     /// The timeout of one request. After two requests without a response, the Lease is lost.
     #[must_use]
-    pub fn patience(self) -> Duration {
+    pub fn request_timeout(self) -> Duration {
         self.deadline() / 2
+    }
+
+    /// The former name of [`Self::request_timeout`].
+    #[must_use]
+    pub fn patience(self) -> Duration {
+        self.request_timeout()
     }
 }
 
@@ -80,8 +86,13 @@ impl Election {
     }
 
     /// Changes the timing from now on.
-    pub fn keep_to(&mut self, timing: Timing) {
+    pub fn set_timing(&mut self, timing: Timing) {
         self.timing = timing;
+    }
+
+    /// The former name of [`Self::set_timing`].
+    pub fn keep_to(&mut self, timing: Timing) {
+        self.set_timing(timing);
     }
 
     /// The next step after a read of the Lease. `now` must be a monotonic clock. The times in another holder's Lease

@@ -11,7 +11,7 @@ use tokio::time::{Duration, Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::election::{Election, Move, Timing};
-use super::leadership::{Answers, Claim, Leadership};
+use super::leadership::{Claim, EnsembleResponses, Leadership};
 use super::probe::Probe;
 use crate::kubernetes::api_error::said;
 use crate::kubernetes::connection::Connection;
@@ -31,7 +31,7 @@ struct Candidacy {
     started: Instant,
     /// The configured duration. A short session timeout makes the actual one shorter.
     duration: Duration,
-    ensembles: Arc<Answers>,
+    ensembles: Arc<EnsembleResponses>,
     claim: watch::Sender<Claim>,
     /// The last holder other than this replica.
     holder: Option<String>,
@@ -66,7 +66,7 @@ impl Elector {
         election: Election,
     ) -> (Self, Leadership) {
         let (claim, claims) = watch::channel(Claim::default());
-        let ensembles = Arc::<Answers>::default();
+        let ensembles = Arc::<EnsembleResponses>::default();
         let leadership = Leadership::of(
             election.me(),
             Some(format!("{namespace}/{name}")),
@@ -99,7 +99,7 @@ impl Elector {
     pub async fn run(&mut self, stop: &CancellationToken) {
         let campaign = async {
             while let Some(lease) = &mut self.lease {
-                lease.turn().await;
+                lease.run_round().await;
             }
         };
         stop.run_until_cancelled(futures::future::join(self.probe.run(), campaign)).await;
@@ -109,14 +109,14 @@ impl Elector {
     /// have been detached.
     pub async fn release(&mut self) {
         let Some(lease) = &self.lease else { return };
-        if let Err(reason) = in_time(lease.timing().patience(), lease.release()).await {
+        if let Err(reason) = in_time(lease.timing().request_timeout(), lease.release()).await {
             tracing::warn!(lease = lease.name, "cannot release the Lease: {reason}");
         }
     }
 }
 
 impl Candidacy {
-    async fn turn(&mut self) {
+    async fn run_round(&mut self) {
         let began = Instant::now();
         let retry = self.timing().retry();
         self.ensembles.within(retry * 3).await;
@@ -133,8 +133,8 @@ impl Candidacy {
     /// After a failure the claim stays as it is, and expires by itself.
     async fn claim_or_renew(&mut self) {
         let timing = self.timing();
-        self.election.keep_to(timing);
-        let (until, holder) = match self.attempt(timing.patience()).await {
+        self.election.set_timing(timing);
+        let (until, holder) = match self.attempt(timing.request_timeout()).await {
             // The claim counts from before the request. Other replicas count from when they see the renewal, which is
             // later.
             Ok(Holder::Me(sent)) => (Some(sent + timing.deadline()), None),

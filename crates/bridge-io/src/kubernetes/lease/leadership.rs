@@ -15,7 +15,7 @@ use crate::kubernetes::connection::Health;
 pub struct Claim {
     /// The end of this replica's claim on the Lease; `None` if it does not hold the Lease.
     pub until: Option<Instant>,
-    /// The time of the API server's last response, for [`Leadership::told`]. An [`Elector`](super::Elector) leaves it
+    /// The time of the API server's last response, for [`Leadership::from_channel`]. An [`Elector`](super::Elector) leaves it
     /// empty, since its connection records every response.
     pub answered: Option<Instant>,
     /// The cluster's id; `None` before the API server has answered, and empty if it does not disclose the id.
@@ -33,7 +33,7 @@ pub struct Leadership {
     claim: Option<watch::Receiver<Claim>>,
     /// Whether there is only one replica, and therefore no Lease.
     is_sole: bool,
-    ensembles: Arc<Answers>,
+    ensembles: Arc<EnsembleResponses>,
     health: Health,
     outage: Arc<Outage>,
 }
@@ -54,7 +54,7 @@ impl Default for Outage {
 
 /// When an ensemble last responded, and the session timeouts that the ensembles have granted.
 #[derive(Debug)]
-pub(super) struct Answers {
+pub(super) struct EnsembleResponses {
     last: watch::Sender<Option<Instant>>,
     /// The shortest session timeout that an ensemble has granted, in milliseconds.
     granted: AtomicU64,
@@ -78,7 +78,7 @@ impl Leadership {
 
     /// The leadership of a replica whose claims come from this channel, which an elector usually fills.
     #[must_use]
-    pub fn told(me: &str, claim: watch::Receiver<Claim>) -> Self {
+    pub fn from_channel(me: &str, claim: watch::Receiver<Claim>) -> Self {
         let lease = "".into();
         let ensembles = Arc::default();
         Leadership {
@@ -92,12 +92,18 @@ impl Leadership {
         }
     }
 
+    /// The former name of [`Self::from_channel`].
+    #[must_use]
+    pub fn told(me: &str, claim: watch::Receiver<Claim>) -> Self {
+        Self::from_channel(me, claim)
+    }
+
     /// The leadership of a candidate for this Lease, or of a single replica without one.
     pub(super) fn of(
         me: &str,
         lease: Option<String>,
         claim: watch::Receiver<Claim>,
-        ensembles: Arc<Answers>,
+        ensembles: Arc<EnsembleResponses>,
         health: Health,
     ) -> Self {
         let is_sole = lease.is_none();
@@ -205,13 +211,13 @@ impl Leadership {
     }
 }
 
-impl Default for Answers {
+impl Default for EnsembleResponses {
     fn default() -> Self {
-        Answers { last: watch::Sender::new(None), granted: AtomicU64::new(u64::MAX) }
+        EnsembleResponses { last: watch::Sender::new(None), granted: AtomicU64::new(u64::MAX) }
     }
 }
 
-impl Answers {
+impl EnsembleResponses {
     /// Completes as soon as an ensemble has responded within the last `time`.
     pub(super) async fn within(&self, time: Duration) {
         let mut last = self.last.subscribe();

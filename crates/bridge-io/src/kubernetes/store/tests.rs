@@ -253,8 +253,8 @@ fn p26_a_slice_may_come_before_its_service_and_outlive_it() {
     let mut store = Store::default();
     list(&mut store, &[], &[]);
     let a = service("a");
-    let there = slice("a-1", "a", "10.0.0.1");
-    assert_eq!(store.observe(Observation::Slice(Event::Apply(there.clone()))), keys(&["a"]));
+    let existing = slice("a-1", "a", "10.0.0.1");
+    assert_eq!(store.observe(Observation::Slice(Event::Apply(existing.clone()))), keys(&["a"]));
     let known = |store: &Store| match store.get(&ServiceKey::new("shop", "a")) {
         Known::Known((service, slices)) => (service.is_some(), slices.len()),
         Known::Unknown => panic!("not synced"),
@@ -264,7 +264,7 @@ fn p26_a_slice_may_come_before_its_service_and_outlive_it() {
     assert_eq!(known(&store), (true, 1));
     assert_eq!(store.observe(Observation::Service(Event::Delete(a))), keys(&["a"]));
     assert_eq!(known(&store), (false, 1));
-    store.observe(Observation::Slice(Event::Delete(there)));
+    store.observe(Observation::Slice(Event::Delete(existing)));
     assert_eq!(known(&store), (false, 0));
 }
 

@@ -28,7 +28,7 @@ impl ElectionSession {
     ///
     /// # Errors
     /// The ensemble refuses a request that every bridge needs.
-    pub(in crate::zookeeper) async fn stand_by(
+    pub(in crate::zookeeper) async fn run_as_standby(
         &mut self,
         stage: &watch::Sender<Stage>,
     ) -> Result<Fence, PoolError> {
@@ -46,8 +46,8 @@ impl ElectionSession {
                 self.rest().await;
                 continue;
             };
-            let is_there = |fence: &&Fence| listing.fences.iter().any(|name| name == fence.name());
-            if let Some(fence) = self.tried.iter().find(is_there).cloned() {
+            let exists = |fence: &&Fence| listing.fences.iter().any(|name| name == fence.name());
+            if let Some(fence) = self.tried.iter().find(exists).cloned() {
                 be(Stage::TakingOver);
                 return Ok(fence);
             }
@@ -55,7 +55,8 @@ impl ElectionSession {
             let has_lease = self.leadership.has_lease();
             let knows_cluster = us.is_some();
             let now = self.started.elapsed();
-            let because = standing_by.may_take_over(&listing, has_lease, knows_cluster, now, self.turn());
+            let because =
+                standing_by.may_take_over(&listing, has_lease, knows_cluster, now, self.poll_interval());
             let missing =
                 if listing.fences.is_empty() { self.ensemble.missing_chroot(&session).await } else { None };
             let next = match self.judge_fence(&session, &listing, because, us).await {
@@ -154,7 +155,7 @@ impl ElectionSession {
         if living.is_empty() {
             return Ok(Living::Nobodys);
         }
-        let Ok(Ok(kept)) = timeout(self.turn() * 2, self.store.load()).await else {
+        let Ok(Ok(kept)) = timeout(self.poll_interval() * 2, self.store.load()).await else {
             return Ok(Living::NotKnown);
         };
         let are_ours = kept.iter().any(|one| living.contains_key(&one.id));

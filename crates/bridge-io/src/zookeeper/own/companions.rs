@@ -7,7 +7,7 @@ use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
 use zk_wire::multi::WriteOp;
 use zk_wire::request::SetDataRequest;
-use zoobridge_core::model::{Holds, SharedZnode, ZnodePath};
+use zoobridge_core::model::{RequiredContent, SharedZnode, ZnodePath};
 
 use super::created::CreationRecord;
 use super::{OwnZnodes, directories};
@@ -37,15 +37,19 @@ impl OwnZnodes {
         let mut missing: Vec<ZnodePath> = Vec::new();
         // The loop repeats after a conflict with another writer, or to create one more directory above.
         loop {
-            let there = match holds {
-                Holds::Anything => session.exists(path.as_str()).await?.map(|stat| (Bytes::new(), stat)),
-                Holds::Content { .. } | Holds::Item { .. } => session.get(path.as_str()).await?,
+            let existing = match holds {
+                RequiredContent::Anything => {
+                    session.exists(path.as_str()).await?.map(|stat| (Bytes::new(), stat))
+                }
+                RequiredContent::Content { .. } | RequiredContent::Item { .. } => {
+                    session.get(path.as_str()).await?
+                }
             };
-            let exists = there.is_some();
-            let (ops, records) = match there {
+            let exists = existing.is_some();
+            let (ops, records) = match existing {
                 Some((found, stat)) => {
                     let Some(data) = holds.instead_of(&found) else {
-                        let is_filled = *holds == Holds::Anything && stat.num_children > 0;
+                        let is_filled = *holds == RequiredContent::Anything && stat.num_children > 0;
                         return Ok(if is_filled { Found::Filled } else { Found::Childless });
                     };
                     let set =
@@ -83,17 +87,17 @@ impl OwnZnodes {
 /// The record for a znode that the bridge creates.
 fn znode(SharedZnode { path, holds }: &SharedZnode) -> CreationRecord {
     match holds {
-        Holds::Content { needed_below, .. } => {
+        RequiredContent::Content { needed_below, .. } => {
             CreationRecord { leaves: Some(needed_below.clone()), ..CreationRecord::directory(path.clone()) }
         }
-        Holds::Anything | Holds::Item { .. } => CreationRecord::directory(path.clone()),
+        RequiredContent::Anything | RequiredContent::Item { .. } => CreationRecord::directory(path.clone()),
     }
 }
 
 /// The record for an item that the bridge adds to a list. Content written into an existing empty znode gets
 /// no record.
 fn item(SharedZnode { path, holds }: &SharedZnode) -> Option<CreationRecord> {
-    let Holds::Item { item, leaves } = holds else { return None };
+    let RequiredContent::Item { item, leaves } = holds else { return None };
     let item = Some(item.clone());
     let leaves = Some(leaves.clone());
     Some(CreationRecord { item, leaves, ..CreationRecord::directory(path.clone()) })

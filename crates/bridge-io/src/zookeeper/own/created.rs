@@ -192,8 +192,8 @@ impl OwnZnodes {
         let shards: BTreeSet<_> = places.iter().filter_map(ZnodePath::parent).collect();
         let ensure = |shard| self.ensure_shard(session, shard);
         try_join_all(shards.iter().map(ensure)).await?;
-        let there = try_join_all(places.iter().map(|place| stat(session, place))).await?;
-        let old = places.iter().zip(there).filter(|(_, stat)| stat.is_some());
+        let existing = try_join_all(places.iter().map(|place| stat(session, place))).await?;
+        let old = places.iter().zip(existing).filter(|(_, stat)| stat.is_some());
         let delete = |(place, _): (&ZnodePath, _)| {
             WriteOp::Delete(DeleteRequest { path: place.to_string(), version: -1 })
         };

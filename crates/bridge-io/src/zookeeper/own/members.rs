@@ -38,7 +38,7 @@ impl OwnZnodes {
         let directory = &self.paths.sessions;
         let path = format!("{directory}/{}", session.credentials().id);
         let (acl, data) = kept(&self.acls.own, &session.credentials().password, session.credentials().id);
-        let there = match session.get(&path).await {
+        let existing = match session.get(&path).await {
             Ok(Some((found, _))) if found == data => return Ok(()),
             Ok(found) => found.is_some(),
             // The znode was written under an earlier identity.
@@ -52,7 +52,7 @@ impl OwnZnodes {
             );
         }
         directories::ensure(session, directory, &self.acls.own, &self.acls.parents).await?;
-        let delete = there.then(|| WriteOp::Delete(DeleteRequest { path: path.clone(), version: -1 }));
+        let delete = existing.then(|| WriteOp::Delete(DeleteRequest { path: path.clone(), version: -1 }));
         let create =
             WriteOp::Create2(CreateRequest { path, data: Some(data), acl, mode: CreateMode::Ephemeral });
         session

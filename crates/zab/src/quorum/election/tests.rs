@@ -407,13 +407,13 @@ fn the_later_epoch_wins_then_the_later_transaction_then_the_larger_id() {
 #[test]
 fn replies_to_a_non_voting_member_are_rate_limited() {
     let (mut election, tally, _) = begun(1, 3);
-    let mut ask = |at: u64| {
+    let mut count_replies = |at: u64| {
         let mut outcomes = Vec::new();
         let question = looking(i64::MIN, Zxid(i64::MIN), 1, i64::MIN);
         election.notified(Duration::from_millis(at), Sid(4), &question, &tally, &mut outcomes);
         outcomes.len()
     };
-    assert_eq!([0, 10, 49, 50, 60, 200].map(&mut ask), [1, 0, 0, 1, 0, 1]);
+    assert_eq!([0, 10, 49, 50, 60, 200].map(&mut count_replies), [1, 0, 0, 1, 0, 1]);
     let (mut observer, tally, outcomes) = begun(4, 3);
     assert!(matches!(&outcomes[..], [Outcome::Notify(Sid(1), first), _, _] if first.leader == i64::MIN));
     let mut found = Vec::new();

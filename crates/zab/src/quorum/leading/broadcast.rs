@@ -115,7 +115,7 @@ impl Leading {
     /// Starts a round of pings to the learners.
     pub(super) fn start_ping_round(&mut self, member: &LocalMember, commands: &mut Vec<Command>) {
         self.round += 1;
-        self.is_asked = false;
+        self.is_round_requested = false;
         let zxid = member.history.last();
         for (link, learner) in
             self.learners.iter_mut().filter(|(_, learner)| learner.stage == JoinStage::Serving)
@@ -133,8 +133,8 @@ impl Leading {
         }
         let next = self.round + 1;
         if self.round > self.confirmed {
-            // All requests in the meantime share the next round.
-            self.is_asked = true
+            // A round of pings is in flight. All requests that arrive before it ends share the next round.
+            self.is_round_requested = true
         } else {
             self.start_ping_round(member, commands)
         }
@@ -150,7 +150,7 @@ impl Leading {
         let Some(confirmed) = confirmed else { return };
         self.confirmed = confirmed;
         commands.push(Command::Local(Local::Confirmed(confirmed)));
-        if self.is_asked && self.confirmed == self.round {
+        if self.is_round_requested && self.confirmed == self.round {
             self.start_ping_round(member, commands);
         }
     }

@@ -63,7 +63,7 @@ pub(super) struct Leading {
     round: u64,
     confirmed: u64,
     /// Whether a request waits for a round that has not started.
-    is_asked: bool,
+    is_round_requested: bool,
     /// Whether a reconfiguration has ended this term. Nothing more is committed then.
     is_over: bool,
     /// The maximum transaction size of each member that has reported one, in bytes. Disconnected members are included,
@@ -91,7 +91,7 @@ impl Leading {
             pings_at: Duration::MAX,
             round: 0,
             confirmed: 0,
-            is_asked: false,
+            is_round_requested: false,
             is_over: false,
             longest: BTreeMap::new(),
             log: Progress::new(),

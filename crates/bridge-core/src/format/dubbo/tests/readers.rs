@@ -100,13 +100,13 @@ proptest! {
     #[test]
     fn accepted_providers_round_trip_in_every_dubbo_release(
         (version, group, application) in (text(0..3), text(0..3), text(1..3)),
-        given in prop::collection::btree_map(text(1..3), text(1..4), 0..3),
+        generated in prop::collection::btree_map(text(1..3), text(1..4), 0..3),
         zone in text(0..3),
         last in 1u8..,
     ) {
         let key = format!("com.acme.rapid.A$B:{version}:{group}");
-        let given: Vec<_> = given.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let accepted = Provider::new(&key, &application, &given.join("&"));
+        let generated: Vec<_> = generated.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let accepted = Provider::new(&key, &application, &generated.join("&"));
         prop_assume!(accepted.is_ok());
         let provider = accepted.unwrap();
         let address = SocketAddr::from(([10, 1, 2, last], 20880));

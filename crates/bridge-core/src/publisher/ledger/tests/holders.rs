@@ -101,12 +101,12 @@ fn a_new_lease_holder_waits_for_the_lists_and_replaces_a_restored_holder() {
 fn a_policy_without_deletes_keeps_unwanted_leaves() {
     let mut ledger = synced(&[7], &["a"]);
     let upsert = |ledger: &mut Ledger, name: &str, leaves: &[u8]| {
-        carry_out_under(Policy::UpsertOnly, ledger, name, desired(leaves))
+        apply_with_policy(Policy::UpsertOnly, ledger, name, desired(leaves))
     };
     let change = upsert(&mut ledger, "a", &[1, 2]).unwrap();
     assert_eq!(lasts(change.changes.creates.into_keys()), ["1:80", "2:80"]);
     due(&mut ledger);
-    assert_eq!(ledger.plan_under(Policy::UpsertOnly, &Owner::Nobody, Desired::default()), None);
+    assert_eq!(ledger.plan_with_policy(Policy::UpsertOnly, &Owner::Nobody, Desired::default()), None);
     let change = upsert(&mut ledger, "a", &[2, 3]).unwrap();
     assert_eq!(lasts(change.changes.creates.into_keys()), ["3:80"]);
     assert_eq!(change.changes.gone, BTreeSet::new());

@@ -82,7 +82,7 @@ struct World {
     zxid: i64,
     audited: Option<ZnodePath>,
     wants: [Vec<u8>; 3],
-    writes: Vec<(Owner, Change)>,
+    writes: Vec<(Owner, OwnerChange)>,
     reads: Vec<(LeafRead, ReadResult)>,
     /// Pairs of Service and endpoint that must stay visible. The Service has published the endpoint since it wants it,
     /// and no write that was in flight then was going to delete it.
@@ -116,7 +116,7 @@ impl World {
         self.zxid
     }
 
-    fn see(&self, path: &ZnodePath) -> ReadResult {
+    fn read_znode(&self, path: &ZnodePath) -> ReadResult {
         match self.tree.get(path) {
             None => ReadResult::Absent,
             Some(Some(owned)) if owned.session.0 == self.session => ReadResult::Ours(*owned),
@@ -142,7 +142,7 @@ impl World {
             Step::Answer { carried_out, acknowledged } => self.answer(carried_out, acknowledged),
             Step::ReadResult => {
                 for read in self.ledger.take_pending_reads(2) {
-                    let read_outcome = self.see(&read.dirty.path);
+                    let read_outcome = self.read_znode(&read.dirty.path);
                     self.reads.push((read, read_outcome));
                 }
             }
@@ -152,7 +152,7 @@ impl World {
                 }
                 let (read, mut read_outcome) = self.reads.remove(0);
                 if fresh {
-                    read_outcome = self.see(&read.dirty.path);
+                    read_outcome = self.read_znode(&read.dirty.path);
                 } else if matches!(read_outcome, ReadResult::Ours(owned) if owned.session.0 != self.session) {
                     read_outcome = ReadResult::Failed;
                 }
@@ -212,7 +212,7 @@ impl World {
         if self.writes.is_empty() {
             return;
         }
-        let (key, Change { changes, held, lost: _ }) = self.writes.remove(0);
+        let (key, OwnerChange { changes, held, lost: _ }) = self.writes.remove(0);
         let mut settled = BTreeMap::new();
         let mut is_lost = false;
         let session = SessionId(self.session);

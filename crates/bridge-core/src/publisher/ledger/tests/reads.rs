@@ -129,17 +129,17 @@ fn lists_are_compared_and_only_differences_are_read_back() {
 fn a_changed_shared_znode_is_rewritten() {
     let list = ZnodePath::new("/list").unwrap();
     let directory = ZnodePath::new("/services/orders").unwrap();
-    let holds = Holds::Item { item: "orders".to_owned(), leaves: directory.clone() };
+    let holds = RequiredContent::Item { item: "orders".to_owned(), leaves: directory.clone() };
     let item = SharedZnode { path: list.clone(), holds };
     let mut wanted = desired(&[1]);
     wanted.companions.insert(item.clone());
     let mut ledger = synced(&[], &["a"]);
-    assert_eq!(carry_out(&mut ledger, "a", wanted.clone()).unwrap().changes.companions.len(), 2);
+    assert_eq!(apply_plan(&mut ledger, "a", wanted.clone()).unwrap().changes.companions.len(), 2);
     due(&mut ledger);
     for (path, expected) in [(&list, Some(&item)), (&directory, None)] {
         ledger.changed(path.as_str());
         assert_eq!(due(&mut ledger).is_empty(), expected.is_none(), "{path}");
-        let change = carry_out(&mut ledger, "a", wanted.clone());
+        let change = apply_plan(&mut ledger, "a", wanted.clone());
         let shared = change.map(|change| change.changes.companions);
         assert_eq!(shared, expected.map(|item| [item.clone()].into()), "{path}");
     }
