@@ -23,7 +23,7 @@ use zk_wire::quorum::{ACCEPTED_BEFORE, LearnerInfo, Packet};
 use super::command::{Command, DiskRequest, Local, OldData, PeerRequest, Serving};
 use super::entry::Entry;
 use super::event::{Done, Incoming};
-use super::identity::{self, Identity, PROTOCOL};
+use super::identity::{self, Identity};
 use super::links::LinkId;
 use super::members::Members;
 use super::progress::Progress;
@@ -184,7 +184,7 @@ impl Learning {
             observes: self.observes,
             accepted_epoch: member.epochs.accepted,
             sid: member.me.0,
-            protocol: if member.tally.is_fixed() { voters::PROTOCOL } else { PROTOCOL },
+            protocol: if member.tally.is_fixed() { voters::PROTOCOL } else { voters::DYNAMIC_PROTOCOL },
             config_version: Some(member.tally.active().version),
             longest: Some(u32::try_from(member.timing.max_entry).unwrap_or(u32::MAX)),
         };
@@ -465,14 +465,16 @@ impl Learning {
             return Ok(());
         }
         let is_later = member.tally.static_voters().is_some_and(|ours| theirs.version() > ours.version());
-        if is_later || member.is_empty() {
+        if !member.tally.is_fixed() {
+            member.record_static_voters(theirs);
+        } else if is_later || member.is_empty() {
             member.set_voters(theirs);
         }
         // Voters that arrive before the synchronization are saved when it begins.
         if self.phase > LearnerPhase::Positioned {
             member.save(commands);
         }
-        self.keeps_its_role(member)
+        if member.tally.is_fixed() { self.keeps_its_role(member) } else { Ok(()) }
     }
 
     /// Whether the leader counts by voters that have been replaced. A quorum of those proves nothing.
@@ -723,7 +725,7 @@ mod tests {
         let mut learning = Learning::new(NOW, &member, Sid(3), &mut Vec::new());
         assert!(learning.opened(NOW, &member, LINK, Sid(3), &mut Vec::new()));
         let mut commands = Vec::new();
-        let info = Packet::LeaderInfo { epoch, protocol: PROTOCOL, longest: None };
+        let info = Packet::LeaderInfo { epoch, protocol: identity::PROTOCOL, longest: None };
         learning.packet(NOW, &mut member, LINK, info, &mut commands)?;
         if epoch > 7 {
             learning.done(NOW, &mut member, Done::AcceptedEpochSet(epoch), &mut commands)?;

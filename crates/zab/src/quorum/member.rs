@@ -172,6 +172,14 @@ impl LocalMember {
             .then(|| ours.replaced_by(self.tally.active(), epoch))
     }
 
+    /// Records the voters of a static leader, with `reconfigEnabled=true`. That leader sends no configuration, so only
+    /// its voters show later that a configuration, or the list in `zoo.cfg`, is outdated.
+    pub(super) fn record_static_voters(&mut self, voters: Voters) {
+        if voters.version() > self.record.voters_version() {
+            self.record.voters = Some(voters);
+        }
+    }
+
     /// The voters from before `reconfigEnabled` was turned on, until this member has a configuration that is as recent.
     fn former_static_voters(&self) -> Option<&Voters> {
         let voters = self.record.voters.as_ref()?;

@@ -243,7 +243,7 @@ impl Stored {
         let resumed = self.resumed(None);
         if let Some(voters) = self.static_voters().filter(|_| resumed.is_none()) {
             let next = self.configurations.last().unwrap_or(configured);
-            if next.is_voter(me) && voters.lists().iter().any(|list| list.allows_a_quorum_apart_from(next)) {
+            if next.is_voter(me) && voters.allow_a_quorum_apart_from(next) {
                 return Err(StartRefusal::PendingVoters {
                     in_force: voters.ids().iter().map(|sid| sid.0).collect(),
                 });

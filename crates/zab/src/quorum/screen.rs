@@ -53,8 +53,11 @@ impl VoteFilter {
             sender.report_as_foreign(member, from);
             return false;
         }
-        // A member without an ensemble id relays a vote for any candidate.
         let is_looking = notification.state == MemberState::Looking;
+        if member.is_empty() && is_looking && sender.has_voters_unknown_to(member) {
+            return false;
+        }
+        // A member without an ensemble id relays a vote for any candidate.
         let candidate = self.senders.get(&Sid(notification.leader));
         if candidate.is_some_and(|candidate| candidate.is_foreign_to(member)) {
             return false;
@@ -69,7 +72,12 @@ impl VoteFilter {
         let sender = self.senders.get(&from)?;
         let is_leader = sender.state == Some(MemberState::Leading);
         let Some(theirs) = &sender.voters else {
-            return member.voters_to_adopt(sender.configuration.as_ref().filter(|_| is_leader)?, epoch);
+            let list = sender.configuration.as_ref()?;
+            // There may be no leader until this member counts by the reconfiguration that it has missed.
+            let is_missed = sender.has_the_ensemble_of(member)
+                && ours.is_from_a_leader()
+                && list.version > ours.version();
+            return member.voters_to_adopt(list, epoch).filter(|_| is_leader || is_missed);
         };
         // A member without data may have adopted the voters of a foreign disk, and an observer may know only some.
         let is_trusted = (member.record.ensemble.established().is_none() || sender.ensemble.is_some())
@@ -85,18 +93,10 @@ impl VoteFilter {
         let ours = member.tally.active();
         let sender = self.senders.get(&from)?;
         let theirs = sender.voters.as_ref()?.to_dynamic(ours)?;
-        let is_trusted = sender.ensemble.is_some() && sender.ensemble == member.record.ensemble.established();
+        let theirs = member.configuration_to_adopt(theirs)?;
+        let is_trusted = sender.has_the_ensemble_of(member);
         let is_later = ours.version > 0 && theirs.version > ours.version && !theirs.has_the_quorums_of(ours);
         (!member.tally.is_fixed() && is_trusted && is_later && theirs.wildcard().is_none()).then_some(theirs)
-    }
-
-    /// The voters of a static leader, if this member has `reconfigEnabled=true` and no configuration yet. It gets none
-    /// from that leader, and needs the voters to recognize an outdated one.
-    pub(super) fn voters_to_record(&self, member: &LocalMember, from: Sid) -> Option<Voters> {
-        let sender = self.senders.get(&from).filter(|sender| sender.state == Some(MemberState::Leading))?;
-        let theirs = sender.voters.as_ref()?;
-        let lacks_configuration = !member.tally.is_fixed() && member.tally.active().version == 0;
-        (lacks_configuration && theirs.version() > member.record.voters_version()).then(|| theirs.clone())
     }
 
     /// Whether the last vote of this sender is from a list that could elect a second leader.
@@ -138,6 +138,23 @@ impl VoteFilter {
 impl Sender {
     fn has_leader(&self) -> bool {
         self.state.is_some_and(|state| state != MemberState::Looking)
+    }
+
+    fn has_the_ensemble_of(&self, member: &LocalMember) -> bool {
+        self.ensemble.is_some() && self.ensemble == member.record.ensemble.established()
+    }
+
+    /// Whether the sender would count the vote of this member by a very different list. With `reconfigEnabled=true`, a
+    /// member without data waits only for the voters of its own list, and all of them may lack the writes that it lost.
+    fn has_voters_unknown_to(&self, member: &LocalMember) -> bool {
+        let ours = member.tally.active();
+        !member.tally.is_fixed()
+            && self.voters.as_ref().filter(|theirs| !theirs.is_provisional()).is_some_and(|theirs| {
+                let ids = theirs.ids();
+                ids.contains(&member.me)
+                    && ids.iter().any(|sid| !ours.is_voter(*sid))
+                    && theirs.allow_a_quorum_apart_from(ours)
+            })
     }
 
     /// Restored or forked data vote with no existing ensemble. They only join one that has started from the same data.

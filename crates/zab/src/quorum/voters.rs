@@ -18,8 +18,10 @@ use zk_wire::ids::Zxid;
 
 use super::members::{Member, Members, Sid};
 
-/// The protocol version of a learner that stores voters.
+/// The protocol version of a learner that stores voters, and counts by them.
 pub(super) const PROTOCOL: i32 = super::identity::PROTOCOL + 1;
+/// The protocol version of a learner with `reconfigEnabled=true`. It stores voters, but counts by its configuration.
+pub(super) const DYNAMIC_PROTOCOL: i32 = PROTOCOL + 1;
 
 /// The version of a list that is only in this member's `zoo.cfg`.
 const CONFIGURED: i64 = 0;
@@ -107,6 +109,11 @@ impl Voters {
     /// Whether this list alone is in force.
     pub(super) fn is_only(&self, list: &Members) -> bool {
         self.lists.len() == 1 && self.includes(list)
+    }
+
+    /// Whether one of the lists has a quorum that is disjoint from a quorum of this one.
+    pub(super) fn allow_a_quorum_apart_from(&self, list: &Members) -> bool {
+        self.lists.iter().any(|own| own.allows_a_quorum_apart_from(list))
     }
 
     /// Whether both have the same quorums.

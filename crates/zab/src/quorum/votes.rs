@@ -87,9 +87,6 @@ impl Quorum {
         if self.election.state() != MemberState::Looking {
             return;
         }
-        if let Some(voters) = self.vote_filter.voters_to_record(&self.member, from) {
-            self.member.record.voters = Some(voters);
-        }
         if let Some(later) = self.vote_filter.later_configuration(&self.member, from) {
             self.member.activate(later, commands);
             return self.vote(now);

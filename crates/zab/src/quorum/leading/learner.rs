@@ -63,6 +63,8 @@ pub(super) struct Learner {
     pub(super) offered: Identity,
     /// Whether it stores the voters of a static ensemble.
     pub(super) stores_voters: bool,
+    /// Whether it also counts by them, and ignores reconfigurations (`reconfigEnabled=false`).
+    pub(super) is_static: bool,
     /// The version of the voters that it was sent last.
     pub(super) sent_voters: i64,
     /// The version of the voters that it has reported to be on its disk.
@@ -90,6 +92,7 @@ impl Learner {
             identity: None,
             offered: Identity::Unknown,
             stores_voters: false,
+            is_static: false,
             sent_voters: 0,
             stored_voters: 0,
             synchronised: Zxid::ZERO,
@@ -109,6 +112,7 @@ impl Learner {
         self.accepted = info.accepted_epoch;
         self.exchanges_ids = info.protocol >= identity::PROTOCOL;
         self.stores_voters = info.protocol >= voters::PROTOCOL;
+        self.is_static = info.protocol == voters::PROTOCOL;
         self.stage = JoinStage::Introduced;
     }
 

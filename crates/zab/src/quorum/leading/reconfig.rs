@@ -27,7 +27,7 @@ impl Leading {
         }
         let members = next(request, &member.tally, version, min_voters)?;
         // It would acknowledge the change and ignore it, and so could help the former voters to elect a second leader.
-        let mut static_learners = self.learners.values().filter(|learner| learner.stores_voters);
+        let mut static_learners = self.learners.values().filter(|learner| learner.is_static);
         if let Some(sid) =
             static_learners.find_map(|learner| learner.sid.filter(|_| learner.votes(&member.tally)))
         {

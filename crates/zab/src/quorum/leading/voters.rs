@@ -59,13 +59,14 @@ impl Leading {
             self.change = Some(Change { list, version: next.version(), last: member.history.last() });
             return Some(next);
         };
-        // A server that stores no voters counts by its own file.
         let has_stored = |learner: &Learner| {
-            if learner.stores_voters {
+            let is_durable = if learner.stores_voters {
                 learner.stored_voters == change.version
             } else {
-                learner.has_logged(change.last) && learner.is_configured_with(&change.list, vote_filter)
-            }
+                learner.has_logged(change.last)
+            };
+            // Any other server counts by its own list.
+            is_durable && (learner.is_static || learner.is_configured_with(&change.list, vote_filter))
         };
         if member.stored_voters != change.version || !self.is_quorum(member, has_stored) {
             return None;
@@ -101,7 +102,7 @@ impl Leading {
             }
         };
         let is_removed = |sid: Sid| {
-            is_own && !list.is_voter(sid) && follower(sid).is_some_and(|learner| learner.stores_voters)
+            is_own && !list.is_voter(sid) && follower(sid).is_some_and(|learner| learner.is_static)
         };
         serving().any(|learner| learner.is_configured_with(list, vote_filter))
             && list.is_quorum(agrees)
