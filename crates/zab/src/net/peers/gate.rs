@@ -129,7 +129,7 @@ impl Gate {
         }
         let reason = format!(
             "its certificate is for {:?}, and no server.N has such a host: use a certificate for that host, or set \
-             ssl.quorum.clientHostnameVerification=false",
+             ssl.quorum.clientHostnameVerification=false and, if it is a voter, ssl.quorum.hostnameVerification=false",
             certificates::hosts(certificate)
         );
         Err(io::Error::new(ErrorKind::PermissionDenied, reason))
