@@ -198,8 +198,9 @@ def test_all_members_get_new_ids(processes, mode):
     members.serve(11, 12, 13)
 
 
-def test_new_ensemble_with_a_late_member(processes):
-    members = Members(processes)
+@pytest.mark.parametrize("setting", ["db.autocreate=true", "db.autocreate=false"])
+def test_new_ensemble_with_a_late_member(processes, setting):
+    members = Members(processes, setting)
     members.start(1, 2, voters=THREE)
     members.logged(1, "create the file initialize in dataDir on a majority of the voters, and restart them")
     for myid in (1, 2):
@@ -429,7 +430,7 @@ def test_copy_of_one_member_becomes_a_drill_beside_the_original(processes):
     original.stop(1)
     drill.wipe(1)
     shutil.copytree(original[1].data / "version-2", drill[1].data / "version-2")
-    follow(drill, 1, attempt(zoobridge(), "server", "tool", "fork", "--config", drill[1].config).stderr, "reset")
+    follow(drill, 1, drill.tool_refusal("fork", "--config", drill[1].config), "reset")
     drill.start(1)
     drill.serve(1)
 
@@ -445,6 +446,16 @@ def test_member_is_configured_to_run_alone(processes, command):
         follow(members, 1, advice, command, *last_option(steps))
     members.start(1)
     members.serve(1)
+
+
+def test_member_that_is_configured_to_run_alone_gets_its_members_again(processes):
+    members = started(processes)
+    members.stop(1)
+    members.configure(1, (1,))
+    assert "configure the members again" in members.refusal(1)
+    assert "configure the members first" in members.tool_refusal("reset", "--config", members[1].config)
+    members.start(1, voters=THREE)
+    members.serve(*THREE)
 
 
 @MODES

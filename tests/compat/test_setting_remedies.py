@@ -1,10 +1,12 @@
 """One member has a wrong setting, and the test changes it as the server says. Then it serves the expected data."""
 
 import re
+import socket
 
 import pytest
 
 from framework.membership import THREE, Members, started
+from framework.network import free_port
 from framework.process import eventually, run
 from framework.zookeeper import connect
 
@@ -54,6 +56,27 @@ def test_member_without_tls_is_admitted_during_a_migration(processes, tmp_path):
     members.serve(*THREE)
 
 
+@pytest.mark.parametrize("has_new_certificate", [False, True])
+@pytest.mark.parametrize("cause", ["give that member a certificate for its host", "use a certificate for that host"])
+def test_certificate_is_for_another_host(processes, tmp_path, cause, has_new_certificate):
+    (tmp_path / "wrong").mkdir()
+    right, trusted = key_stores(tmp_path, "IP:127.0.0.1")
+    wrong, _ = key_stores(tmp_path / "wrong", "DNS:other.example")
+    with (tmp_path / "certificate.pem").open("a") as certificates:
+        certificates.write((tmp_path / "wrong/certificate.pem").read_text())
+    members = Members(processes, "sslQuorum=true", trusted)
+    for myid in (1, 2):
+        restart(members, myid, right)
+    restart(members, 3, wrong)
+    advice = members.logged(1, cause)
+    if has_new_certificate:
+        restart(members, 3, right)
+    else:
+        for myid in (1, 2):
+            restart(members, myid, right, *advised(advice))
+    members.serve(*THREE)
+
+
 def test_member_without_sasl(processes, tmp_path):
     logins = tmp_path / "logins"
     logins.write_text(
@@ -65,6 +88,11 @@ def test_member_without_sasl(processes, tmp_path):
     restart(members, 3)
     restart(members, 3, *advised(members.logged(1, "it does not authenticate")))
     members.serve(*THREE)
+    members.stop(3)
+    incomplete = ("quorum.auth.enableSasl=true", "quorum.auth.serverRequireSasl=true")
+    members.configure(3, THREE, *incomplete)
+    restart(members, 3, *incomplete, *advised(members.refusal(3)))
+    members.serve(3)
 
 
 @pytest.mark.parametrize("corrected", [(), ("session.passwords=derived",)])
@@ -88,6 +116,38 @@ def test_member_with_a_lower_jute_maxbuffer(processes):
     client = connect(members[3].address)
     value = b"x" * 100_000
     assert client.get(client.create("/large", value))[0] == value
+
+
+def test_member_cannot_read_a_write_that_it_has_missed(processes):
+    members = started(processes)
+    members.stop(3)
+    members.serve(1, 2)
+    value = b"x" * 900_000
+    connect(members[1].address).create("/large", value)
+    restart(members, 3, "jute.maxbuffer=4096")
+    members.logged(3, "give all members the same jute.maxbuffer")
+    restart(members, 3)
+    members.serve(3)
+    assert connect(members[3].address).get("/large")[0] == value
+
+
+@pytest.mark.parametrize("remedy", ["Free the port", "change this member's line again"])
+def test_reconfigured_client_port_is_in_use(processes, remedy):
+    members = started(processes, "reconfigEnabled=true", "skipACL=yes")
+
+    def move_to(port):
+        members[1].port = port
+        members[1].address = f"127.0.0.1:{port}"
+        connect(members[2].address).reconfig(members.line(1), None, None)
+
+    with socket.create_server(("127.0.0.1", free_port())) as occupant:
+        move_to(occupant.getsockname()[1])
+        assert remedy in members.logged(1, "cannot listen on the reconfigured address")
+        if remedy == "Free the port":
+            occupant.close()
+        else:
+            move_to(free_port())
+        members.serve(*THREE)
 
 
 @pytest.mark.parametrize("remedy", ["correct this member's server.N", "set quorumListenOnAllIPs=true"])

@@ -459,3 +459,43 @@ def test_session_key_is_readable_by_others(processes):
     key = re.search(r"(\S+) has mode .* run chmod 600 on it", refusal(server))[1]
     run("chmod", "600", key)
     assert read(server.start(), "/data") == b"data"
+
+
+def test_damaged_session_key_is_deleted(processes):
+    server = Server(processes, "ours", "session.passwords=keyed").start()
+    create(server, "/data", b"data")
+    server.stop()
+    (key,) = (path for path in server.data.rglob("*") if path.is_file() and b"key=" in path.read_bytes())
+    key.write_text("key=damaged\n")
+    Path(re.search(r"(\S+):1: .* if you delete the file, the server generates a new key", refusal(server))[1]).unlink()
+    assert read(server.start(), "/data") == b"data"
+
+
+def test_mistyped_data_directory_is_corrected(processes):
+    server = filled_server(processes)
+    for value, remedy in [
+        (server.data.name, "use an absolute path"),
+        (server.data / "version-2", "use the parent directory"),
+        (f"{server.data} # the volume", "remove it from this one"),
+        (f'"{server.data}"', "the quotation marks are part of the path: remove them"),
+        ("", "use the parent of their version-2"),
+    ]:
+        set_key(server, "dataDir", value)
+        assert remedy in refusal(server)
+        set_key(server, "dataDir", server.data)
+        assert read(server.start(), "/last") == b"last"
+        server.stop()
+
+
+def test_backup_lacks_the_log_directory(processes, tmp_path):
+    tool = (zoobridge(), "server", "tool")
+    server = filled_server(processes, f"dataLogDir={tmp_path}/logs")
+    backup = (*tool, "backup", "--dir", server.data, "--to", tmp_path / "backup")
+    assert "pass its dataLogDir as --log-dir" in attempt(*backup).stderr
+    # Apache ZooKeeper does not record where its logs are.
+    (server.data / "version-2/zab.lock").unlink()
+    assert "pass the server's dataLogDir as --log-dir" in attempt(*backup).stderr
+    run(*backup, "--log-dir", tmp_path / "logs")
+    restored = Server(processes, name="restored")
+    run(*tool, "restore", "--from", tmp_path / "backup", "--dir", restored.data)
+    assert read(restored.start(), "/last") == b"last"

@@ -118,10 +118,16 @@ class Members:
         assert done.returncode == 0, done.stderr
         return done
 
+    def tool_refusal(self, *arguments: object) -> str:
+        """The error with which a tool refuses to run."""
+        done = attempt(zoobridge(), "server", "tool", *arguments)
+        assert done.returncode != 0
+        return done.stderr
 
-def started(processes: Processes, *settings: str, voters: tuple[int, ...] = THREE) -> Members:
+
+def started(processes: Processes, *settings: str, voters: tuple[int, ...] = THREE, name: str = "") -> Members:
     """A new ensemble that serves."""
-    members = Members(processes, *settings)
+    members = Members(processes, *settings, name=name)
     members.start(*voters, voters=voters)
     members.serve(*voters)
     for myid in voters:
