@@ -23,7 +23,7 @@ pub(super) fn note(key: &ServiceKey, state: &State, changes: &[ObjectChange], by
     for change in changes {
         match change {
             ObjectChange::Slice { slice, .. } => {
-                drop(slices.insert(&slice.name, (slice.port, &slice.members)))
+                slices.insert(&slice.name, (slice.port, &slice.members));
             }
             ObjectChange::DeleteSlice { name, .. } => drop(slices.remove(name)),
             _ => {}
