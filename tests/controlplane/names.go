@@ -6,10 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	discovery "k8s.io/api/discovery/v1"
 	"k8s.io/client-go/informers"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/util/workqueue"
 )
 
 // keepNames writes what a cluster's DNS says of the Services of each namespace, in the form of /etc/hosts. A pod of a
@@ -17,11 +19,7 @@ import (
 // Service stands for its ready pods. Other names come from the file `hosts` of the control plane.
 func (r runtime) keepNames(factory informers.SharedInformerFactory) {
 	slices := factory.Discovery().V1().EndpointSlices().Informer()
-	write := func(object any) {
-		if last, ok := object.(cache.DeletedFinalStateUnknown); ok {
-			object = last.Obj
-		}
-		namespace := object.(*discovery.EndpointSlice).Namespace
+	write := func(namespace string) {
 		var lines strings.Builder
 		lines.WriteString("127.0.0.1 localhost\n")
 		if others, err := os.ReadFile(filepath.Join(r.dir, "hosts")); err == nil {
@@ -37,8 +35,23 @@ func (r runtime) keepNames(factory informers.SharedInformerFactory) {
 			log.Printf("names of %s: %v", namespace, err)
 		}
 	}
+	changed := workqueue.NewTyped[string]()
+	go func() {
+		for {
+			namespace, _ := changed.Get()
+			write(namespace)
+			changed.Done(namespace)
+			// Each write reads all slices. In a large cluster, the pause lets one write cover many changes.
+			time.Sleep(time.Duration(len(slices.GetStore().List())) * time.Millisecond)
+		}
+	}()
+	enqueue := func(object any) {
+		if name, err := cache.DeletionHandlingObjectToName(object); err == nil {
+			changed.Add(name.Namespace)
+		}
+	}
 	slices.AddEventHandler(cache.ResourceEventHandlerFuncs{
-		AddFunc: write, DeleteFunc: write, UpdateFunc: func(_, object any) { write(object) },
+		AddFunc: enqueue, DeleteFunc: enqueue, UpdateFunc: func(_, object any) { enqueue(object) },
 	})
 }
 
