@@ -7,6 +7,7 @@ use kube::{Api, Client};
 use serde_json::{Value, from_value, json};
 use zk_wire::acl::{Acl, perms};
 use zk_wire::codes::CreateMode;
+use zoobridge_io::zookeeper::LEADER;
 
 use crate::operators::Files;
 use crate::sides::Sides;
@@ -214,8 +215,25 @@ async fn a_large_installation_gets_the_same_answers_without_being_read() {
     }
 
     bridge.stop().await;
-    let (code, text) = files.run(&["status"]).await;
-    assert!(code == 1 && text.contains("add --full") && !text.contains("to write"), "{text}");
     assert_eq!(check(&files, "endpoints").await["verdict"], "cannot-tell");
-    assert_eq!(files.run(&["status", "--full"]).await.0, 0);
+    assert_eq!(files.run(&["doctor"]).await.0, 3);
+
+    // The stored summary is now out of date: the conflict has ended, and a new endpoint is not written.
+    eye.delete("/services/private", -1).await.unwrap();
+    Api::<Service>::default_namespaced(client.clone())
+        .delete("orders", &DeleteParams::default())
+        .await
+        .unwrap();
+    eventually(async || leaves(&eye, DIRECTORY).await.is_empty()).await;
+    let is_compared = async || {
+        let (code, status) = files.json(&["status"]).await;
+        assert!(code == 0 && status["refusedServices"] == 1 && status["toWrite"] != 0, "{status}");
+        assert_eq!(files.json(&["explain", "orders-2"]).await.1["refusals"], json!([]));
+    };
+    is_compared().await;
+    // After a rollback, the leader stores no summary.
+    let leader = format!("/zoobridge/test/fence/{LEADER}");
+    eye.create(&leader, "of-0.3", Acl::open(), CreateMode::Ephemeral).await.unwrap();
+    is_compared().await;
+    assert_eq!(check(&files, "endpoints").await["verdict"], "problem");
 }

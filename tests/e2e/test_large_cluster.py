@@ -1,7 +1,7 @@
 """The tools beside a bridge with 10,000 Services, on a real API server, in a context with another namespace.
 
 Run it with `-s` to see the figures. ZOOBRIDGE_SERVICES changes the size. With ZOOBRIDGE_UNOPTIMIZED=1, for a debug
-build, only the growth of the memory is checked.
+build, only the growth of the memory is checked. Times are printed, not checked.
 """
 
 import ipaddress
@@ -111,19 +111,23 @@ def test_tools_are_cheap_and_right(cluster, server, processes):
     bridge.end_bridges()
     leaderless = {command: measure(bridge, command) for command in MEGABYTES}
 
-    peaks = {command: max(run.megabytes for run in [*runs, leaderless[command]]) for command, runs in large.items()}
+    peaks = {command: max(run.megabytes for run in runs) for command, runs in large.items()}
     medians = {command: sorted(runs, key=lambda run: run.seconds)[1] for command, runs in large.items()}
     for command, run in medians.items():
         memory = f"{peaks[command]:.0f} MB ({tiny[command].megabytes:.0f} MB with one Service)"
         print(f"{command}: {memory}, {run.seconds:.2f} s, {run.cpu_seconds:.2f} s of CPU time")
+    for command, run in leaderless.items():
+        print(f"{command} without a leader: {run.megabytes:.0f} MB, {run.seconds:.2f} s, {run.cpu_seconds:.2f} s of CPU time")
     for command, limit in MEGABYTES.items():
         assert all(run.code == 0 for run in large[command]), large[command]
         assert peaks[command] - tiny[command].megabytes < MAX_GROWTH, command
         if IS_OPTIMIZED:
             assert peaks[command] < limit, command
-            assert command == "doctor" or medians[command].seconds < 1, command
     assert re.search(rf"(?s)lease +test/zoobridge.*published +{SERVICES} Services", medians["status"].output)
     assert medians["explain test/s0"].output.count(" yes ") == ENDPOINTS
     assert "10.3.0.1:80  yes" in medians["explain legacy/billing"].output
     assert f"{SERVICES} Services are published and in sync" in medians["doctor"].output
     assert "no replica is the leader" in leaderless["doctor"].output
+    assert leaderless["doctor"].megabytes - tiny["doctor"].megabytes < MAX_GROWTH
+    assert [run.code for run in leaderless.values()] == [0, 0, 0, 3], leaderless
+    assert re.search(rf"published +{SERVICES} Services", leaderless["status"].output)

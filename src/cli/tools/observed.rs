@@ -2,7 +2,7 @@
 
 mod one;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::io::{self, Write as _};
 use std::time::Duration;
@@ -91,6 +91,27 @@ impl ObservedState {
         Self::read_all(config, client, namespace, Holds::Ended).await
     }
 
+    /// Like [`ObservedState::read`], with less memory: `tree` lacks the bridge's own leaves. Returns their number for
+    /// each session instead.
+    pub(super) async fn read_counting_leaves(
+        config: &Config,
+        client: &Client,
+        namespace: &str,
+    ) -> anyhow::Result<(ObservedState, BTreeMap<SessionId, usize>)> {
+        let (store, mut registry, imports) = both_sides(config, client, namespace).await?;
+        let whole = std::mem::take(&mut registry.tree);
+        let mut leaves = BTreeMap::new();
+        for (path, znode) in &whole.znodes {
+            if whole.is_leaf_of(&registry.ours, path) {
+                *leaves.entry(znode.stat.ephemeral_owner).or_default() += 1;
+            } else {
+                registry.tree.znodes.insert(path.clone(), znode.clone());
+            }
+        }
+        let observed = Self::plan_in(whole, config, store, Some(registry), Holds::Continued).await?;
+        Ok((ObservedState { imports, ..observed }, leaves))
+    }
+
     /// Warns of holds that keep znodes published, for a report that ignores them. Returns whether there is one.
     pub(super) fn warn_of_holds(&self) -> io::Result<bool> {
         let mut holds = stored_holds(&self.records);
@@ -107,8 +128,8 @@ impl ObservedState {
 
     /// A completed dry run of publishing under other rules, without holds.
     pub(super) async fn dry_run_with(&self, config: &Config, rules: Rules) -> anyhow::Result<DryRun> {
-        let mut dry_run =
-            dry_run(config, rules, &self.tree, &self.ours, &self.records)?.with_records(&self.records);
+        let mut dry_run = dry_run(config, rules, self.tree.clone(), &self.tree, &self.ours, &self.records)?
+            .with_records(&self.records);
         dry_run.settle(&self.store).await;
         Ok(dry_run)
     }
@@ -119,9 +140,7 @@ impl ObservedState {
         namespace: &str,
         holds: Holds,
     ) -> anyhow::Result<ObservedState> {
-        let (store, (registry, namespace)) =
-            tokio::try_join!(services(config, client), registry(config, client, namespace))?;
-        let imports = imports(config, client, &namespace, &registry).await?;
+        let (store, registry, imports) = both_sides(config, client, namespace).await?;
         Ok(ObservedState { imports, ..Self::plan(config, store, Some(registry), holds).await? })
     }
 
@@ -132,9 +151,21 @@ impl ObservedState {
         registry: Option<Registry>,
         holds: Holds,
     ) -> anyhow::Result<ObservedState> {
+        let simulated = registry.as_ref().map(|registry| registry.tree.clone()).unwrap_or_default();
+        Self::plan_in(simulated, config, store, registry, holds).await
+    }
+
+    /// The dry run writes to `simulated`.
+    async fn plan_in(
+        simulated: Tree,
+        config: &Config,
+        store: Store,
+        registry: Option<Registry>,
+        holds: Holds,
+    ) -> anyhow::Result<ObservedState> {
         let knows_zookeeper = registry.is_some();
         let Registry { tree, ours, records } = registry.unwrap_or_default();
-        let dry_run = dry_run(config, config.rules.clone(), &tree, &ours, &records)?;
+        let dry_run = dry_run(config, config.rules.clone(), simulated, &tree, &ours, &records)?;
         let mut dry_run = match holds {
             Holds::Continued => dry_run.with_holds(&records, now_ms()),
             Holds::Ended => dry_run.with_records(&records),
@@ -155,14 +186,27 @@ impl ObservedState {
     }
 }
 
+async fn both_sides(
+    config: &Config,
+    client: &Client,
+    namespace: &str,
+) -> anyhow::Result<(Store, Registry, Imports)> {
+    let (store, (registry, namespace)) =
+        tokio::try_join!(services(config, client), registry(config, client, namespace))?;
+    let imports = imports(config, client, &namespace, &registry).await?;
+    Ok((store, registry, imports))
+}
+
+/// `tree` needs only the znodes of other clients.
 fn dry_run(
     config: &Config,
     rules: Rules,
+    simulated: Tree,
     tree: &Tree,
     ours: &BTreeSet<SessionId>,
     records: &Records,
 ) -> anyhow::Result<DryRun> {
-    let dry_run = DryRun::new(rules, config.roots()?, tree.clone(), ours.clone()).with_policy(config.policy);
+    let dry_run = DryRun::new(rules, config.roots()?, simulated, ours.clone()).with_policy(config.policy);
     Ok(dry_run
         .with_exports(config.export_sources(), tree, records)
         .with_groups(config.groups_here(), now_ms()))

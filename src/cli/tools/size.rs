@@ -7,7 +7,7 @@ use kube::api::ListParams;
 use kube::{Api, Client};
 use zk_client::Session;
 use zoobridge_controllers::publish::Summary;
-use zoobridge_io::zookeeper::read_state;
+use zoobridge_io::zookeeper::{Own, read_state};
 
 use super::ToolOptions;
 use super::observed::{leader_name, refused};
@@ -24,38 +24,37 @@ pub(in crate::cli) struct Args {
     pub(super) full: bool,
 }
 
-/// The size of an installation.
-pub(super) enum Size {
-    Small,
-    /// With the summary of the current leader, if there is one.
-    Large(Option<Box<Summary>>),
+/// The summary of the current leader. There is none in a small installation, or if the leader is older than 0.4.
+pub(super) async fn current_summary(config: &Config, session: &Session) -> anyhow::Result<Option<Summary>> {
+    let own = config.own()?;
+    let Some(summary) = stored_summary(session, &own).await? else { return Ok(None) };
+    let leader = leader_name(session, &own.fence).await.context("cannot read ZooKeeper")?;
+    Ok((leader.as_ref() == Some(&summary.leader)).then_some(summary))
 }
 
-/// Why the endpoints of a large installation are unknown.
-pub(super) const NO_SUMMARY: &str = "the endpoints of this large installation are unknown, since no current leader has \
-                                     reported them; to read them all, add --full outside the bridge's pod";
+async fn stored_summary(session: &Session, own: &Own) -> anyhow::Result<Option<Summary>> {
+    let records =
+        read_state(session, own, Some(Summary::DIRECTORY)).await.context("cannot read ZooKeeper")?;
+    Ok(Summary::stored(&records))
+}
 
-/// Without a leader, the number of Services stands in for the size.
+/// Without a summary, the number of Services stands in for the size.
 const MANY_SERVICES: u32 = 1_000;
 
-impl Size {
-    pub(super) async fn read(config: &Config, client: &Client, session: &Session) -> anyhow::Result<Size> {
-        let own = config.own()?;
-        let records =
-            read_state(session, &own, Some(Summary::DIRECTORY)).await.context("cannot read ZooKeeper")?;
-        let leader = leader_name(session, &own.fence).await;
-        if let Some(summary) = Summary::stored(&records) {
-            let is_current = leader.context("cannot read ZooKeeper")?.as_ref() == Some(&summary.leader);
-            return Ok(Size::Large(is_current.then(|| Box::new(summary))));
-        }
-        if !matches!(leader, Ok(None)) {
-            return Ok(Size::Small);
-        }
-        let page = Api::<Service>::all(client.clone())
-            .list_metadata(&ListParams::default().limit(MANY_SERVICES))
-            .await;
-        let page = page.map_err(|error| refused(&error)).context("cannot list services")?;
-        let has_more = page.metadata.continue_.is_some_and(|token| !token.is_empty());
-        Ok(if has_more { Size::Large(None) } else { Size::Small })
+pub(super) async fn is_large_without_leader(
+    config: &Config,
+    client: &Client,
+    session: &Session,
+) -> anyhow::Result<bool> {
+    let own = config.own()?;
+    if !matches!(leader_name(session, &own.fence).await, Ok(None)) {
+        return Ok(false);
     }
+    if stored_summary(session, &own).await?.is_some() {
+        return Ok(true);
+    }
+    let page =
+        Api::<Service>::all(client.clone()).list_metadata(&ListParams::default().limit(MANY_SERVICES)).await;
+    let page = page.map_err(|error| refused(&error)).context("cannot list services")?;
+    Ok(page.metadata.continue_.is_some_and(|token| !token.is_empty()))
 }

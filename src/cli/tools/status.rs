@@ -22,7 +22,7 @@ use super::history::last_expiry;
 use super::installation::Installation;
 use super::kept;
 use super::observed::{ObservedState, leader_name, refused, session};
-use super::size::{Args, NO_SUMMARY, Size};
+use super::size::{Args, current_summary};
 use super::table::lines;
 use crate::cli::kubernetes;
 use crate::config::Config;
@@ -172,11 +172,10 @@ async fn status(config: &Config, client: &Client, namespace: &str, is_full: bool
         leader(config, client.clone(), &installation.namespace).await
     };
     let counts = async {
-        let size = if is_full { Size::Small } else { Size::read(config, client, &reader).await? };
-        match size {
-            Size::Small => counts(config, client, namespace).await,
-            Size::Large(summary) => summary.map(|summary| reported(&summary)).context(NO_SUMMARY),
+        if !is_full && let Some(summary) = current_summary(config, &reader).await? {
+            return Ok(reported(&summary));
         }
+        counts(config, client, namespace).await
     };
     let (lease, ensemble, counts) = tokio::join!(lease, leads(config, &reader), counts);
     let _ = reader.close().await;
@@ -242,9 +241,8 @@ async fn leads(config: &Config, reader: &zk_client::Session) -> anyhow::Result<L
 }
 
 async fn counts(config: &Config, client: &Client, namespace: &str) -> anyhow::Result<Counts> {
-    let observed = ObservedState::read(config, client, namespace).await?;
-    let held = observed.tree.leaves(&observed.ours);
-    let of_session = |id: SessionId| held.values().filter(|owned| owned.session == id).count();
+    let (observed, leaves) = ObservedState::read_counting_leaves(config, client, namespace).await?;
+    let of_session = |id: SessionId| leaves.get(&id).copied().unwrap_or(0);
     let mut services = 0;
     let mut self_registered = 0;
     for key in observed.store.keys() {
@@ -263,7 +261,7 @@ async fn counts(config: &Config, client: &Client, namespace: &str) -> anyhow::Re
         sessions: sessions.collect(),
         services,
         members: members.sum(),
-        znodes: held.len(),
+        znodes: leaves.values().sum(),
         to_write: observed.dry_run_result.writes.len(),
         kept: kept::summary(&observed),
         refused_services: refused(&|_| true),

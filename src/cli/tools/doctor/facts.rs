@@ -161,8 +161,7 @@ pub(super) struct Published {
     pub(super) refused: Refusals,
     pub(super) refused_imports: Refusals,
     pub(super) refused_bindings: Refusals,
-    /// Whether the facts are from the leader's summary.
-    pub(super) is_reported: bool,
+    pub(super) source: Source,
     /// The imports whose root does not exist or may not be read.
     pub(super) rootless_imports: Vec<String>,
     /// The paths of groups whose Lease is missing or has no holder, each with a message.
@@ -171,4 +170,15 @@ pub(super) struct Published {
     pub(super) servers_ahead_ms: i64,
     /// The directories of all endpoints.
     pub(super) directories: BTreeSet<ZnodePath>,
+}
+
+/// Where the facts about Services and their endpoints come from.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) enum Source {
+    #[default]
+    Comparison,
+    /// The leader's summary.
+    Leader,
+    /// The installation is large and has no leader.
+    Unread,
 }

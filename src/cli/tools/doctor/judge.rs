@@ -11,10 +11,11 @@ use zoobridge_core::format::printable;
 use zoobridge_core::format::without_query;
 use zoobridge_core::guard::Hold;
 
+use super::super::output::count;
 use super::super::readable::acl_entry;
 use super::facts::{
     ClusterFacts, Directory, EnsembleFacts, FileFacts, ForeignPods, Granted, Known, Needs, Published,
-    RecordReaders, Refusals, Server, SessionFacts, Voters,
+    RecordReaders, Refusals, Server, SessionFacts, Source, Voters,
 };
 
 /// The outcome of a check, from best to worst.
@@ -522,12 +523,12 @@ fn connections(servers: &[Server], sessions: Option<usize>, needs: &Needs) -> Ch
 fn publishing(published: &Known<Published>) -> Vec<Check> {
     let endpoints = "endpoints";
     let Published {
-        services: count,
+        services,
         waiting,
         refused,
         refused_imports,
         refused_bindings,
-        is_reported,
+        source,
         rootless_imports,
         empty_groups,
         ..
@@ -535,9 +536,14 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
         Ok(published) => published,
         Err(why) => return vec![Check::new(endpoints, Verdict::CannotTell, why)],
     };
-    let source = if *is_reported { ", according to the leader" } else { "" };
-    let mut checks = vec![if waiting.is_empty() {
-        Check::ok(endpoints, format!("{count} Services are published and in sync{source}"))
+    let mut checks = vec![if *source == Source::Unread {
+        let found = "this large installation has no leader that reports them; to read them all, add --full outside \
+                     the bridge's pod";
+        Check::new(endpoints, Verdict::CannotTell, found)
+    } else if waiting.is_empty() {
+        let services = count(*services, "Service is", "Services are");
+        let source = if *source == Source::Leader { ", according to the leader" } else { "" };
+        Check::ok(endpoints, format!("{services} published and in sync{source}"))
     } else {
         let named = waiting.iter().take(EXAMPLES).map(|(_, write)| printable(without_query(write))).collect();
         let found = format!("not written yet: {}", examples(named, waiting.len()));

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anyhow::bail;
 use jiff::Timestamp;
 use kube::Client;
 use zk_client::{RequestError, Session};
@@ -16,8 +15,8 @@ use super::super::bindings;
 use super::super::diff::op_and_path;
 use super::super::members::missing_holder;
 use super::super::observed::{ObservedState, objects_of};
-use super::super::size::{NO_SUMMARY, Size};
-use super::facts::{Published, Refusals};
+use super::super::size::{current_summary, is_large_without_leader};
+use super::facts::{Published, Refusals, Source};
 use crate::config::Config;
 
 /// A write that is pending for longer than this is blocked.
@@ -30,13 +29,18 @@ pub(super) async fn published(
     session: &Session,
     is_full: bool,
 ) -> anyhow::Result<Published> {
-    let size = if is_full { Size::Small } else { Size::read(config, client, session).await? };
-    let mut published = match size {
-        Size::Small => compared(config, client, namespace).await?,
-        Size::Large(Some(summary)) => {
-            Published { rootless_imports: rootless_imports(config, session).await?, ..reported(*summary) }
+    let mut published = if !is_full && let Some(summary) = current_summary(config, session).await? {
+        Published { rootless_imports: rootless_imports(config, session).await?, ..reported(summary) }
+    } else if !is_full && is_large_without_leader(config, client, session).await? {
+        // The missing leader is already a problem, so the endpoints cannot change the exit code.
+        Published {
+            source: Source::Unread,
+            sessions: 1,
+            rootless_imports: rootless_imports(config, session).await?,
+            ..Published::default()
         }
-        Size::Large(None) => bail!(NO_SUMMARY),
+    } else {
+        compared(config, client, namespace).await?
     };
     let bound = bindings::read(config, client, |_| true).await.what;
     published.refused_bindings = refusals(bound.into_iter().map(|bound| (bound.object, bound.refusals)));
@@ -100,7 +104,7 @@ fn reported(summary: Summary) -> Published {
         waiting.extend(services.map(|service| (Some(service.clone()), format!("endpoints of {service}"))));
     }
     Published {
-        is_reported: true,
+        source: Source::Leader,
         services: summary.services,
         sessions: summary.sessions.len(),
         waiting,

@@ -16,7 +16,7 @@ use zoobridge_io::zookeeper::{Own, Records, Tree, record_key_at};
 
 use super::super::imports::import_of;
 use super::super::installation::{Installation, children};
-use super::super::size::Size;
+use super::super::size::current_summary;
 use super::{Holds, ObservedState, Registry, list, session, warn_of_unreadable};
 use crate::config::Config;
 
@@ -32,10 +32,10 @@ impl ObservedState {
     ) -> anyhow::Result<(ObservedState, Option<anyhow::Error>)> {
         let both = async {
             let session = session(config).await?;
-            let size = if is_full { Size::Small } else { Size::read(config, client, &session).await? };
-            let read = match size {
-                Size::Small => ObservedState::read(config, client, namespace).await,
-                Size::Large(_) => read_one(config, client, namespace, key, &session).await,
+            let read = if !is_full && current_summary(config, &session).await?.is_some() {
+                read_one(config, client, namespace, key, &session).await
+            } else {
+                ObservedState::read(config, client, namespace).await
             };
             let _ = session.close().await;
             read
