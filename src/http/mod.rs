@@ -13,7 +13,7 @@ use std::time::Duration;
 #[doc(hidden)]
 pub use crate::compat::http::*;
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
@@ -39,6 +39,12 @@ pub trait Monitored: Send + Sync + 'static {
 
     /// The readiness probe: whether the process is able to do its work.
     fn ready(&self) -> impl Future<Output = Result<(), Reason>> + Send;
+
+    /// Like [`Monitored::ready`], but an unavailable dependency does not make a ready process unready.
+    #[doc(hidden)]
+    fn ready_despite_outages(&self) -> impl Future<Output = Result<(), Reason>> + Send {
+        self.ready()
+    }
 
     /// The current metrics.
     fn families(&self) -> impl Future<Output = Result<Vec<MetricFamily>, &'static str>> + Send;
@@ -112,7 +118,13 @@ impl HttpServer {
 
 fn router<S: Monitored>(monitored: Arc<S>) -> Router {
     let live = async |State(monitored): State<Arc<S>>| health(monitored.live().await);
-    let ready = async |State(monitored): State<Arc<S>>| health(monitored.ready().await);
+    // Earlier releases ignore the query, so the same probe works with their images.
+    let ready = async |State(monitored): State<Arc<S>>, RawQuery(query): RawQuery| {
+        health(match query.as_deref() {
+            Some("exclude=outages") => monitored.ready_despite_outages().await,
+            _ => monitored.ready().await,
+        })
+    };
     let metrics = async |State(monitored): State<Arc<S>>| text(monitored.families().await);
     Router::new()
         .route("/live", get(live))

@@ -1,6 +1,7 @@
 //! The bridges of a process as seen by Prometheus and by a kubelet.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntGauge, Registry};
@@ -35,6 +36,8 @@ struct Watched {
     instruments: Instruments,
     sizes: Sizes,
     registry: Registry,
+    /// Whether the last probe that excludes outages succeeded.
+    was_ready: AtomicBool,
 }
 
 /// Gauges that are updated at each scrape.
@@ -96,6 +99,10 @@ impl Monitored for MonitoredBridges {
         self.all(|bridge| bridge.instruments.ready())
     }
 
+    async fn ready_despite_outages(&self) -> Result<(), Reason> {
+        self.all(Watched::ready_despite_outages)
+    }
+
     async fn families(&self) -> Result<Vec<MetricFamily>, &'static str> {
         let mut families: BTreeMap<String, MetricFamily> = BTreeMap::new();
         let of_bridges = self.bridges.iter().flat_map(Watched::gather);
@@ -125,7 +132,17 @@ impl Watched {
         instruments.register(&registry);
         imports.register(&registry);
         sizes.register(&registry);
-        Watched { instruments, sizes, registry }
+        Watched { instruments, sizes, registry, was_ready: AtomicBool::new(false) }
+    }
+
+    fn ready_despite_outages(&self) -> Result<(), Reason> {
+        let Status { failed, other_cluster, .. } = *self.instruments.status().borrow();
+        if self.was_ready.load(Ordering::Relaxed) && !failed && !other_cluster {
+            return Ok(());
+        }
+        let ready = self.instruments.ready();
+        self.was_ready.store(ready.is_ok(), Ordering::Relaxed);
+        ready
     }
 
     fn gather(&self) -> Vec<MetricFamily> {
@@ -210,6 +227,27 @@ mod tests {
         );
         legacy.report_status(settled);
         assert_eq!(both.ready().await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn a_ready_bridge_stays_ready_in_an_outage_but_not_after_a_failure() {
+        let bridge = Instruments::default();
+        let monitored = MonitoredBridges::new(&ReloadMetrics::default(), [bridge.clone()]);
+        let connecting = Status { synced: true, ..Status::default() };
+        let standby = Status { standing_by: true, ..connecting };
+        for (status, is_ready) in [
+            (connecting, false),
+            (standby, true),
+            (connecting, true),
+            (Status { leading: true, synced: false, ..connecting }, true),
+            (Status { failed: true, ..connecting }, false),
+            (connecting, false),
+            (standby, true),
+            (Status { other_cluster: true, ..connecting }, false),
+        ] {
+            bridge.report_status(status);
+            assert_eq!(monitored.ready_despite_outages().await.is_ok(), is_ready, "{status:?}");
+        }
     }
 
     #[tokio::test]

@@ -317,10 +317,12 @@ async fn a_bridge_is_ready_when_all_existing_services_are_published() {
     assert_eq!(scrape.value("zoobridge_leading"), 0.0);
     assert_eq!(scraper.get("/ready").await, (503, "the ZooKeeper sessions are not open yet\n".to_owned()));
     assert_eq!(scraper.get("/live").await.0, 200, "nobody is helped by a restart");
+    assert_eq!(scraper.get("/ready?exclude=outages").await.0, 503);
     let server = server_at(free, dir.path()).await;
     until_ready(&scraper).await;
     let eye = session(free).await;
     until(&eye, DIRECTORY, &["10.0.0.1:8080"]).await;
+    assert_eq!(scraper.get("/ready?exclude=outages").await.0, 200);
     // If a session is detached, the bridge is not ready, but it need not be restarted.
     server.stop().await.unwrap();
     eventually(async || {
@@ -328,6 +330,7 @@ async fn a_bridge_is_ready_when_all_existing_services_are_published() {
     })
     .await;
     assert_eq!(scraper.get("/live").await.0, 200);
+    assert_eq!(scraper.get("/ready?exclude=outages").await.0, 200);
     let _server = server_at(free, dir.path()).await;
     until_ready(&scraper).await;
     assert_eq!(scraper.scrape().await.value("zoobridge_session_resumes_total"), 1.0);

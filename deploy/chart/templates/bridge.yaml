@@ -34,7 +34,7 @@ spec:
       "env" (list (dict "name" "POD_NAME" "valueFrom" (dict "fieldRef" (dict "fieldPath" "metadata.name"))))
       "ports" (list (dict "name" "http" "containerPort" 9464))
       "livenessProbe" (dict "httpGet" (dict "path" "/live" "port" "http") "periodSeconds" 10 "timeoutSeconds" 5)
-      "readinessProbe" (dict "httpGet" (dict "path" "/ready" "port" "http") "periodSeconds" 2 "timeoutSeconds" 5) }}
+      "readinessProbe" (dict "httpGet" (dict "path" "/ready?exclude=outages" "port" "http") "periodSeconds" 2 "timeoutSeconds" 5) }}
     {{- include "zoobridge.bridgePod" (dict "root" . "component" "bridge" "container" $container "spec" (dict "serviceAccountName" (include "zoobridge.account" .))) | nindent 4 }}
 ---
 apiVersion: policy/v1
