@@ -161,6 +161,16 @@ async fn doctor_names_a_consumer_that_watches_an_application_below_the_wrong_roo
 }
 
 #[tokio::test]
+async fn doctor_names_the_risk_of_direct_urls_only_with_an_import_of_dubbo() {
+    let sides = Sides::new().await;
+    for (format, is_named) in [("hostport", false), ("dubbo", true)] {
+        let config = format!("{RULES}\n{}", IMPORTS.replace("hostport", format));
+        let found = check(&Files::with(&sides.kube, sides.zookeeper(), &config), "Dubbo imports").await;
+        assert_eq!(found.to_string().contains("direct URL"), is_named, "{found}");
+    }
+}
+
+#[tokio::test]
 async fn a_large_installation_gets_the_same_answers_without_being_read() {
     let sides = with_orders().await;
     let client = &sides.client;

@@ -164,6 +164,8 @@ pub(super) struct Published {
     pub(super) source: Source,
     /// The imports whose root does not exist or may not be read.
     pub(super) rootless_imports: Vec<String>,
+    /// The imports of Dubbo providers.
+    pub(super) dubbo_imports: Vec<String>,
     /// The paths of groups whose Lease is missing or has no holder, each with a message.
     pub(super) empty_groups: Vec<(String, String)>,
     /// A lower bound on how far the servers' clock is ahead of this machine's, derived from the newest znode.

@@ -530,6 +530,7 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
         refused_bindings,
         source,
         rootless_imports,
+        dubbo_imports,
         empty_groups,
         ..
     } = match published {
@@ -556,6 +557,7 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
     checks.extend(refusals("refused Services", refused));
     checks.extend(refusals("refused imports", refused_imports));
     checks.extend(refusals("refused bindings", refused_bindings));
+    checks.extend(direct_urls(dubbo_imports));
     checks.extend(empty_groups.iter().map(|(path, found)| {
         Check::new(format!("group {path}"), Verdict::Warning, found)
             .remedy("check `lease` in the configuration, and that the application runs")
@@ -567,6 +569,16 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
         )
     }));
     checks
+}
+
+/// Such a consumer appears neither in ZooKeeper nor in Kubernetes. This is no warning, since nothing could clear it.
+fn direct_urls(imports: &[String]) -> Option<Check> {
+    let found = format!(
+        "{}; callers are not checked. With a direct URL (dubbo://SERVICE), calls fail while one provider restarts, \
+         or if it needs a token: let Dubbo consumers use the registry",
+        imports.join(", ")
+    );
+    (!imports.is_empty()).then(|| Check::ok("Dubbo imports", found))
 }
 
 /// Lists the examples, and how many more there are.

@@ -44,6 +44,9 @@ pub(super) async fn published(
     };
     let bound = bindings::read(config, client, |_| true).await.what;
     published.refused_bindings = refusals(bound.into_iter().map(|bound| (bound.object, bound.refusals)));
+    let imports =
+        config.imports.iter().filter(|import| import.ensemble == config.ensemble && import.has_dubbo_rules());
+    published.dubbo_imports = imports.map(|import| import.name.clone()).collect();
     for group in config.groups_here().0 {
         let source @ MemberSource::Lease(_) = group.source() else { continue };
         let missing = missing_holder(&source, &objects_of(config, client, &source.key()).await?);
