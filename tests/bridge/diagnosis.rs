@@ -89,6 +89,26 @@ async fn the_tools_find_the_namespace_of_the_bridge() {
 }
 
 #[tokio::test]
+async fn diff_and_plan_warn_if_nothing_matches() {
+    let sides = with_orders().await;
+    let files = Files::with(&sides.kube, sides.zookeeper(), RULES);
+    for tool in ["diff", "plan"] {
+        for (selection, warning) in [
+            ("ordres", "matches default/ordres"),
+            ("configmap/default/orders", "matches configmap/default/orders"),
+            ("-ntypo", "namespace typo has no Services"),
+        ] {
+            let (code, text) = files.run(&[tool, selection]).await;
+            assert!(code == 0 && text.contains(warning), "{text}");
+        }
+        for selection in ["orders", "-ndefault", "-A"] {
+            let (_, text) = files.run(&[tool, selection]).await;
+            assert!(text.contains(DIRECTORY) && !text.contains("warning"), "{text}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn without_a_lease_the_tools_ask_for_the_namespace() {
     let sides = with_orders().await;
     create_namespace(&sides.client, "infra").await;

@@ -1,5 +1,7 @@
 //! `zoobridge diff`: the writes that the bridge would make now, in their order.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::process::ExitCode;
 
@@ -66,13 +68,21 @@ struct Of {
 pub(in crate::cli) async fn run(args: SomeArgs) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
     let (client, namespace) = kubernetes().await?;
+    let known = RefCell::new(BTreeSet::new());
     let of = async |config: &Config| {
         let observed = ObservedState::read(config, &client, &namespace).await?;
         let ToolResult { what: bound, problems, .. } =
             bindings::read(config, &client, |object| args.is_about_object(object)).await;
+        let mut known = known.borrow_mut();
+        let keys =
+            observed.store.keys().chain(observed.store.sources()).chain(observed.imports.keys().cloned());
+        known.extend(keys.filter(|key| args.is_about(key)).map(|key| key.to_string()));
+        known.extend(bound.iter().map(|bound| bound.object.clone()));
         Ok(ToolResult { problems, ..diff(&args, &observed, bound) })
     };
-    args.common.each(&meant, of, human).await
+    let code = args.common.each(&meant, of, human).await?;
+    args.warn_of_unmatched(&known.into_inner())?;
+    Ok(code)
 }
 
 fn diff(args: &SomeArgs, observed: &ObservedState, bound: Vec<Bound>) -> ToolResult<Diff> {

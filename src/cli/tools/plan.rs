@@ -1,6 +1,8 @@
 //! `zoobridge plan`: the znodes that should be in ZooKeeper, the Services that imports should create, and the keys of
 //! bindings.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -50,14 +52,20 @@ struct PlannedZnode {
 pub(in crate::cli) async fn run(args: SomeArgs) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
     let (client, namespace) = kubernetes().await?;
-    args.common.each(&meant, async |config| plan(&args, config, &client, &namespace).await, human).await
+    let known = RefCell::new(BTreeSet::new());
+    let of = async |config: &Config| plan(&args, config, &client, &namespace, &known).await;
+    let code = args.common.each(&meant, of, human).await?;
+    args.warn_of_unmatched(&known.into_inner())?;
+    Ok(code)
 }
 
+/// Adds the names of the selected objects to `known`.
 async fn plan(
     args: &SomeArgs,
     config: &Config,
     client: &Client,
     namespace: &str,
+    known: &RefCell<BTreeSet<String>>,
 ) -> anyhow::Result<ToolResult<Plan>> {
     let store = services(config, client).await?;
     let roots = config.roots()?;
@@ -65,6 +73,8 @@ async fn plan(
     keys.sort();
     let ToolResult { what: bindings, mut problems, .. } =
         bindings::read(config, client, |object| args.is_about_object(object)).await;
+    known.borrow_mut().extend(keys.iter().map(ToString::to_string));
+    known.borrow_mut().extend(bindings.iter().map(|bound| bound.object.clone()));
     let mut plan = Plan { services: Vec::new(), imports: Vec::new(), bindings };
     for key in keys {
         let Known::Known((service, slices)) = store.get(&key) else { continue };
@@ -115,7 +125,7 @@ async fn plan(
         });
     }
     if config.imports.iter().any(|import| import.ensemble == config.ensemble) {
-        match imported(args, config, client, namespace).await {
+        match imported(args, config, client, namespace, known).await {
             Ok(imported) => plan.imports = imported,
             Err(error) => problems.push(with_causes(error.as_ref())),
         }
@@ -129,9 +139,11 @@ async fn imported(
     config: &Config,
     client: &Client,
     namespace: &str,
+    known: &RefCell<BTreeSet<String>>,
 ) -> anyhow::Result<Vec<Imported>> {
     let (registry, namespace) = registry(config, client, namespace).await?;
     let imports = imports(config, client, &namespace, &registry).await?;
+    known.borrow_mut().extend(imports.keys().filter(|key| args.is_about(key)).map(ToString::to_string));
     Ok(imports
         .keys()
         .filter(|key| args.is_about(key))

@@ -1,6 +1,7 @@
 //! The Services that a command line names, also in kubectl's forms.
 
-use std::fmt;
+use std::collections::BTreeSet;
+use std::{fmt, io};
 
 use k8s_openapi::api::core::v1::Service;
 use kube::Api;
@@ -9,6 +10,7 @@ use zoobridge_core::bindings::Binding;
 use zoobridge_core::model::{MemberSource, ServiceKey};
 
 use super::ToolOptions;
+use super::terminal::error_line;
 use crate::cli::kubernetes::{current_namespace, kubernetes};
 
 // The command line of tools for some Services, or for all.
@@ -103,6 +105,23 @@ impl SomeArgs {
             Selected::Key(key) => Some(key),
             Selected::Object(_) => None,
         })
+    }
+
+    /// Warns of each name, or of the namespace, that selects nothing. `known` has the names of the selected objects.
+    pub(super) fn warn_of_unmatched(&self, known: &BTreeSet<String>) -> io::Result<()> {
+        let names = self.services.iter().map(|selected| match selected {
+            Selected::Key(key) => key.to_string(),
+            Selected::Object(object) => object.to_string(),
+        });
+        for name in names.filter(|name| !known.contains(name)) {
+            error_line(&format!("warning: no Service, import, group or binding matches {name}"))?;
+        }
+        match &self.within_namespace {
+            Some(namespace) if self.services.is_empty() && known.is_empty() => {
+                error_line(&format!("warning: namespace {namespace} has no Services or bindings"))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Whether the command line also selects what belongs to no Service.
