@@ -132,13 +132,16 @@ fn a_streamed_backup_is_a_tar_archive_of_a_backup_directory() {
         "tool backup --dir data --to - | tool restore --from - --dir a",
         "mkdir unpacked; tool backup --dir data --to - | tar -xC unpacked; tool restore --from unpacked --dir b",
         "tool backup --dir data --to made; tar -cf made.tar -C made .; tool restore --from made.tar --dir c",
+        "gzip -k made.tar; tool verify --dir made.tar.gz; tool restore --from made.tar.gz --dir e",
+        "tool restore --from - --dir f < made.tar.gz",
     ] {
         let (succeeded, out) = shell(dir.path(), script);
         assert!(succeeded && out.contains("restored last=0x32 znodes=22"), "{script}: {out}");
     }
     for (script, error) in [
         ("tool backup --dir data --to - > /dev/full", "cannot write the backup"),
-        ("gzip < made.tar | tool restore --from - --dir d", "decompress it first"),
+        ("base64 made.tar | tool restore --from - --dir d", "not a valid tar archive"),
+        ("head -c 500 made.tar.gz | tool restore --from - --dir d", "cannot"),
         ("tool restore --from - --dir d < /dev/null", "empty or truncated"),
         ("tar -c data | tool restore --from - --dir d", "not a backup"),
     ] {

@@ -1,10 +1,11 @@
 //! Makes and restores backups.
 
 use std::fs::File;
-use std::io::{self, IsTerminal};
+use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use flate2::read::MultiGzDecoder;
 use zab::storage::{Backup, Depth, Moment, RestoreTarget};
 
 use super::line::{Line, Lines};
@@ -35,7 +36,7 @@ pub(super) struct BackupArgs {
 pub(super) struct RestoreArgs {
     #[command(flatten)]
     dirs: Dirs,
-    /// The backup: a directory, a tar archive, or `-` for an archive on standard input.
+    /// The backup: a directory, a tar or tar.gz archive, or `-` for an archive on standard input.
     #[arg(long, value_name = "BACKUP")]
     from: PathBuf,
     /// Leave out all transactions after this zxid or time, such as 0x1f or 2026-01-31T12:00:00Z.
@@ -82,12 +83,12 @@ pub(super) fn restore(args: &RestoreArgs, lines: &mut Lines) -> anyhow::Result<(
     let target = RestoreTarget { data_dir: &dirs.dir, log_dir: dirs.log_dir(), at: *at, replace: *replace };
     let restored = if from == Path::new("-") {
         ensure!(!io::stdin().is_terminal(), "standard input is a terminal: redirect it from a backup");
-        target.restore_stream(&mut io::stdin().lock())?
+        target.restore_stream(&mut decompressed(&mut io::stdin().lock())?)?
     } else if from.is_dir() {
         target.restore(from)?
     } else {
         let mut file = File::open(from).with_context(|| format!("cannot read {}", from.display()))?;
-        target.restore_stream(&mut file)?
+        target.restore_stream(&mut decompressed(&mut file)?)?
     };
     print(&restored, "restored", None, lines)?;
     print_next_steps(
@@ -97,6 +98,15 @@ pub(super) fn restore(args: &RestoreArgs, lines: &mut Lines) -> anyhow::Result<(
             "start all members",
         ],
     )
+}
+
+/// Decompresses an archive if it begins with the magic number of gzip.
+pub(super) fn decompressed<'i>(input: &'i mut dyn Read) -> anyhow::Result<Box<dyn Read + 'i>> {
+    let mut magic = Vec::new();
+    Read::take(&mut *input, 2).read_to_end(&mut magic).context("cannot read the backup")?;
+    let is_gzip = magic == [0x1f, 0x8b];
+    let whole = io::Cursor::new(magic).chain(input);
+    Ok(if is_gzip { Box::new(MultiGzDecoder::new(whole)) } else { Box::new(whole) })
 }
 
 /// `since` is the earliest time that can be restored.

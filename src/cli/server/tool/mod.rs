@@ -51,7 +51,7 @@ enum ToolCommand {
     /// Verifies all checksums, and all digests by replaying the log; or compares the trees of running servers. Exit
     /// code 1 if a check fails.
     ///
-    /// `--dir` may also be a backup: a directory, a tar archive, or `-` for an archive on standard input. An archive is
+    /// `--dir` may also be a backup: a directory, a tar or tar.gz archive, or `-` for an archive on standard input. An archive is
     /// unpacked in `TMPDIR`.
     ///
     /// An incomplete record at the end of the newest log is not corruption: a crash or a running server leaves one.

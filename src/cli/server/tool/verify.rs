@@ -7,6 +7,7 @@ use std::path::Path;
 use anyhow::Context;
 use zab::storage::{Archive, Verdict, unpack};
 
+use super::backup::decompressed;
 use super::line::{Line, Lines};
 use super::{Dirs, members};
 
@@ -43,7 +44,7 @@ pub(super) fn run(args: &Args, lines: &mut Lines) -> anyhow::Result<()> {
 
 fn stream(input: &mut dyn Read, name: &Path, lines: &mut Lines) -> anyhow::Result<()> {
     let dir = tempfile::tempdir().context("cannot unpack the backup: set TMPDIR to a writable directory")?;
-    unpack(input, dir.path()).context("cannot unpack the backup")?;
+    unpack(&mut decompressed(input)?, dir.path()).context("cannot unpack the backup")?;
     files(&Archive::open(dir.path(), dir.path()), name, Some(dir.path()), lines)
 }
 
