@@ -14,6 +14,9 @@ use super::Cli;
 pub(super) struct Completions {
     /// The shell.
     shell: Shell,
+    /// The script passes the command line up to the cursor.
+    #[arg(last = true, hide = true)]
+    pub(super) words: Vec<String>,
 }
 
 // The command line of `man`.
@@ -27,7 +30,8 @@ pub(super) struct Man {
 pub(super) fn completions(args: &Completions) -> anyhow::Result<()> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut all_commands(), "zoobridge", &mut script);
-    Ok(io::stdout().write_all(&script)?)
+    let script = super::complete::extend(&String::from_utf8(script)?, args.shell);
+    Ok(io::stdout().write_all(script.as_bytes())?)
 }
 
 /// All commands, also as topics of `help`. There clap leaves out the subcommands of deferred commands.

@@ -1,6 +1,7 @@
 //! The command line. Each command has its own file.
 
 mod chart;
+mod complete;
 mod config;
 pub(crate) mod help;
 pub(crate) mod kubernetes;
@@ -73,6 +74,8 @@ enum Command {
     #[command(after_help = examples(&["bench bridge"]))]
     Bench(bench::Args),
     /// Prints a shell completion script.
+    ///
+    /// In bash, zsh and fish, it also completes the names of Services.
     #[command(after_help = examples(&["completions bash > /etc/bash_completion.d/zoobridge"]))]
     Completions(manual::Completions),
     /// Validates a configuration file, or shows and rolls back the revisions of bindings.
@@ -258,6 +261,12 @@ impl Cli {
         zab::net::process::raise_file_limit();
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         runtime.block_on(async {
+            // The command line that is being completed has its own Kubernetes options.
+            if let Command::Completions(args) = &self.command
+                && let Some((current, before)) = args.words.split_last()
+            {
+                return complete::run(before, current).await;
+            }
             self.command.aim_at(self.target).await?;
             match self.command {
                 Command::Adopt(args) => return tools::adopt(args).await,

@@ -8,22 +8,26 @@ import socket
 import subprocess
 import termios
 
+import pytest
+
 from e2e import pages
 from framework.kubernetes import PODS
 from framework.process import attempt, eventually, run
+from framework.programs import need
 
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
 GREEN_OK = "\x1b[32mok\x1b[0m"
 
 
-def on_terminal(*command, until=None, **variables):
+def on_terminal(*command, until=None, typed="", **variables):
     """What the command prints, up to its end or to the text `until`."""
     screen, device = pty.openpty()
     termios.tcsetwinsize(device, (24, 80))
     environment = {name: os.environ[name] for name in ("KUBECONFIG", "ZOOBRIDGE_CONFIG") if name in os.environ}
     output = b""
-    with subprocess.Popen(command, stdout=device, stderr=device, env={**environment, "TERM": "xterm", **variables}) as process:
+    with subprocess.Popen(command, stdin=device, stdout=device, stderr=device, env={**environment, "TERM": "xterm", **variables}) as process:
         os.close(device)
+        os.write(screen, typed.encode())
         # Reading fails once the process has closed the terminal.
         with contextlib.suppress(OSError):
             while not (until and until.encode() in output):
@@ -52,6 +56,34 @@ def test_a_slow_tool_shows_progress(zoobridge, tmp_path):
         config = tmp_path / "zoobridge.yaml"
         config.write_text(f"cluster: test\nzookeeper: {{connect: '127.0.0.1:{silent.getsockname()[1]}'}}\nrules: []")
         assert "working (" in on_terminal(zoobridge, "confirm", "--config", config, until="working (")
+
+
+@pytest.mark.parametrize(
+    ("shell", "setup"),
+    [
+        ("bash --norc", "source <(zoobridge completions bash)"),
+        ("zsh -f", "autoload compinit; compinit -uD; source <(zoobridge completions zsh)"),
+        ("fish -N", "zoobridge completions fish | source"),
+    ],
+    ids=["bash", "zsh", "fish"],
+)
+def test_a_shell_completes_services_and_options(api, zoobridge, tmp_path, shell, setup):
+    need(shell.split()[0])
+    api.service({"curator": "orders"}, ports=[{"name": "http", "port": 8080}])
+    completed = {
+        "explain default/o": "explain default/orders",
+        "diff -n default o": "diff -n default orders",
+        "history svc/o": "history svc/orders",
+        "verify --anon": "verify --anonymous",
+        "plan --config /etc/os-rel": "plan --config /etc/os-release",
+        "zk ls /etc/os-rel": "zk ls /etc/os-rel",
+    }
+    # Ctrl-A moves to the start of the line.
+    lines = [f"zoobridge {typed}\t >> ~/lines\x01echo " for typed in completed]
+    typed = "\n".join([setup, *lines, "exit\n"])
+    path = f"{zoobridge.parent}:{os.environ['PATH']}"
+    screen = on_terminal("setsid", "-wc", *shell.split(), typed=typed, PATH=path, HOME=str(tmp_path))
+    assert (tmp_path / "lines").read_text().splitlines() == [f"zoobridge {line}" for line in completed.values()], screen
 
 
 def test_page_of_the_tools(page, api, server, processes, zoobridge, monkeypatch):

@@ -15,6 +15,7 @@ use axum::http::HeaderValue;
 use axum::http::header::USER_AGENT;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use clap::ValueHint::Other;
 use kube::Client;
 use kube::client::ClientBuilder;
 use kube::config::{Cluster, Config, ExecAuthCluster, Kubeconfig, KubeconfigError};
@@ -40,18 +41,18 @@ pub(super) struct Target {
     #[arg(long, value_name = "FILE", global = true, help_heading = HEADING)]
     kubeconfig: Option<PathBuf>,
     /// The kubeconfig context. It does not change which ZooKeeper is used.
-    #[arg(long, value_name = "NAME", global = true, help_heading = HEADING)]
+    #[arg(long, value_name = "NAME", value_hint = Other, global = true, help_heading = HEADING)]
     context: Option<String>,
     /// For `adopt`, `diff`, `explain`, `history`, `plan` and `verify`, the namespace of the Services. For other
     /// commands, that of the bridge.
-    #[arg(short, long, value_parser = namespace, global = true, help_heading = HEADING)]
+    #[arg(short, long, value_parser = namespace, value_hint = Other, global = true, help_heading = HEADING)]
     pub(super) namespace: Option<String>,
     /// The Services of all namespaces, even with -n. This is the default.
     #[arg(short = 'A', long, global = true, help_heading = HEADING)]
     pub(super) all_namespaces: bool,
     /// The namespace of the bridge's Lease and Secret, unless the configuration sets it. By default, the one that the
     /// bridge has recorded in ZooKeeper, or else that of the context or the pod.
-    #[arg(long, value_name = "NAMESPACE", value_parser = namespace, global = true, help_heading = HEADING)]
+    #[arg(long, value_name = "NAMESPACE", value_parser = namespace, value_hint = Other, global = true, help_heading = HEADING)]
     bridge_namespace: Option<String>,
 }
 
