@@ -150,7 +150,7 @@ fn check(file: &Path, live: bool) -> anyhow::Result<CommandResult> {
     match read {
         Ok(config) => {
             for caution in config.cautions() {
-                writeln!(std::io::stderr(), "warning: {}", zoobridge_core::format::printable(&caution))?;
+                super::tools::error_line(&format!("warning: {caution}"))?;
             }
             writeln!(std::io::stdout(), "{}: ok", file.display())?;
             Ok(if live { CommandResult::Compare(Box::new(config)) } else { CommandResult::Good })
@@ -160,9 +160,7 @@ fn check(file: &Path, live: bool) -> anyhow::Result<CommandResult> {
             Ok(CommandResult::Unreadable)
         }
         Err(error) => {
-            error.to_string().lines().try_for_each(|line| {
-                writeln!(std::io::stderr(), "{}", zoobridge_core::format::printable(line))
-            })?;
+            error.to_string().lines().try_for_each(super::tools::error_line)?;
             Ok(CommandResult::Bad)
         }
     }

@@ -63,7 +63,7 @@ async fn the_tools_find_the_namespace_of_the_bridge() {
         ("explain svc/orders", 0, "10.0.0.1  yes"),
         ("verify -A -n typo", 0, "1 endpoint seen"),
         ("status -n shop", 0, "infra/zoobridge"),
-        ("status", 0, "1 Services, 1 znodes"),
+        ("status", 0, "1 Service, 1 znode\n"),
         ("doctor -n shop", 0, "in namespace infra"),
         ("uninstall", 0, "Lease infra/zoobridge"),
         ("explain orders --bridge-namespace typo", 1, "set --bridge-namespace"),

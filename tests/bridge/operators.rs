@@ -250,7 +250,8 @@ async fn differences_come_first_and_a_summary_last() {
     assert!(text.lines().nth(1).unwrap().starts_with(DIRECTORY), "{text}");
     let (_, text) = files.run(&["diff", "-n", "default"]).await;
     assert!(text.ends_with(" pending\n"), "{text}");
-    assert_eq!(files.run(&["diff", "-n", "other"]).await, (0, "nothing to write\n".to_owned()));
+    let nothing = "nothing to write\nwarning: namespace other has no Services or bindings\n";
+    assert_eq!(files.run(&["diff", "-n", "other"]).await, (0, nothing.to_owned()));
 }
 
 #[tokio::test]

@@ -122,7 +122,7 @@ async fn a_watch_reports_each_change_including_those_while_disconnected() {
             Err(_) => line,
         }
     };
-    assert_eq!(next().await, "watching /services: 1 znodes");
+    assert_eq!(next().await, "watching /services: 1 znode");
     create(&eye, "/services/orders", b"").await;
     assert_eq!(next().await, "created /services/orders");
     create(&eye, "/services/orders/a", b"1").await;

@@ -1,7 +1,7 @@
 //! The part of `explain` that lists the registrations of ready pods which are not published.
 
 use std::collections::BTreeSet;
-use std::io::{self, Write as _};
+use std::io;
 
 use zoobridge_core::exports::IgnoredRegistration;
 use zoobridge_core::format::printable;
@@ -10,6 +10,9 @@ pub(super) type Ignored = BTreeSet<IgnoredRegistration>;
 
 pub(super) fn print(ignored: &Ignored) -> io::Result<()> {
     ignored.iter().try_for_each(|IgnoredRegistration { address, name, because }| {
-        writeln!(io::stdout(), "ignored: the registration of {name} at {address}: {}", printable(because))
+        super::terminal::line(&format!(
+            "ignored: the registration of {name} at {address}: {}",
+            printable(because)
+        ))
     })
 }

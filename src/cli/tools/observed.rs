@@ -4,7 +4,7 @@ mod one;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
-use std::io::{self, Write as _};
+use std::io;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
@@ -26,6 +26,7 @@ use zoobridge_io::zookeeper::{AttemptError, Ensemble, LEADER, Records, Tree, rea
 
 use super::imports::{Imports, imports};
 use super::installation::Installation;
+use super::terminal::error_line;
 use crate::config::Config;
 pub(super) use one::objects_of;
 pub(super) use zoobridge_io::clock::now_ms;
@@ -118,10 +119,9 @@ impl ObservedState {
         holds.retain(|active| active.hold.keeps_znodes());
         for active in &holds {
             let note = printable(&active.hold.note());
-            writeln!(
-                io::stderr(),
+            error_line(&format!(
                 "warning: {note}. Held endpoints are still published; this report treats them as withdrawn"
-            )?;
+            ))?;
         }
         Ok(!holds.is_empty())
     }

@@ -8,6 +8,7 @@ use zoobridge_controllers::uninstall::{LeftoverReason, Leftovers, What};
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::Own;
 
+use super::output::count;
 use super::table::table;
 
 /// The result for one bridge.
@@ -101,7 +102,11 @@ impl Removed {
         rows.extend(znodes.iter().map(|path| row(removed, "znode", path.clone())));
         rows.extend(items.iter().map(|Item { item, of }| row(removed, "item", format!("{item} of {of}"))));
         rows.extend(own.iter().map(|directory| {
-            row(removed, "own", format!("{} znodes of {}", directory.count, directory.path))
+            row(
+                removed,
+                "own",
+                format!("{} of {}", count(directory.count, "znode", "znodes"), directory.path),
+            )
         }));
         rows.extend(objects.iter().map(|object| row(removed, "object", object.clone())));
         rows.extend(kept.iter().map(|entry| row("kept", "", format!("{}: {}", entry.what, entry.because))));

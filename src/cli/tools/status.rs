@@ -22,6 +22,7 @@ use super::history::last_expiry;
 use super::installation::Installation;
 use super::kept;
 use super::observed::{ObservedState, leader_name, refused, session};
+use super::output::count;
 use super::size::{Args, current_summary};
 use super::table::lines;
 use crate::cli::kubernetes;
@@ -311,9 +312,16 @@ fn import_counts(imports: &super::imports::Imports) -> ImportCounts {
 fn describe_imports(counts: &ImportCounts) -> String {
     let ImportCounts { services, endpoints, to_write, refused_services, refused_instances } = counts;
     format!(
-        "{services} Services, {endpoints} endpoints, {to_write} to write; refused: {refused_services} Services, \
-         {refused_instances} instances"
+        "{}, {}, {to_write} to write; refused: {}, {}",
+        plural(*services, "Service"),
+        plural(*endpoints, "endpoint"),
+        plural(*refused_services, "Service"),
+        plural(*refused_instances, "instance")
     )
+}
+
+fn plural(number: usize, noun: &str) -> String {
+    count(number, noun, &format!("{noun}s"))
 }
 
 impl SessionTimeout {
@@ -357,24 +365,35 @@ fn human(Status { cluster, leader, ensemble, counts, bindings }: &Status) -> std
     }
     if let Some(counts) = counts {
         let Counts { refused_services, foreign_services, self_registered, skipped, .. } = counts;
-        let refused = match foreign_services {
-            0 => format!("{refused_services} Services"),
-            _ => format!("{refused_services} Services, {foreign_services} because of name conflicts"),
-        };
+        let mut refused = plural(*refused_services, "Service");
+        if *foreign_services > 0 {
+            refused += &format!(", {foreign_services} because of name conflicts");
+        }
         let members = match counts.members {
             0 => String::new(),
-            members => format!("{members} members, "),
+            members => format!("{}, ", plural(members, "member")),
         };
         rows.extend(counts.reported_by_leader.then(|| ("counted by", "the leader".to_owned())));
-        rows.push(("published", format!("{} Services, {members}{} znodes", counts.services, counts.znodes)));
+        rows.push((
+            "published",
+            format!("{}, {members}{}", plural(counts.services, "Service"), plural(counts.znodes, "znode")),
+        ));
         rows.push(("to write", counts.to_write.to_string()));
         rows.extend(counts.kept.iter().map(|status| ("kept", kept::describe(status))));
         rows.push(("refused", refused));
-        rows.push(("not published", format!("{self_registered} endpoints that register themselves")));
-        rows.push(("unreadable", format!("{skipped} Kubernetes objects")));
+        rows.push((
+            "not published",
+            count(*self_registered, "endpoint that registers itself", "endpoints that register themselves"),
+        ));
+        rows.push((
+            "unreadable",
+            plural(usize::try_from(*skipped).unwrap_or(usize::MAX), "Kubernetes object"),
+        ));
         rows.push(("imported", describe_imports(&counts.imports)));
-        let sessions =
-            counts.sessions.iter().map(|session| format!("{}, {} znodes", session.id, session.znodes));
+        let sessions = counts
+            .sessions
+            .iter()
+            .map(|session| format!("{}, {}", session.id, plural(session.znodes, "znode")));
         rows.extend(sessions.map(|session| ("session", session)));
     }
     rows.extend(bindings.iter().map(|binding| ("binding", binding.human())));

@@ -5,7 +5,6 @@
 mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -24,7 +23,7 @@ use super::output::count;
 use super::relay::Relay;
 use super::selection::Selected;
 use super::table::table;
-use super::{SomeArgs, ToolResult};
+use super::{SomeArgs, ToolResult, terminal};
 use crate::cli::kubernetes;
 use crate::config::Config;
 
@@ -391,7 +390,7 @@ fn human(
     table(["DIRECTORY", "ENDPOINTS SEEN", "RESULT", "DETAILS"], &rows)?;
     for of in &failed {
         for reason in &of.unpublished {
-            writeln!(std::io::stdout(), "FAILED {}: {}", of.services.join(" "), printable(reason))?;
+            terminal::line(&format!("FAILED {}: {}", of.services.join(" "), printable(reason)))?;
         }
     }
     let sum = |of: fn(&Verified) -> usize| directories.iter().copied().map(of).sum::<usize>();
@@ -413,7 +412,7 @@ fn human(
     if *refused > 0 {
         summary += &format!("; {} refused, see `zoobridge diff`", count(*refused, "Service", "Services"));
     }
-    writeln!(std::io::stdout(), "{summary}{}", if *is_held { "; deletions are held" } else { "" })
+    terminal::line(&format!("{summary}{}", if *is_held { "; deletions are held" } else { "" }))
 }
 
 #[cfg(test)]

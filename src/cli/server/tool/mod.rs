@@ -13,7 +13,7 @@ mod retention;
 mod running;
 mod verify;
 
-use std::io::{self, Write};
+use std::io;
 use std::path::PathBuf;
 
 use anyhow::Context;
@@ -23,6 +23,7 @@ use zab::storage::{Archive, Moment};
 use zk_wire::ids::Zxid;
 
 use crate::cli::help::examples;
+use crate::cli::tools::error_line;
 use line::{Format, Lines};
 
 /// The command line of `server tool`.
@@ -180,7 +181,7 @@ pub(super) fn run(Args { what, format }: Args) -> anyhow::Result<()> {
 fn print_next_steps(lines: &mut Lines, steps: &[&str]) -> anyhow::Result<()> {
     lines.flush()?;
     // The command has succeeded, even if nobody reads this.
-    let _ = steps.iter().try_for_each(|step| writeln!(io::stderr(), "next: {step}"));
+    let _ = steps.iter().try_for_each(|step| error_line(&format!("next: {step}")));
     Ok(())
 }
 

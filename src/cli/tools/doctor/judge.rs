@@ -425,8 +425,10 @@ fn access(directories: &[Directory]) -> Check {
         (false, _) => (Verdict::Problem, closed),
         (true, false) => (Verdict::CannotTell, unclear),
         (true, true) => {
-            let found =
-                format!("the bridge may write in all {} directories that it needs", directories.len());
+            let found = format!(
+                "the bridge may write in the {} that it needs",
+                count(directories.len(), "directory", "directories")
+            );
             return Check::ok("ACLs", found);
         }
     };

@@ -143,6 +143,7 @@ async fn follow(
             let path = printable(&readable::path(root.as_str()));
             match known.0.len() {
                 0 => writeln!(io::stderr(), "there is no znode {path} yet; waiting for it")?,
+                1 => writeln!(io::stderr(), "watching {path}: 1 znode")?,
                 count => writeln!(io::stderr(), "watching {path}: {count} znodes")?,
             }
         }
