@@ -23,7 +23,7 @@ use crate::cli::help::examples;
 use crate::config::Config;
 use crate::dev::{bench, demo};
 use crate::release::{RELEASE, REVISION, VERSION};
-use crate::telemetry::{self, LogFormat};
+use crate::telemetry::{self, LogFormat, WarnOnce};
 
 // The option for the configuration file.
 #[derive(Debug, clap::Args)]
@@ -249,7 +249,16 @@ impl Cli {
         };
         let default =
             format!("{default},tokio_zookeeper=off,kube_runtime::watcher=off,kube_client::client=off{quiet}");
-        let _log = telemetry::start(self.log.as_deref().unwrap_or(&default), self.log_format)?;
+        let rereads = matches!(
+            self.command,
+            Command::Diff(_)
+                | Command::Doctor(_)
+                | Command::Explain(_)
+                | Command::Status(_)
+                | Command::Verify(_)
+        );
+        let once = rereads.then(WarnOnce::default);
+        let _log = telemetry::start_with(self.log.as_deref().unwrap_or(&default), self.log_format, once)?;
         let keeps_running = match &self.command {
             Command::Run(_) => true,
             Command::Server(args) => args.serves(),

@@ -3,6 +3,7 @@
 //! The process neither waits for a log line to be written nor fails if it cannot be. The disk may be full, or the
 //! reader of a pipe may have stalled or exited. Such lines are lost.
 
+mod once;
 mod queue;
 mod server_health;
 mod server_metrics;
@@ -11,7 +12,10 @@ use std::io::IsTerminal;
 
 use anyhow::Context;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
+pub(crate) use once::WarnOnce;
 pub use queue::Guard;
 pub(crate) use server_health::warn_about_voters;
 pub use server_metrics::MonitoredServer;
@@ -36,6 +40,11 @@ const MAX_WAITING_LINES: usize = 10_000;
 /// # Errors
 /// The filter does not parse, no thread can be started, or logging was started before.
 pub fn start(filter: &str, format: LogFormat) -> anyhow::Result<Guard> {
+    start_with(filter, format, None)
+}
+
+/// Like [`start`], optionally without repeated warnings.
+pub(crate) fn start_with(filter: &str, format: LogFormat, once: Option<WarnOnce>) -> anyhow::Result<Guard> {
     let filter = EnvFilter::try_new(crate::compat::log_filter(filter))
         .map_err(|error| anyhow::anyhow!("invalid log filter {filter:?}: {error}; try \"info\""))?;
     let (lines, guard) = queue::start(MAX_WAITING_LINES, std::io::stderr())
@@ -49,8 +58,8 @@ pub fn start(filter: &str, format: LogFormat) -> anyhow::Result<Guard> {
         .log_internal_errors(false)
         .with_writer(move || lines.clone());
     let started = match format {
-        LogFormat::Human => builder.try_init(),
-        LogFormat::Json => builder.json().try_init(),
+        LogFormat::Human => builder.finish().with(once).try_init(),
+        LogFormat::Json => builder.json().finish().with(once).try_init(),
     };
     started.map_err(|error| anyhow::anyhow!("cannot initialize logging: {error}"))?;
     Ok(guard)

@@ -109,6 +109,20 @@ async fn diff_and_plan_warn_if_nothing_matches() {
 }
 
 #[tokio::test]
+async fn verify_warns_once_although_it_reads_again() {
+    let sides = with_orders().await;
+    let unreadable = vec![Acl::world(perms::ALL & !perms::READ)];
+    session(sides.zookeeper())
+        .await
+        .create("/services", "", unreadable, CreateMode::Persistent)
+        .await
+        .unwrap();
+    let files = Files::with(&sides.kube, sides.zookeeper(), RULES);
+    let (code, text) = files.run(&["verify", "--within", "1s"]).await;
+    assert_eq!((code, text.matches("skipping its descendants").count()), (3, 1), "{text}");
+}
+
+#[tokio::test]
 async fn without_a_lease_the_tools_ask_for_the_namespace() {
     let sides = with_orders().await;
     create_namespace(&sides.client, "infra").await;

@@ -310,7 +310,7 @@ pub(super) async fn registry(
 
 fn warn_of_unreadable(tree: &Tree) {
     for path in &tree.unreadable {
-        tracing::warn!(%path, "no permission to read this znode; skipping its descendants");
+        tracing::warn!("no permission to read {path}; skipping its descendants");
     }
 }
 

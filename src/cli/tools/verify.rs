@@ -124,6 +124,7 @@ async fn verify_within(
     let relay = Relay::to(config.zookeeper.ensemble()?, !args.anonymous).await?;
     let mut reader = Reader::new(relay.address()).asking_for(relay.timeout_to_request());
     let began = Instant::now();
+    let mut previous: Option<Vec<Verified>> = None;
     let (observed, verified, refused) = loop {
         let observed = ObservedState::read_without_holds(config, client, namespace).await?;
         let mut verified = verify(&args.some, config, &observed, &mut reader).await?;
@@ -133,15 +134,32 @@ async fn verify_within(
             unpublished,
             ..Verified::default()
         }));
-        if !verified.iter().any(Verified::differs) || began.elapsed() >= args.within {
+        if !verified.iter().any(Verified::differs) || args.within.is_zero() {
             break (observed, verified, refused);
         }
+        if let Some(previous) = previous.filter(|_| began.elapsed() >= args.within) {
+            keep_lasting(&mut verified, &previous);
+            break (observed, verified, refused);
+        }
+        previous = Some(verified);
         tokio::time::sleep(PAUSE).await;
     };
     // A directory that exists only because of a hold is in no plan, so it was not read.
     let is_held = observed.warn_of_holds()? && args.some.is_about_all();
     let differs = is_held || verified.iter().any(Verified::differs);
     Ok(ToolResult { differs, ..VerifyReport { directories: verified, is_held, refused }.into() })
+}
+
+/// In a busy cluster, some endpoint changes during every comparison. It counts only if it differs twice in a row.
+fn keep_lasting(verified: &mut [Verified], previous: &[Verified]) {
+    let key = |of: &Verified| (of.directory.clone(), of.import.clone());
+    let previous: BTreeMap<_, _> =
+        previous.iter().filter(|of| of.unreadable.is_none()).map(|of| (key(of), of)).collect();
+    for of in verified {
+        let Some(before) = previous.get(&key(of)) else { continue };
+        of.missing.retain(|address| before.missing.contains(address));
+        of.stale.retain(|address| before.stale.contains(address));
+    }
 }
 
 async fn verify(
@@ -418,6 +436,19 @@ fn human(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_endpoint_that_differs_twice_in_a_row_is_reported() {
+        let of = |directory: &str, missing: &str, stale: &str| Verified {
+            directory: directory.to_owned(),
+            missing: missing.split_whitespace().map(str::to_owned).collect(),
+            stale: stale.split_whitespace().map(str::to_owned).collect(),
+            ..Verified::default()
+        };
+        let mut verified = [of("/a", "1 2", "3 4"), of("/b", "1", ""), of("/new", "5", "")];
+        keep_lasting(&mut verified, &[of("/a", "1 4", "3"), of("/b", "", "")]);
+        assert_eq!(verified, [of("/a", "1", "3"), of("/b", "", ""), of("/new", "5", "")]);
+    }
 
     #[test]
     fn addresses_are_normalized() {
