@@ -44,8 +44,8 @@ def override(done):
     return re.search(r"--set forceRevision=\d+", done.stderr)[0].split()
 
 
-def tool(*arguments):
-    return attempt(kubernetes_program("kubectl"), "-n", NAMESPACE, "exec", "deploy/zoobridge", "--", "zoobridge", *arguments).stdout
+def tool(*arguments, within="deploy/zoobridge"):
+    return attempt(kubernetes_program("kubectl"), "-n", NAMESPACE, "exec", within, "--", "zoobridge", *arguments).stdout
 
 
 @pytest.mark.parametrize(
@@ -110,6 +110,8 @@ def test_dropped_values_and_lost_passwords_beside_another_zookeeper(zoobridge, c
         eventually("a new replica names the cause", lambda: pod_log(cluster).count("give it the leader's identity") > refusals)
         rollout = ("-n", NAMESPACE, "rollout", "status", "deployment/zoobridge", "--timeout=20s")
         assert attempt(kubernetes_program("kubectl"), *rollout).returncode != 0 and ready_bridges() == working
+        [new] = {one["metadata"]["name"] for one in items("pods", NAMESPACE, "app=zoobridge")} - working
+        assert re.search(r"(?s)PROBLEM +ACLs.*digestFile", tool("doctor", within=new))
         consumer.is_undisturbed("a rollout without the identity")
 
     dropping = ("upgrade", RELEASE, CHART, f"--set=image={image}")
@@ -139,6 +141,7 @@ def test_upgrade_while_a_voter_is_down(zoobridge, cluster, page):
     data.chmod(0)
     signal_container("zookeeper-0", signal.SIGKILL)
     eventually("it is in a crash loop", lambda: pod("zookeeper-0")["status"]["containerStatuses"][0]["restartCount"] > 1)
+    eventually("doctor names it", lambda: re.search(r"PROBLEM +voters .*zookeeper-0", tool("doctor")))
 
     error = try_helm(*UPGRADE, "--rollback-on-failure", "--set=server.tls.secretName=missing").stderr
     assert "voters are down:\n  - zookeeper-0\n" in error, error
@@ -150,6 +153,13 @@ def test_upgrade_while_a_voter_is_down(zoobridge, cluster, page):
     eventually("its next restart succeeds", lambda: len(members()) == 3)
     assert pod_ids(NAMESPACE) == servers
     consumer.is_undisturbed("the refused upgrade")
+
+    eventually("the test passes", lambda: try_helm("test", RELEASE).returncode == 0)
+    helm("uninstall", RELEASE, "--wait")
+    assert pod("zoobridge-test")
+    guide.path = ROOT / pages.UNINSTALL
+    guide.run_block(*guide.blocks("Remove the release")[1])
+    eventually("no pod is left", lambda: not items("pods", NAMESPACE))
 
 
 def test_hook_finds_an_added_voter_that_is_down_although_clients_need_sasl(zoobridge, cluster):
