@@ -151,6 +151,7 @@ async fn diff_predicts_the_writes_of_the_bridge() {
         (code, writes(&diff)),
         (3, vec!["create 10.0.0.3:8080".to_owned(), "delete 10.0.0.1:8080".to_owned()])
     );
+    service(&local.client, "carts", &[]).await;
     assert_eq!(files.run(&["diff", "default/carts"]).await, (0, "nothing to write\n".to_owned()));
     let bridge = RunningBridge::start(&config, local.client.clone(), credentials).await.unwrap();
     let world = World { local: Local { bridge, ..local }, eye, dir };

@@ -102,7 +102,12 @@ impl BindingArgs {
         } else {
             ""
         };
-        bail!("there is no binding {}{labelled}; there are: {}", self.binding, names.join(", "))
+        let known = if names.is_empty() {
+            "there are none".to_owned()
+        } else {
+            format!("there are: {}", names.join(", "))
+        };
+        bail!("there is no binding {}{labelled}; {known}", self.binding)
     }
 }
 

@@ -86,14 +86,24 @@ pub(super) async fn tree(args: &Args) -> anyhow::Result<()> {
         return args.print(&found, &found);
     }
     let mut out = io::stdout().lock();
+    let width = super::super::terminal::width();
     // A path can be so deep that recursion would overflow the stack.
     let mut next = vec![(0, 0)];
     while let Some((index, depth)) = next.pop() {
         let znode = &found[index];
         let name =
             if depth == 0 { readable::path(znode.path.as_str()) } else { readable::name(znode.path.name()) };
-        let line = format!("{}{}  {}", "  ".repeat(depth), printable(&name), printable(&znode.summary));
-        writeln!(out, "{}", line.trim_end())?;
+        let indent = "  ".repeat(depth);
+        let name = printable(&name);
+        let summary = printable(&znode.summary);
+        let line = format!("{indent}{name}  {summary}");
+        if let Some(width) = width.filter(|&width| !summary.is_empty() && line.chars().count() > width) {
+            // The bar distinguishes a summary from a child.
+            let summary = textwrap::fill(&summary, width.saturating_sub(indent.len() + 2).max(width / 2));
+            writeln!(out, "{indent}{name}\n{}", textwrap::indent(&summary, &format!("{indent}| ")))?;
+        } else {
+            writeln!(out, "{}", line.trim_end())?;
+        }
         if znode.left_out > 0 {
             writeln!(out, "{}… {} more, omitted because of --limit", "  ".repeat(depth + 1), znode.left_out)?;
         }
