@@ -25,7 +25,9 @@ def on_terminal(*command, until=None, typed="", **variables):
     termios.tcsetwinsize(device, (24, 80))
     environment = {name: os.environ[name] for name in ("KUBECONFIG", "ZOOBRIDGE_CONFIG") if name in os.environ}
     output = b""
-    with subprocess.Popen(command, stdin=device, stdout=device, stderr=device, env={**environment, "TERM": "xterm", **variables}) as process:
+    with subprocess.Popen(
+        command, stdin=device, stdout=device, stderr=device, env={**environment, "TERM": "xterm", **variables}
+    ) as process:
         os.close(device)
         os.write(screen, typed.encode())
         # Reading fails once the process has closed the terminal.
