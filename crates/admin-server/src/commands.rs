@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use serde_json::{Value, json};
 use zab::Reporter;
 use zab::net::process;
-use zab::net::report::{Setting, directory_bytes, last_snapshot};
+use zab::net::report::{SettingValue, directory_bytes, last_snapshot};
 use zab::server::inspect::{ConnectionView, View};
 use zab::server::metric::Number;
 use zab::server::stats::millis;
@@ -211,7 +211,7 @@ impl Command {
 }
 
 /// The settings that `configuration` shows. Those without a JSON name belong only to `conf`.
-fn configuration(mut settings: Vec<(&'static str, &'static str, Setting)>) -> Object {
+fn configuration(mut settings: Vec<(&'static str, &'static str, SettingValue)>) -> Object {
     settings.sort_by_key(|(key, ..)| match *key {
         "serverId" => 1,
         "clientPortListenBacklog" => 2,
@@ -220,8 +220,8 @@ fn configuration(mut settings: Vec<(&'static str, &'static str, Setting)>) -> Ob
     let mut object = Object::default();
     for (_, name, value) in settings.into_iter().filter(|(_, name, _)| !name.is_empty()) {
         match value {
-            Setting::Number(number) => object.put(name, number),
-            Setting::Text(text) => object.put(name, text),
+            SettingValue::Number(number) => object.put(name, number),
+            SettingValue::Text(text) => object.put(name, text),
         }
     }
     object

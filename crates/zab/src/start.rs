@@ -18,7 +18,7 @@ use crate::net::log_thread;
 use crate::net::peers::Peers;
 use crate::net::peers::gate::Gate;
 use crate::net::ports::Ports;
-use crate::net::report::{Facts, Reporter, TRACE_MASK, Tally};
+use crate::net::report::{Facts, Reporter, SharedCounters, TRACE_MASK};
 use crate::net::snapshot_thread::{SnapshotOptions, UnfinishedSnapshot};
 use crate::net::words::Words;
 use crate::quorum::election::EmptyVote;
@@ -26,7 +26,7 @@ use crate::quorum::entry::Entry;
 use crate::quorum::history::{History, KEPT};
 use crate::quorum::identity::EnsembleId;
 use crate::quorum::members::Members;
-use crate::quorum::tally::Tally as Votes;
+use crate::quorum::tally::Tally;
 use crate::quorum::{Quorum, Timing};
 use crate::server::audit;
 use crate::server::core::Core;
@@ -63,7 +63,7 @@ impl Server {
     /// The data cannot be used, or the server cannot listen on its port.
     pub async fn start(config: ServerConfig) -> Result<Server, StartError> {
         let opening = config.clone();
-        let tally = Arc::new(Tally::default());
+        let tally = Arc::new(SharedCounters::default());
         let opening_tally = Arc::clone(&tally);
         let opened = tokio::task::spawn_blocking(move || {
             admit(&opening).and_then(|()| open(&opening, &opening_tally))
@@ -91,7 +91,7 @@ impl Server {
         mut config: ServerConfig,
         storage: Box<dyn Storage>,
         recovered: Recovered,
-        tally: Arc<Tally>,
+        tally: Arc<SharedCounters>,
     ) -> Result<Server, StartError> {
         let Recovered { tree, quorum, first_snapshot, is_snapshot_due, retention } = recovered;
         let passwords = match config.sessions.passwords {
@@ -304,7 +304,10 @@ pub(crate) fn unused_id() -> EnsembleId {
 
 /// Recovers the data. If there is no snapshot yet, one is written before the first transaction is logged. Otherwise the
 /// server does not wait for a new snapshot, unlike Apache ZooKeeper (`ZooKeeperServer.loadData`).
-pub(crate) fn open(config: &ServerConfig, tally: &Tally) -> Result<(DiskStorage, Recovered), StartError> {
+pub(crate) fn open(
+    config: &ServerConfig,
+    tally: &SharedCounters,
+) -> Result<(DiskStorage, Recovered), StartError> {
     let options = StorageOptions {
         pre_alloc_bytes: config.pre_alloc_bytes,
         force_sync: config.force_sync,
@@ -404,10 +407,10 @@ fn members(
     ensemble: &EnsembleConfig,
     kept: Option<Members>,
     logged: Option<Members>,
-) -> Votes {
+) -> Tally {
     let of_files = ensemble.members.clone();
     if config.reconfig_enabled {
-        let votes = Votes::recovered(of_files, kept, logged);
+        let votes = Tally::recovered(of_files, kept, logged);
         if !votes.active().same_as(&ensemble.members) {
             tracing::info!(
                 members = %votes.active(),
@@ -422,7 +425,7 @@ fn members(
             "the members are those of zoo.cfg, not those of the last reconfiguration: reconfigEnabled is false"
         );
     }
-    Votes::fixed(of_files)
+    Tally::fixed(of_files)
 }
 
 fn timing(config: &ServerConfig, ensemble: &EnsembleConfig) -> Timing {
@@ -459,7 +462,7 @@ mod tests {
     async fn a_first_start_fails_without_its_snapshot_and_returns_only_with_it() {
         let dir = tempfile::tempdir().unwrap();
         let config = ServerConfig::local(dir.path().to_owned());
-        let (storage, recovered) = open(&config, &Tally::default()).unwrap();
+        let (storage, recovered) = open(&config, &SharedCounters::default()).unwrap();
         // A file cannot be renamed over a directory.
         let obstacle = dir.path().join("version-2/snapshot.0");
         std::fs::create_dir(&obstacle).unwrap();

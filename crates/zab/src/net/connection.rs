@@ -62,7 +62,7 @@ pub enum Outgoing {
 }
 
 /// The identity and the limits of a connection.
-pub struct Terms {
+pub struct ConnectionSettings {
     /// Its id.
     pub id: ConnectionId,
     /// The maximum message size, in bytes.
@@ -169,7 +169,7 @@ impl Handle {
 pub fn serve(
     reader: impl AsyncRead + Unpin + Send + 'static,
     writer: impl AsyncWrite + Unpin + Send + 'static,
-    terms: Terms,
+    settings: ConnectionSettings,
     words: Words,
     inputs: mpsc::Sender<Input>,
     place: impl Send + 'static,
@@ -179,8 +179,8 @@ pub fn serve(
     let queued = Arc::new(Queued::default());
     let (outgoing, outgoing_rx) = mpsc::unbounded_channel();
     let places = Arc::new(Semaphore::new(MAX_OUTSTANDING));
-    let share = Arc::clone(&terms.share);
-    let reader = FrameReader::new(terms, reader);
+    let share = Arc::clone(&settings.share);
+    let reader = FrameReader::new(settings, reader);
     let words = Answers { words, outgoing: outgoing.downgrade(), queued: Arc::clone(&queued) };
     let running = run(reader, writer, inputs, outgoing_rx, places, words, stop.clone());
     let task = async move {
@@ -199,9 +199,9 @@ async fn run(
     words: Answers,
     stop: CancellationToken,
 ) {
-    let id = reader.terms.id;
+    let id = reader.settings.id;
     let queued = Arc::clone(&words.queued);
-    let share = Arc::clone(&reader.terms.share);
+    let share = Arc::clone(&reader.settings.share);
     let writer = Writer {
         socket,
         share,
@@ -266,7 +266,7 @@ enum ReadError {
 }
 
 struct FrameReader<R> {
-    terms: Terms,
+    settings: ConnectionSettings,
     socket: R,
     buffer: BytesMut,
     /// The capacity to reserve for the next read.
@@ -313,8 +313,8 @@ async fn read(
     words: &Answers,
 ) -> Result<(), ReadError> {
     let queued = &words.queued;
-    let id = reader.terms.id;
-    let limit = reader.terms.first_message;
+    let id = reader.settings.id;
+    let limit = reader.settings.first_message;
     let first = tokio::time::timeout(limit, reader.first(words.words.is_allowed(*b"stmk"))).await.map_err(
         |_| {
             words.words.tally().sessionless.fetch_add(1, Ordering::Relaxed);
@@ -336,13 +336,13 @@ async fn read(
         while queued.bytes.load(Ordering::Relaxed) > PAUSE_READING_BYTES {
             queued.drained.notified().await;
         }
-        reader.terms.share.enter(frame.len()).await;
+        reader.settings.share.enter(frame.len()).await;
         frames.push(frame);
         // A request that would have to wait stays in the buffer, so that the others are not delayed.
         while frames.len() < MAX_BATCH
             && let Some(length) = reader.complete()
             && let Ok(place) = places.try_acquire()
-            && reader.terms.share.try_enter(length)
+            && reader.settings.share.try_enter(length)
         {
             place.forget();
             reader.buffer.advance(4);
@@ -355,8 +355,8 @@ async fn read(
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    fn new(terms: Terms, socket: R) -> Self {
-        FrameReader { terms, socket, buffer: BytesMut::new(), read_bytes: MIN_READ_BYTES }
+    fn new(settings: ConnectionSettings, socket: R) -> Self {
+        FrameReader { settings, socket, buffer: BytesMut::new(), read_bytes: MIN_READ_BYTES }
     }
 
     /// A refused `stmk` is answered without waiting for its mask.
@@ -392,8 +392,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// The length at the start of the buffer. Its four bytes must have arrived.
     fn announced(&self) -> Result<usize, ReadError> {
         let length = (&self.buffer[..4]).get_i32();
-        let wanted = usize::try_from(length).ok().filter(|&length| length <= self.terms.max_frame);
-        wanted.ok_or(ReadError::Length { length, limit: self.terms.max_frame })
+        let wanted = usize::try_from(length).ok().filter(|&length| length <= self.settings.max_frame);
+        wanted.ok_or(ReadError::Length { length, limit: self.settings.max_frame })
     }
 
     /// Reads and drops everything until the client closes its end.
@@ -543,8 +543,9 @@ mod tests {
         let stop = CancellationToken::new();
         let share = outstanding.share();
         let first_message = FIRST_MESSAGE_TIMEOUT;
-        let terms = Terms { id: ID, max_frame: 1 << 20, first_message, share: Arc::clone(&share) };
-        let reader = FrameReader::new(terms, read_half);
+        let settings =
+            ConnectionSettings { id: ID, max_frame: 1 << 20, first_message, share: Arc::clone(&share) };
+        let reader = FrameReader::new(settings, read_half);
         let places = Arc::new(Semaphore::new(MAX_OUTSTANDING));
         let words = Answers { words: words(), outgoing: outgoing.downgrade(), queued: Arc::clone(&queued) };
         let handle = Handle {

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::connection::{Handle, Outgoing};
 use super::log_thread::LogRequest;
 use super::peers::Peers;
-use super::report::{Question, Tally};
+use super::report::{Question, SharedCounters};
 use super::snapshot_pace::Load;
 use super::snapshot_thread::{SnapshotOptions, SnapshotThread};
 use crate::quorum::command::DiskRequest;
@@ -42,7 +42,7 @@ pub struct Driver {
     /// Queries about the state of the server.
     pub questions: mpsc::Receiver<Question>,
     /// Counters of the other tasks and threads.
-    pub tally: Arc<Tally>,
+    pub tally: Arc<SharedCounters>,
     /// How snapshots are written and kept.
     pub snapshots: SnapshotOptions,
     /// The number of logged bytes at which the next snapshot is due.
@@ -169,7 +169,7 @@ impl Driver {
                 }
                 Output::Peer(request) => {
                     if let Some(peers) = &mut self.peers {
-                        peers.carry_out(request);
+                        peers.execute(request);
                     }
                     continue;
                 }
@@ -281,8 +281,8 @@ mod tests {
         let (_handles, handles) = mpsc::unbounded_channel();
         let (_done, done) = mpsc::unbounded_channel();
         let (questions_tx, questions) = mpsc::channel(1);
-        let (told, answer) = std::sync::mpsc::channel();
-        let question: Question = Box::new(move |core: &mut Core| told.send(core.view()).unwrap());
+        let (sender, answer) = std::sync::mpsc::channel();
+        let question: Question = Box::new(move |core: &mut Core| sender.send(core.view()).unwrap());
         assert!(questions_tx.try_send(question).is_ok());
         let (log, mut requests) = mpsc::unbounded_channel();
         for n in 0..4 * MAX_BATCH as u64 {

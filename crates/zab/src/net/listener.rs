@@ -130,7 +130,7 @@ impl Shared {
         {
             return;
         }
-        let terms = connection::Terms {
+        let settings = connection::ConnectionSettings {
             id,
             max_frame: self.max_frame,
             first_message: self.first_message,
@@ -139,7 +139,7 @@ impl Shared {
         let (handle, task) = connection::serve(
             reader,
             writer,
-            terms,
+            settings,
             self.words.clone(),
             self.inputs.clone(),
             place,

@@ -7,7 +7,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
 use zk_wire::ids::Zxid;
 
-use super::report::Tally;
+use super::report::SharedCounters;
 use crate::quorum::command::DiskRequest;
 use crate::storage::disk_worker::{Completion, DiskWorker};
 use crate::storage::{Purger, SnapshotSink, Storage, StorageError};
@@ -32,7 +32,7 @@ pub fn run(
     storage: Box<dyn Storage>,
     requests: &mut UnboundedReceiver<LogRequest>,
     done: &UnboundedSender<Completion>,
-    tally: &Tally,
+    tally: &SharedCounters,
     slow: Duration,
 ) -> Result<(), StorageError> {
     let mut disk_worker = DiskWorker::new(storage);

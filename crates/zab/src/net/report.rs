@@ -51,7 +51,7 @@ pub struct Facts {
     /// When the server started.
     pub started: Instant,
     /// Counters of the tasks and threads around the core.
-    pub tally: Arc<Tally>,
+    pub tally: Arc<SharedCounters>,
     /// The mask that `stmk` sets. It is only stored and shown; the filter of the log decides what is logged.
     pub trace_mask: AtomicI64,
 }
@@ -61,7 +61,7 @@ pub const TRACE_MASK: i64 = 0b1_0011_0010;
 
 /// Counters that several threads share without a lock.
 #[derive(Debug, Default)]
-pub struct Tally {
+pub struct SharedCounters {
     /// Writes of the log with their syncs.
     pub syncs: Samples,
     /// Syncs that took longer than `fsync.warningthresholdms`.
@@ -88,7 +88,7 @@ pub struct Tally {
     logged_bytes: AtomicU64,
 }
 
-impl Tally {
+impl SharedCounters {
     /// Counts a transaction of this size that was appended to the log.
     pub fn logged(&self, bytes: usize) {
         self.logged_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
@@ -216,10 +216,10 @@ impl Facts {
 
     /// The effective configuration: for each setting its name in `conf`, its name in JSON, and its value.
     #[must_use]
-    pub fn configuration(&self) -> Vec<(&'static str, &'static str, Setting)> {
+    pub fn configuration(&self) -> Vec<(&'static str, &'static str, SettingValue)> {
         let config = &self.config;
-        let path = |path: PathBuf| Setting::Text(path.display().to_string());
-        let number = |number: i64| Setting::Number(number);
+        let path = |path: PathBuf| SettingValue::Text(path.display().to_string());
+        let number = |number: i64| SettingValue::Number(number);
         let port = |address: SocketAddr| i64::from(address.port());
         let secure_port = self.secure_address.map_or(-1, port);
         vec![
@@ -246,18 +246,18 @@ impl Facts {
 
 /// A value of the effective configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Setting {
+pub enum SettingValue {
     /// A number.
     Number(i64),
     /// Anything else.
     Text(String),
 }
 
-impl std::fmt::Display for Setting {
+impl std::fmt::Display for SettingValue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Setting::Number(number) => number.fmt(f),
-            Setting::Text(text) => text.fmt(f),
+            SettingValue::Number(number) => number.fmt(f),
+            SettingValue::Text(text) => text.fmt(f),
         }
     }
 }

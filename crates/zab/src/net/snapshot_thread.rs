@@ -15,7 +15,7 @@ use zk_wire::digest::TxnDigest;
 use zk_wire::ids::Zxid;
 
 use super::log_thread::LogRequest;
-use super::report::Tally;
+use super::report::SharedCounters;
 use super::snapshot_pace::{Load, PART_BYTES, PARTS_AHEAD, Pace};
 use crate::server::core::Core;
 use crate::server::snapshot::{SnapshotHead, SnapshotPart};
@@ -64,7 +64,7 @@ impl SnapshotThread {
         head: SnapshotHead,
         log: &mpsc::UnboundedSender<LogRequest>,
         options: SnapshotOptions,
-        tally: Arc<Tally>,
+        tally: Arc<SharedCounters>,
         before: Option<SnapshotThread>,
     ) -> io::Result<Self> {
         let (opened, opening) = oneshot::channel();
@@ -126,7 +126,12 @@ fn hand_over(sender: &mut Option<mpsc::Sender<SnapshotPart>>, core: &mut Core) -
     }
 }
 
-fn run(sink: Box<dyn SnapshotSink>, head: &SnapshotHead, parts: mpsc::Receiver<SnapshotPart>, tally: &Tally) {
+fn run(
+    sink: Box<dyn SnapshotSink>,
+    head: &SnapshotHead,
+    parts: mpsc::Receiver<SnapshotPart>,
+    tally: &SharedCounters,
+) {
     let began = Instant::now();
     let zxid = head.zxid;
     match write_parts(sink, head, parts) {

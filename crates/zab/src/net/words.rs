@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use super::process;
-use super::report::{Reporter, Setting, Tally, directory_bytes};
+use super::report::{Reporter, SettingValue, SharedCounters, directory_bytes};
 use crate::quorum::command::Serving;
 use crate::server::words;
 
@@ -25,7 +25,7 @@ impl Words {
 
     /// Counters of the tasks and threads around the core.
     #[must_use]
-    pub fn tally(&self) -> &Tally {
+    pub fn tally(&self) -> &SharedCounters {
         &self.reporter.facts.tally
     }
 
@@ -126,6 +126,6 @@ impl Words {
 
     fn conf(&self) -> String {
         let settings = self.reporter.facts.configuration();
-        words::pairs(settings.iter().map(|(key, _, value): &(_, _, Setting)| (*key, value.to_string())))
+        words::pairs(settings.iter().map(|(key, _, value): &(_, _, SettingValue)| (*key, value.to_string())))
     }
 }

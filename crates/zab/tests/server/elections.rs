@@ -59,7 +59,7 @@ impl Member {
         for order in orders.drain(..) {
             match order {
                 Order::Call(sid) => self.port.call(sid, self.tally.member(sid).unwrap().election()),
-                Order::HangUp(link) => self.port.hang_up(link),
+                Order::HangUp(link) => self.port.close_link(link),
                 Order::Greet(link, greeting) => self.port.greet(link, &greeting),
                 Order::Ready(sid) => self.election.opened(sid, &self.tally, outcomes),
                 Order::Twin(link) => panic!("{link:?} has our id"),

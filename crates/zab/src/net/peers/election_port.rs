@@ -66,13 +66,13 @@ pub async fn bind_patiently(address: SocketAddr, attempts: u32) -> io::Result<Tc
 /// The port of one member. Dropping it closes the port and all its connections.
 #[derive(Debug)]
 pub struct ElectionPort {
-    shared: Arc<Shared>,
+    shared: Arc<ElectionPortState>,
     calls: HashMap<Sid, Call>,
     _stop: DropGuard,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct ElectionPortState {
     /// The counter for connection ids.
     numbers: Arc<AtomicU64>,
     /// To the task of each connection. It ends when this is dropped.
@@ -105,7 +105,7 @@ impl ElectionPort {
     ) -> Self {
         let stop = CancellationToken::new();
         let links = Mutex::default();
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ElectionPortState {
             numbers,
             links,
             heard,
@@ -130,17 +130,17 @@ impl ElectionPort {
             None => Arc::default(),
         };
         let shared = Arc::clone(&self.shared);
-        let told = Arc::clone(&failure);
+        let reported_failure = Arc::clone(&failure);
         let task = tokio::spawn(async move {
             let connected = tokio::select! {
                 () = shared.stop.cancelled() => return,
                 connected = shared.gate.call(&place, shared.dead_after) => connected,
             };
             let error = connected.as_ref().err().map(io::Error::to_string).unwrap_or_default();
-            if !error.is_empty() && *lock(&told) != error {
+            if !error.is_empty() && *lock(&reported_failure) != error {
                 tracing::warn!(member = %sid, %place, error, "cannot connect to a member's election port; retrying");
             }
-            *lock(&told) = error;
+            *lock(&reported_failure) = error;
             if let Ok(stream) = connected {
                 tokio::spawn(shared.serve(stream, Some(sid), None));
             }
@@ -163,12 +163,12 @@ impl ElectionPort {
     }
 
     /// Closes a connection after sending what is already queued.
-    pub fn hang_up(&self, link: LinkId) {
+    pub fn close_link(&self, link: LinkId) {
         lock(&self.shared.links).remove(&link);
     }
 }
 
-impl Shared {
+impl ElectionPortState {
     /// Sets up and serves an incoming connection.
     async fn receive(self: Arc<Self>, stream: TcpStream, caller: Caller) {
         let opened = tokio::select! {
@@ -193,7 +193,7 @@ impl Shared {
         let ended = tokio::select! {
             () = self.stop.cancelled() => Ok(()),
             error = displaced(caller.as_ref()) => Err(error),
-            ended = self.carry(link, &mut stream, waiting, caller.as_ref()) => ended,
+            ended = self.exchange_messages(link, &mut stream, waiting, caller.as_ref()) => ended,
         };
         if let Err(error) = ended {
             let address = caller.as_ref().map(|caller| caller.address);
@@ -206,7 +206,7 @@ impl Shared {
     }
 
     /// Reads and writes until one side ends the connection.
-    async fn carry(
+    async fn exchange_messages(
         &self,
         link: LinkId,
         stream: &mut Stream,
@@ -332,7 +332,7 @@ mod tests {
         assert_eq!(next(&mut at_b).await, Heard::Notified(theirs, vote(7)));
         assert_eq!(next(&mut at_a).await, Heard::Notified(ours, vote(8)));
         a.notify(ours, &vote(9));
-        a.hang_up(ours);
+        a.close_link(ours);
         assert_eq!(next(&mut at_b).await, Heard::Notified(theirs, vote(9)), "what was sent before arrives");
         assert_eq!(next(&mut at_b).await, Heard::Closed(theirs));
         assert_eq!(next(&mut at_a).await, Heard::Closed(ours));

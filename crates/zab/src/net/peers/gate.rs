@@ -157,14 +157,16 @@ impl Gate {
     ) -> io::Result<()> {
         let Some(sasl) = &self.sasl else { return Ok(()) };
         let login_timeout = if sasl.is_required { limit } else { OPTIONAL_LOGIN_TIMEOUT };
-        match in_time(limit, login::admit(stream, received, &sasl.users, login_timeout)).await? {
-            false if sasl.is_required => Err(io::Error::new(
+        let is_authenticated =
+            in_time(limit, login::admit(stream, received, &sasl.users, login_timeout)).await?;
+        if !is_authenticated && sasl.is_required {
+            return Err(io::Error::new(
                 ErrorKind::PermissionDenied,
                 "it does not authenticate: set quorum.auth.enableSasl=true and quorum.auth.learnerRequireSasl=true \
                  there",
-            )),
-            _ => Ok(()),
+            ));
         }
+        Ok(())
     }
 }
 

@@ -129,7 +129,7 @@ mod tests {
     }
 
     /// The results on both sides of a login with this password, while the accepting member has `users`.
-    async fn meet(password: &str, users: BTreeMap<String, Secret>) -> [Result<(), String>; 2] {
+    async fn log_in_with(password: &str, users: BTreeMap<String, Secret>) -> [Result<(), String>; 2] {
         let (mut caller, mut called): (Stream, Stream) = {
             let (caller, called) = tokio::io::duplex(64);
             (Box::new(caller), Box::new(called))
@@ -151,14 +151,14 @@ mod tests {
 
     #[tokio::test]
     async fn members_admit_each_other_with_the_same_password_only() {
-        assert_eq!(meet("secret", users()).await, [Ok(()), Ok(())]);
+        assert_eq!(log_in_with("secret", users()).await, [Ok(()), Ok(())]);
         let refused =
             "the member rejected this user or password: compare QuorumLearner here with QuorumServer there";
         for (password, users, why) in [
             ("guessed", users(), "the password is wrong"),
             ("secret", BTreeMap::new(), "the user is unknown"),
         ] {
-            assert_eq!(meet(password, users).await, [Err(refused.to_owned()), Err(why.to_owned())]);
+            assert_eq!(log_in_with(password, users).await, [Err(refused.to_owned()), Err(why.to_owned())]);
         }
     }
 

@@ -133,7 +133,7 @@ impl Peers {
     }
 
     /// Executes a request.
-    pub fn carry_out(&mut self, request: PeerRequest) {
+    pub fn execute(&mut self, request: PeerRequest) {
         match request {
             PeerRequest::Members(members) => {
                 self.gate.set_members(Arc::clone(&members));
@@ -151,8 +151,8 @@ impl Peers {
                 }
             }
             PeerRequest::HangUp(link) => {
-                self.election.hang_up(link);
-                self.quorum.hang_up(link);
+                self.election.close_link(link);
+                self.quorum.close_link(link);
             }
             PeerRequest::Greet(link, greeting) => self.election.greet(link, &greeting),
             PeerRequest::Notify(link, notification) => self.election.notify(link, &notification),

@@ -34,16 +34,16 @@ use crate::storage::{Proposals, StorageError};
 /// The port of one member. Dropping it closes the port and all its connections.
 #[derive(Debug)]
 pub struct QuorumPort {
-    shared: Arc<Shared>,
+    shared: Arc<QuorumPortState>,
     /// The buffered packets of each connection.
     gathered: BTreeMap<LinkId, Vec<u8>>,
     _stop: DropGuard,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct QuorumPortState {
     numbers: Arc<AtomicU64>,
-    links: Mutex<HashMap<LinkId, Link>>,
+    links: Mutex<HashMap<LinkId, LinkWriter>>,
     events: mpsc::Sender<Event>,
     gate: Arc<Gate>,
     twins: Twins,
@@ -56,7 +56,7 @@ struct Shared {
 
 /// The channel to the writer task. The connection closes when this is dropped.
 #[derive(Debug)]
-struct Link {
+struct LinkWriter {
     messages: mpsc::UnboundedSender<Message>,
     /// The bytes queued for a slow member.
     waiting: Arc<AtomicU64>,
@@ -100,7 +100,7 @@ impl QuorumPort {
     ) -> Self {
         let stop = CancellationToken::new();
         let links = Mutex::default();
-        let shared = Shared {
+        let shared = QuorumPortState {
             numbers,
             links,
             events,
@@ -180,13 +180,13 @@ impl QuorumPort {
     }
 
     /// Closes a connection after sending what is queued, or after a second if the peer is too slow for that.
-    pub fn hang_up(&mut self, link: LinkId) {
+    pub fn close_link(&mut self, link: LinkId) {
         self.flush();
         lock(&self.shared.links).remove(&link);
     }
 }
 
-impl Shared {
+impl QuorumPortState {
     async fn call(&self, place: &HostPort) -> io::Result<(Stream, BytesMut)> {
         let mut stream = self.gate.call(place, self.dead_after).await?;
         let mut received = BytesMut::new();
@@ -239,7 +239,7 @@ impl Shared {
         let (reader, mut writer) = tokio::io::split(stream);
         let closing = CancellationToken::new();
         let _closing = closing.clone().drop_guard();
-        lock(&self.links).insert(link, Link { messages, waiting: Arc::clone(&waiting), _closing });
+        lock(&self.links).insert(link, LinkWriter { messages, waiting: Arc::clone(&waiting), _closing });
         let overdue = async {
             closing.cancelled().await;
             tokio::time::sleep(SHUTDOWN_TIMEOUT).await;

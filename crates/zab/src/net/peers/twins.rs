@@ -15,10 +15,10 @@ use crate::quorum::members::Sid;
 
 /// The connection that each member has opened to one port.
 #[derive(Debug, Default)]
-pub(super) struct Twins(Mutex<HashMap<Sid, Connection>>);
+pub(super) struct Twins(Mutex<HashMap<Sid, PeerConnection>>);
 
 #[derive(Debug, Clone, Copy)]
-struct Connection {
+struct PeerConnection {
     link: LinkId,
     from: IpAddr,
     /// The address of the last duplicate that was refused and logged.
@@ -31,10 +31,10 @@ impl Twins {
         let Some(place) = gate.place_of(sid) else { return Ok(()) };
         let has_twin = lock(&self.0).get(&sid).is_some_and(|old| old.from != from);
         let configured = if has_twin { addresses_of(&place).await } else { Vec::new() };
-        self.decide(sid, Connection { link, from, refused: None }, &configured)
+        self.decide(sid, PeerConnection { link, from, refused: None }, &configured)
     }
 
-    fn decide(&self, sid: Sid, new: Connection, configured: &[IpAddr]) -> io::Result<()> {
+    fn decide(&self, sid: Sid, new: PeerConnection, configured: &[IpAddr]) -> io::Result<()> {
         let mut connections = lock(&self.0);
         if let Some(old) = connections.get_mut(&sid).filter(|old| old.from != new.from) {
             if configured.contains(&old.from) && !configured.contains(&new.from) {
@@ -69,7 +69,7 @@ mod tests {
     fn the_server_at_the_configured_address_stays() {
         let twins = Twins::default();
         let connect = |link: u64, host: u8| {
-            let new = Connection { link: LinkId(link), from: [192, 0, 2, host].into(), refused: None };
+            let new = PeerConnection { link: LinkId(link), from: [192, 0, 2, host].into(), refused: None };
             twins.decide(Sid(3), new, &[[192, 0, 2, 3].into()]).is_ok()
         };
         assert!(connect(1, 4) && connect(2, 5), "behind NAT no address is the configured one");

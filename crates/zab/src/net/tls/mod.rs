@@ -31,12 +31,12 @@ use crate::config::{ClientAuth, TlsPort, TlsSettings};
 #[derive(Debug)]
 pub struct Tls {
     settings: TlsSettings,
-    current: RwLock<Rules>,
+    current: RwLock<TlsConfigs>,
 }
 
 /// They are replaced together when files change.
 #[derive(Debug)]
-struct Rules {
+struct TlsConfigs {
     /// The certificate of this server, with its CA chain.
     own: Vec<CertificateDer<'static>>,
     accepting: Arc<ServerConfig>,
@@ -110,7 +110,7 @@ impl Tls {
     /// # Errors
     /// They cannot be used.
     pub fn new(settings: TlsSettings) -> Result<Self, TlsError> {
-        let current = RwLock::new(Rules::read(&settings)?);
+        let current = RwLock::new(TlsConfigs::read(&settings)?);
         Ok(Tls { settings, current })
     }
 
@@ -195,7 +195,7 @@ impl Tls {
                 continue;
             }
             let tls = Arc::clone(&self);
-            match tokio::task::spawn_blocking(move || Rules::read(&tls.settings)).await {
+            match tokio::task::spawn_blocking(move || TlsConfigs::read(&tls.settings)).await {
                 Ok(Ok(fresh)) => {
                     *self.current.write().unwrap_or_else(PoisonError::into_inner) = fresh;
                     tracing::info!("keys or certificates have changed; new connections use the new ones");
@@ -220,8 +220,8 @@ impl Tls {
     }
 }
 
-impl Rules {
-    fn read(settings: &TlsSettings) -> Result<Rules, TlsError> {
+impl TlsConfigs {
+    fn read(settings: &TlsSettings) -> Result<TlsConfigs, TlsError> {
         let provider = Arc::new(provider(settings)?);
         let key = own_key(settings, &provider)?;
         let own = key.cert.clone();
@@ -245,7 +245,7 @@ impl Rules {
             }
             _ => None,
         };
-        Ok(Rules { own, accepting: Arc::new(accepting), calling })
+        Ok(TlsConfigs { own, accepting: Arc::new(accepting), calling })
     }
 }
 
