@@ -126,6 +126,31 @@ class Machines(Members):
         return f"server.{myid}={self[myid].host}:2888:3888:{role};2181"
 
 
+class Pods(Machines):
+    """The members of a StatefulSet, which derive their server.N lines from their names."""
+
+    def __init__(self, network, processes):
+        super().__init__(network, processes)
+        for myid in THREE:
+            network.add_host(address=self[myid].host, name=f"zk-{myid - 1}.zk")
+
+    def configure(self, myid, voters, *more):
+        super().configure(myid, voters, f"pod=zk-{myid - 1}.zk:3", "clientPort=2181", *more)
+
+    def line(self, myid, role="participant"):
+        return ""
+
+
+def test_volume_of_another_pod(network, processes):
+    members = Pods(network, processes)
+    members.start(*THREE, voters=THREE)
+    members.serve(*THREE)
+    members.stop(2)
+    with wrong_volume(members, 3, members[2].data):
+        members.start(2)
+        assert "this pod is server.3: mount this pod's own volume" in members.refusal(3)
+
+
 @pytest.mark.parametrize("leader", [1, 2])
 def test_replaced_machine_has_the_id_of_another_member(network, processes, leader):
     members = Machines(network, processes)

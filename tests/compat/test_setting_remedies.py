@@ -1,5 +1,6 @@
 """One member has a wrong setting, and the test changes it as the server says. Then it serves the expected data."""
 
+import contextlib
 import re
 import socket
 
@@ -162,3 +163,25 @@ def test_own_address_is_not_on_this_machine(network, processes, remedy):
     members[3].config.write_text(right if remedy.startswith("correct") else wrong.replace("AllIPs=false", "AllIPs=true"))
     members.start(3)
     members.serve(3)
+
+
+def test_open_file_limit_is_raised(processes):
+    members = started(processes, "maxClientCnxns=0")
+
+    @contextlib.contextmanager
+    def many_connections(hard_limit):
+        members.stop(3)
+        members[3].start("prlimit", f"--nofile=128:{hard_limit}")
+        with contextlib.ExitStack() as stack:
+            for _ in range(128):
+                stack.enter_context(socket.create_connection((members[3].host, members[3].port)))
+            yield
+
+    advice = "too many files are open; raise their hard limit"
+    with many_connections(hard_limit=128):
+        members.logged(3, advice)
+        members.stop(3)
+    refusals = members[3].log().count(advice)
+    with many_connections(hard_limit=1024):
+        members.serve(3)
+    assert members[3].log().count(advice) == refusals

@@ -3,6 +3,7 @@
 import re
 import shutil
 import struct
+import subprocess
 import zlib
 from pathlib import Path
 
@@ -498,4 +499,18 @@ def test_backup_lacks_the_log_directory(processes, tmp_path):
     run(*backup, "--log-dir", tmp_path / "logs")
     restored = Server(processes, name="restored")
     run(*tool, "restore", "--from", tmp_path / "backup", "--dir", restored.data)
+    assert read(restored.start(), "/last") == b"last"
+
+
+def test_archive_is_verified_without_a_temporary_directory(processes, tmp_path):
+    tool = (zoobridge(), "server", "tool")
+    server = filled_server(processes)
+    archive = tmp_path / "backup.tar"
+    with archive.open("wb") as output:
+        subprocess.run([*tool, "backup", "--dir", server.data, "--to", "-"], stdout=output, check=True)
+    verify = (*tool, "verify", "--dir", archive)
+    assert "set TMPDIR to a writable directory" in attempt("env", f"TMPDIR={tmp_path}/missing", *verify).stderr
+    run("env", f"TMPDIR={tmp_path}", *verify)
+    restored = Server(processes, name="restored")
+    run(*tool, "restore", "--from", archive, "--dir", restored.data)
     assert read(restored.start(), "/last") == b"last"
