@@ -6,8 +6,8 @@
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let temporary = tempfile::tempdir()?;
-//! # let data_dir = temporary.path().to_owned();
+//! let temporary = tempfile::tempdir()?;
+//! let data_dir = temporary.path().to_owned();
 //! let server = Server::start(ServerConfig::local(data_dir)).await?;
 //!
 //! let (client, _events) = ZooKeeper::connect(&server.client_address()).await?;
