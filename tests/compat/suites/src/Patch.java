@@ -1,9 +1,12 @@
 package suites;
 
+import javassist.CannotCompileException;
 import javassist.ClassPool;
 import javassist.CtClass;
 import javassist.CtMethod;
 import javassist.Modifier;
+import javassist.expr.ExprEditor;
+import javassist.expr.MethodCall;
 
 /** Patch DIRECTORY: writes changed copies of the classes by which the tests start their servers. */
 public final class Patch {
@@ -53,7 +56,20 @@ public final class Patch {
         CtClass curator = pool.get("org.apache.curator.test.TestingZooKeeperServer");
         curator.getDeclaredMethod("createServerMain").setBody("return new org.apache.curator.test.CuratorServer();");
 
-        for (CtClass changed : new CtClass[] {factory, peer, clientBase, peerBase, reconfig, jmx, metrics, curator}) {
+        // This setup starts its client before it adds a listener, which can then miss the first event.
+        CtClass expiry = pool.get("org.apache.curator.framework.imps.TestEnabledSessionExpiredState");
+        CtMethod setup = expiry.getDeclaredMethod("setup");
+        setup.instrument(new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                if (call.getMethodName().equals("start")) {
+                    call.replace("{}");
+                }
+            }
+        });
+        setup.insertAfter("client.start();");
+
+        for (CtClass changed : new CtClass[] {factory, peer, clientBase, peerBase, reconfig, jmx, metrics, curator, expiry}) {
             changed.writeFile(arguments[0]);
         }
     }
