@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from servers import JVM, Ensemble, Figures, Server, free_port
-from tables import number, ratio
+from tables import SERVER_TITLES, number, ratio, table
 
 
 @dataclass(frozen=True)
 class Row:
     title: str
-    # standalone, tls, follower or failover
+    # standalone, tls, follower or failover; growing is a standalone server whose tree no other row should inherit
     setup: str
     arguments: str
     # Whether `bench zk limit` can answer this load.
@@ -37,6 +37,7 @@ ROWS = {
     "one-set": Row("setData, one client", "standalone", f"{ONE} set", has_limit=True),
     "pipelined-set": Row("setData, pipelined", "standalone", "load --mix set"),
     "pipelined-get": Row("getData, pipelined", "standalone", "load --mix get"),
+    "pipelined-create": Row("create, pipelined", "growing", "load --mix create"),
     "mixed-tls": Row("Mixed load over TLS", "tls", MIXED),
     "follower-herd": Row("Follower: herd", "follower", "herd"),
     "follower-many-set": Row("Follower: setData, 200 clients", "follower", f"{MANY} set"),
@@ -136,14 +137,16 @@ def compare(options: Namespace) -> None:
                     for title, unit, value, cpu in measures(row, deployment.run(row, SECONDS, name)):
                         lines[title, unit][kind].append((value, cpu))
                         print(f"{title}, {kind}: {number(value, unit)}", file=sys.stderr, flush=True)
-    print(f"\n| load | {' | '.join(kinds)} | ratio | CPU per operation: {', '.join(kinds[:-1])} |")
-    print("|---" + "|---:" * (len(kinds) + 2) + "|")
+    rows = []
     for (title, unit), rounds in lines.items():
         values = {kind: median([value for value, _ in rounds[kind]]) for kind in kinds}
         cpu_times = [number(median([cpu for _, cpu in rounds[kind] if cpu]), "µs") for kind in kinds[:-1]]
         cells = [number(values[kind], unit) for kind in kinds]
         cells += [ratio(values["apache"], values["ours"], "more" if unit == "/s" else "less"), ", ".join(cpu_times)]
-        print(f"| {title} | {' | '.join(cells)} |")
+        rows.append([title, *cells])
+    titles = [SERVER_TITLES[kind] for kind in kinds]
+    print()
+    print(table(["Load", *titles, "Ratio", f"CPU per operation: {', '.join(titles[:-1])}"], rows))
 
 
 def median(values: list[float]) -> float | None:

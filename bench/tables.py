@@ -1,11 +1,20 @@
-"""The cells of the comparison's tables."""
+"""The Markdown tables of the benchmarks."""
+
+# The column of each kind of server.
+SERVER_TITLES = {"apache": "Apache", "tuned": "Apache, tuned", "earlier": "Earlier", "ours": "zoobridge", "limit": "Limit"}
+
+
+def table(titles: list[str], rows: list[list[str]]) -> str:
+    """All columns but the first are aligned to the right."""
+    head, *body = (f"| {' | '.join(cells)} |" for cells in [titles, *rows])
+    return "\n".join([head, "|---" + "|---:" * (len(titles) - 1) + "|", *body])
 
 
 def number(value: float | None, unit: str) -> str:
     if value is None:
         return "-"
-    digits = 0 if value >= 1000 else 1 if value >= 10 else 2
-    return f"{value:,.{digits}f} {unit}".replace(" /s", "/s")
+    digits = 0 if value >= 100 else 1 if value >= 10 else 2
+    return f"{value:,.{digits}f} {unit}".replace(" /s", "/s").replace(" %", "%")
 
 
 def ratio(theirs: float | None, ours: float | None, better: str) -> str:
