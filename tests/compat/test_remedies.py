@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 
+from framework import doctor
 from framework.membership import SETTINGS, THREE, Members, follow, last_option, rescue, started
 from framework.process import attempt, eventually, run
 from framework.programs import zoobridge
@@ -40,6 +41,7 @@ def test_new_list_without_a_quorum_of_the_old_one(processes):
     members.start(1, 2, voters=THREE)
     advice = members.logged(1, "a majority of the former voters")
     assert not members[1].mode() and not members[2].mode()
+    doctor.names(doctor.config_for(members), "it has no quorum", f"{members[3].address}: problem: does not respond")
     steps = rescue(members, 1, advice)
     for myid in (2, 3):
         follow(members, myid, steps, "reset")
@@ -230,6 +232,7 @@ def test_new_members_that_have_the_data_elect_no_second_leader(processes):
     for myid in (4, 5):
         members.start(myid, voters=(*THREE, myid))
         members.serve(myid)
+    doctor.names(doctor.config_for(members), "member lists: warning")
     leader = next(myid for myid in THREE if members[myid].mode() == "leader")
     for myid in (4, 5, leader, *(myid for myid in THREE if myid != leader)):
         members.start(myid, voters=FIVE)

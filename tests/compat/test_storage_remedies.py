@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from framework import doctor
 from framework.membership import THREE, Members, follow, rescue, started
 from framework.process import TIMEOUT, attempt, eventually, run
 from framework.programs import zoobridge
@@ -417,6 +418,7 @@ def test_archive_that_is_never_deleted_fills_the_volume(network, processes, tmp_
     members.tool("reset", "--config", members[3].config)
     members.start(3)
     archive = re.search(r"the archives (\S+) may have writes", members.logged(3, "move them away"))[1]
+    doctor.names(doctor.config_for(members), "2 of 3 are serving", f"server {members[3].address}")
     assert "/first" in members.tool("tree", "--dir", archive).stdout
     shutil.move(archive, tmp_path / "archive")
     members.start(3)

@@ -88,7 +88,7 @@ class StandInApi:
         self.request("PATCH", f"{path}?fieldManager=tests&force=true", body)
 
     def request(self, method: str, path: str, body: bytes | None = None) -> Any:
-        headers = {"Content-Type": "application/apply-patch+yaml"} if body else {}
+        headers = {"Content-Type": "application/apply-patch+yaml" if method == "PATCH" else "application/json"} if body else {}
         with urllib.request.urlopen(
             urllib.request.Request(f"{self.url}/{path}", body, headers, method=method), timeout=30
         ) as response:

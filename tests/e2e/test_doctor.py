@@ -1,0 +1,186 @@
+"""An installation gets into trouble, and `doctor` names the cause. test_runbook.py has the outages."""
+
+import json
+import shutil
+from urllib.parse import quote
+
+import pytest
+from kazoo.security import make_acl, make_digest_acl
+
+from framework import doctor
+from framework.kubernetes import PODS
+from framework.process import eventually
+from framework.programs import zoobridge
+from framework.zookeeper import connect
+
+CORE = "api/v1/namespaces/default"
+EXPORTS = "paths: {staging: /staging}\nrules: [{formats: [dubbo], names: ['shop.*']}]"
+BINDINGS = "bindByLabel: true\nrules: [{formats: [], bindings: {paths: [/config]}}]"
+CURATOR = "rules: [{formats: [curator], names: [orders]}]"
+IMPORTS = "imports: [{name: vms, format: curator, root: /services, namespace: default, addresses: [10.1.0.0/16]}]"
+
+
+class Shop:
+    """A bridge between the stand-in API and a server."""
+
+    def __init__(self, processes, api, server):
+        self.processes = processes
+        self.api = api
+        self.address = server.address
+        self.client = connect(server.address)
+        self.config = processes.directory / "zoobridge.yaml"
+
+    def start(self, settings, has_identity=True):
+        digest = self.processes.directory / "digest"
+        digest.write_text("bridge:secret")
+        zookeeper = {"connect": self.address, "sessionTimeout": "20s", "digestFile": str(digest) if has_identity else None}
+        self.config.write_text(f"cluster: test\nzookeeper: {json.dumps(zookeeper)}\n{settings}")
+        self.processes.start("bridge", zoobridge(), "run", "--config", self.config)
+
+    def until(self, path, count):
+        eventually(f"{path} has {count} children", lambda: (stat := self.client.exists(path)) and stat.numChildren == count)
+
+    def event(self, reason):
+        eventually(
+            f"the Event {reason}", lambda: reason in [one["reason"] for one in self.api.request("GET", f"{CORE}/events")["items"]]
+        )
+
+    def pod(self):
+        """The Service has one ready pod, and takes its exports from its registrations."""
+        self.api.service({"exports": "registration"}, ports=[{"name": "dubbo", "port": 20880}])
+        self.api.ready(PODS[:1])
+
+    def register(self, interface, query=""):
+        url = quote(f"dubbo://{PODS[0]}:20880/{interface}?application=orders&{query}", safe="")
+        return self.client.create(f"/staging/dubbo/{interface}/providers/{url}", ephemeral=True, makepath=True)
+
+    def instance(self, name, address):
+        data = {"name": name, "id": address, "address": address, "port": 9090, "serviceType": "DYNAMIC"}
+        self.client.create(f"/services/{name}/{address}", json.dumps(data).encode(), ephemeral=True, makepath=True)
+
+    def bind(self, name, data, annotations=None):
+        annotations = {f"zoobridge.io/{key}": value for key, value in {"path": "/config/orders", **(annotations or {})}.items()}
+        metadata = {"name": name, "labels": {"zoobridge.io/bind": "true"}, "annotations": annotations}
+        self.api.apply(f"{CORE}/configmaps/{name}", "v1", "ConfigMap", metadata, data=data)
+
+
+@pytest.fixture
+def shop(processes, api, server):
+    return Shop(processes, api, server)
+
+
+def test_running_pod_registers_an_ungranted_parameter(shop):
+    shop.pod()
+    first = shop.register("shop.A")
+    shop.start(EXPORTS)
+    shop.until("/dubbo/shop.A/providers", 1)
+    assert not doctor.findings(shop.config)
+    shop.register("shop.A", "payload=1")
+    shop.client.delete(first)
+    shop.event("ParameterNotGranted")
+    doctor.names(shop.config, "default/orders (ParameterNotGranted)", "payload")
+
+
+@pytest.mark.parametrize(
+    ("interface", "query", "cause"),
+    [("shop.B", "payload=1", "payload"), ("bank.B", "", "NotGranted")],
+    ids=["parameter", "name"],
+)
+def test_interface_is_withheld(shop, interface, query, cause):
+    shop.pod()
+    shop.register("shop.A")
+    shop.register(interface, query)
+    shop.start(EXPORTS)
+    shop.until("/dubbo/shop.A/providers", 1)
+    assert not shop.client.exists(f"/dubbo/{interface}/providers")
+    doctor.names(shop.config, "default/orders", interface, cause)
+
+
+def test_pod_registers_too_many_interfaces(shop):
+    shop.pod()
+    for number in range(1001):
+        shop.register(f"shop.A{number}")
+    shop.start(EXPORTS)
+    shop.event("BadAnnotation")
+    doctor.names(shop.config, "default/orders", "it has 1001 interfaces")
+
+
+def test_dubbo_group_in_an_annotation_has_a_slash(shop, api):
+    api.service({"dubbo": "shop.A:1:a/b", "port": "dubbo"})
+    shop.start(EXPORTS)
+    shop.event("BadAnnotation")
+    doctor.names(shop.config, "default/orders (BadAnnotation)", "a group contains '/'")
+
+
+def test_records_are_open_beside_a_restricted_registry(shop):
+    shop.client.create("/dubbo", acl=[make_acl("ip", "127.0.0.1", all=True)])
+    shop.pod()
+    shop.register("shop.A")
+    shop.start(EXPORTS, has_identity=False)
+    shop.until("/dubbo/shop.A/providers", 1)
+    doctor.names(shop.config, "records: warning: any ZooKeeper client can read them", "/dubbo is restricted")
+    assert shop.client.get_children("/zoobridge/test/state")
+
+
+def test_published_service_gets_an_invalid_annotation(shop, api):
+    api.service({"curator": "orders", "port": "http"})
+    api.ready(PODS[:1])
+    shop.start(CURATOR)
+    shop.until("/services/orders", 1)
+    api.service({"curator": "orders", "port": "http", "drain-grace": "30"})
+    shop.event("BadAnnotation")
+    doctor.names(shop.config, "default/orders (BadAnnotation)", "drain-grace")
+
+
+def import_orders(shop):
+    shop.instance("orders", "10.1.0.1")
+    shop.start(f"{IMPORTS}\nrules: []")
+    slices = "apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+    eventually("it is imported", lambda: "10.1.0.1" in str(shop.api.request("GET", slices)))
+
+
+def test_team_takes_an_imported_service_over_with_other_ports(shop, api):
+    import_orders(shop)
+    service = api.request("GET", f"{CORE}/services/orders")
+    service["spec"] |= {"selector": {"app": "orders"}, "ports": [{"name": "a", "port": 1}, {"name": "b", "port": 2}]}
+    api.request("PUT", f"{CORE}/services/orders", json.dumps(service).encode())
+    shop.event("HasSelector")
+    doctor.names(shop.config, "default/orders (HasSelector)")
+
+
+def test_import_is_held_after_a_loss_of_data(shop, server):
+    import_orders(shop)
+    server.stop()
+    shutil.rmtree(server.data / "version-2")
+    server.start()
+    connect(server.address).ensure_path("/services")
+    shop.event("DeletionsHeld")
+    doctor.names(shop.config, "ZooKeeper has lost data", "zoobridge confirm import/vms")
+
+
+def test_config_map_is_created_again_with_fewer_keys(shop, api):
+    shop.bind("orders", dict.fromkeys("abc", "1"))
+    shop.start(BINDINGS)
+    shop.event("Synced")
+    assert not doctor.findings(shop.config)
+    api.request("DELETE", f"{CORE}/configmaps/orders")
+    shop.bind("orders", {"a": "2"})
+    shop.event("DeletionsHeld")
+    doctor.names(shop.config, "deletion guard", "2 of 3 keys")
+
+
+def test_restored_config_maps_have_one_binding_name(shop):
+    for release in "12":
+        shop.bind(f"orders-{release}", {"release": release}, {"binding-name": "orders"})
+    shop.start(BINDINGS)
+    shop.event("Ambiguous")
+    doctor.names(shop.config, "configmap/default/orders-", "(Ambiguous)")
+
+
+def test_config_map_asks_for_a_restricted_znode(shop):
+    shop.client.ensure_path("/config/orders")
+    shop.client.create("/config/orders/password", b"value", [make_digest_acl("bridge", "secret", all=True)])
+    shop.bind("orders", {}, {"direction": "to-kubernetes"})
+    shop.start(BINDINGS)
+    shop.event("Restricted")
+    doctor.names(shop.config, "configmap/default/orders (Restricted)")
