@@ -17,7 +17,7 @@ use zoobridge_io::clock::now_ms;
 use zoobridge_io::kubernetes::{Extra, Observation};
 use zoobridge_io::zookeeper::{Pool, PoolEnd, PoolError, PoolStart, Stage, Started};
 
-use super::controller::{Clients, Leader};
+use super::controller::{Clients, WatchingLeader};
 use super::gates::{Gates, Registered};
 use super::metrics::Instruments;
 use super::registrations::{Scope, watch_registrations};
@@ -207,7 +207,7 @@ impl Bridge {
         let reporter =
             Reporter::new(instruments.events(client.clone()), pool.clone(), client.default_namespace());
         let gates = Gates::new(client.clone(), instruments.ensemble.clone(), registered.unwrap_or_default());
-        let mut leader = Leader::new(
+        let mut leader = WatchingLeader::new(
             standby,
             Clients { pool: pool.clone(), ensemble: ensemble.clone(), client },
             planner,

@@ -38,9 +38,15 @@ use super::write::write;
 use crate::driver::{Driver, Reconciler};
 use crate::report::Direction;
 
-/// The bridge while it is the leader. `observe` starts new watches.
-pub(super) struct Leader<O> {
+/// A leader with the function that starts new watches. [`Leader`] has no type parameter, so that the planner is
+/// compiled in this crate, which is optimized for speed, and not in the caller's.
+pub(super) struct WatchingLeader<O> {
+    leader: Leader,
     observe: O,
+}
+
+/// The bridge while it is the leader.
+struct Leader {
     leadership: Leadership,
     pool: Pool,
     ensemble: Ensemble,
@@ -97,11 +103,68 @@ const MAX_READS: usize = 4;
 const MAX_POD_LISTS: usize = 8;
 const ZNODES_PER_READ: usize = 256;
 
-impl<'a, O: Fn() -> S, S: Stream<Item = Observation> + Send + 'a> Reconciler<'a> for Leader<O> {
+impl<'a, O: Fn() -> S, S: Stream<Item = Observation> + Send + 'a> Reconciler<'a> for WatchingLeader<O> {
     type Event = Event;
     type Exit = BridgeError;
 
     fn handle(&mut self, event: Event, driver: &mut Driver<'a, Event>) -> ControlFlow<BridgeError> {
+        self.leader.handle(event, driver)
+    }
+
+    fn reconcile(&mut self, driver: &mut Driver<'a, Event>) {
+        self.leader.reconcile(driver);
+        if self.leader.take_relist() {
+            relist(driver, &self.observe);
+        }
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        let Leader { next_status, planner, gates, .. } = &self.leader;
+        [Some(*next_status), planner.deadline(), gates.deadline()].into_iter().flatten().min()
+    }
+}
+
+impl<O> WatchingLeader<O> {
+    /// A leader that continues the watches of a standby.
+    pub(super) fn new(
+        Standby { observe, store, leadership, instruments, .. }: Standby<O>,
+        Clients { pool, ensemble, client }: Clients,
+        planner: Planner,
+        gates: Gates,
+        reporter: Reporter,
+        stop: CancellationToken,
+    ) -> Self {
+        let leader = Leader {
+            was_api_available: leadership.sees_kubernetes(),
+            leadership,
+            pool,
+            ensemble,
+            client,
+            is_comparing: false,
+            store,
+            planner,
+            gates,
+            reporter,
+            instruments,
+            stop,
+            name: process_name().into(),
+            received: HashMap::new(),
+            origins: HashMap::new(),
+            writes: HashMap::new(),
+            self_registered: HashMap::new(),
+            reads: 0,
+            pod_lists: 0,
+            relisting: None,
+            is_settled: false,
+            counts: None,
+            next_status: Duration::ZERO,
+        };
+        WatchingLeader { leader, observe }
+    }
+}
+
+impl Leader {
+    fn handle(&mut self, event: Event, driver: &mut Driver<'_, Event>) -> ControlFlow<BridgeError> {
         let now = driver.now();
         if !matches!(event, Event::Query(_)) {
             self.counts = None;
@@ -136,7 +199,7 @@ impl<'a, O: Fn() -> S, S: Stream<Item = Observation> + Send + 'a> Reconciler<'a>
         ControlFlow::Continue(())
     }
 
-    fn reconcile(&mut self, driver: &mut Driver<'a, Event>) {
+    fn reconcile(&mut self, driver: &mut Driver<'_, Event>) {
         let now = driver.now();
         // The lists may have been completed during the takeover.
         self.sync(driver);
@@ -151,55 +214,14 @@ impl<'a, O: Fn() -> S, S: Stream<Item = Observation> + Send + 'a> Reconciler<'a>
             self.work(driver);
         }
         self.watch_self_registrations(driver);
+    }
+
+    /// Whether the watches must begin again with new lists. Each cause is returned once.
+    fn take_relist(&mut self) -> bool {
         // After a restore of etcd, a watch that resumes can miss changes without any error.
         let is_available = self.leadership.sees_kubernetes();
         let has_recovered = !std::mem::replace(&mut self.was_api_available, is_available) && is_available;
-        if self.begin_mass_deletion() || has_recovered {
-            relist(driver, &self.observe);
-        }
-    }
-
-    fn deadline(&self) -> Option<Duration> {
-        [Some(self.next_status), self.planner.deadline(), self.gates.deadline()].into_iter().flatten().min()
-    }
-}
-
-impl<O> Leader<O> {
-    /// A leader that continues the watches of a standby.
-    pub(super) fn new(
-        Standby { observe, store, leadership, instruments, .. }: Standby<O>,
-        Clients { pool, ensemble, client }: Clients,
-        planner: Planner,
-        gates: Gates,
-        reporter: Reporter,
-        stop: CancellationToken,
-    ) -> Self {
-        Leader {
-            observe,
-            was_api_available: leadership.sees_kubernetes(),
-            leadership,
-            pool,
-            ensemble,
-            client,
-            is_comparing: false,
-            store,
-            planner,
-            gates,
-            reporter,
-            instruments,
-            stop,
-            name: process_name().into(),
-            received: HashMap::new(),
-            origins: HashMap::new(),
-            writes: HashMap::new(),
-            self_registered: HashMap::new(),
-            reads: 0,
-            pod_lists: 0,
-            relisting: None,
-            is_settled: false,
-            counts: None,
-            next_status: Duration::ZERO,
-        }
+        self.begin_mass_deletion() || has_recovered
     }
 
     /// Watches the roots that consumers read, but only while endpoints of some Service register themselves.
