@@ -55,8 +55,9 @@ impl Child {
 
     /// Waits until the bridge at this port leads and has published everything.
     pub(super) async fn until_ready(&self, port: u16, limit: Duration) -> anyhow::Result<()> {
-        // A standby replica is ready too.
-        self.until(limit, async || is(port, "zoobridge_leading", 1).await && is_ready(port).await).await
+        // A standby replica is ready too. Each scrape costs CPU time, so they end once the replica leads.
+        self.until(limit, async || is(port, "zoobridge_leading", 1).await).await?;
+        self.until(limit, async || is_ready(port).await).await
     }
 
     /// Waits until the bridge at this port has imported everything.
