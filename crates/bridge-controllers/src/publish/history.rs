@@ -36,10 +36,10 @@ impl Notes {
         let name = |path: &ZnodePath| match path.name() {
             long if long.len() > NAME_BYTES => {
                 let data = changes.creates.get(path).or_else(|| changes.sets.get(path));
-                let registered = roots.registered(path, data.map(|data| &**data).unwrap_or_default());
-                registered.map_or_else(
+                let address = roots.address_of(path, data.map(|data| &**data).unwrap_or_default());
+                address.map_or_else(
                     || zoobridge_core::format::shortened(long),
-                    |registration| registration.host.with_port(registration.port),
+                    |(host, port)| host.with_port(port),
                 )
             }
             short => short.to_owned(),

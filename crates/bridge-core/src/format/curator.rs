@@ -167,9 +167,10 @@ pub(super) fn record(
         uri_spec,
         enabled,
     };
+    let mut data = Vec::with_capacity(512);
     // Serializing a struct of strings and numbers never fails.
-    let data = serde_json::to_vec(&record).unwrap_or_default().into();
-    Leaf { name: id, data }
+    let _ = serde_json::to_writer(&mut data, &record);
+    Leaf { name: id, data: data.into() }
 }
 
 /// Reads an instance that any release wrote, with any payload. Members may be missing, and the members that are not

@@ -316,7 +316,7 @@ impl Definition for Format {
     }
 
     fn host(&self, leaf: &str) -> Option<Host> {
-        host(leaf)
+        address(leaf).map(|(host, _)| host)
     }
 
     fn service_of(&self, child: &str) -> Option<String> {
@@ -617,8 +617,8 @@ impl Provider {
         let encode = |(name, value): (&str, &str)| (name.to_owned(), encode_parameter(name, value));
         let shared = self.encoded.get_or_init(|| self.parameters().into_iter().map(encode).collect());
         let own: Vec<_> = more.iter().copied().map(encode).collect();
-        let mut all: Vec<_> =
-            shared.iter().filter(|(name, _)| more.iter().all(|parameter| parameter.0 != name)).collect();
+        let mut all = Vec::with_capacity(shared.len() + own.len());
+        all.extend(shared.iter().filter(|(name, _)| more.iter().all(|parameter| parameter.0 != name)));
         for one in &own {
             all.insert(all.partition_point(|(name, _)| *name < one.0), one);
         }
@@ -703,7 +703,7 @@ pub(super) fn form_encode(text: &str) -> String {
 
 /// Encodes the concatenation of these texts as `java.net.URLEncoder` does.
 fn form_encode_all<const N: usize>(texts: [&str; N]) -> String {
-    let mut encoded = String::with_capacity(texts.iter().map(|text| text.len() + 4).sum());
+    let mut encoded = String::with_capacity(texts.iter().map(|text| 2 * text.len() + 4).sum());
     for text in texts {
         // The start of the characters that need no escape and have not been copied yet.
         let mut plain = 0;
@@ -737,15 +737,17 @@ fn first_ready(name: &str) -> Option<i64> {
     rest.split('%').next()?.parse().ok()
 }
 
-/// The address or name in the name of a provider's znode.
-fn host(name: &str) -> Option<Host> {
+/// The host and port in the name of a provider's znode.
+pub(crate) fn address(name: &str) -> Option<(Host, u16)> {
     // The bridge's own URLs are long, and need not be decoded as a whole.
     let mut slashes =
         name.as_bytes().windows(3).enumerate().filter(|(_, bytes)| matches!(bytes, [b'%', b'2', b'F']));
     let name = slashes.nth(2).map_or(name, |(path, _)| &name[..path]);
-    let url = percent_decode_str(name).decode_utf8().ok()?;
+    let mut url = Vec::with_capacity(name.len());
+    url.extend(percent_decode_str(name));
+    let url = str::from_utf8(&url).ok()?;
     let authority = url.split_once(':')?.1.strip_prefix("//")?.split('/').next()?;
-    Host::parse_with_port(authority).map(|(host, _)| host)
+    Host::parse_with_port(authority)
 }
 
 #[cfg(test)]

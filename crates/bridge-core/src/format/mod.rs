@@ -43,6 +43,7 @@ pub use bad_value::BadValue;
 pub use custom::{Custom, CustomFormat, InvalidFormat};
 use definition::Definition;
 pub use definition::{BadAnnotation, FormatRequest, NameClaim, NoIpv6, Target};
+pub(crate) use dubbo::address as dubbo_address;
 pub use dubbo::{DubboError, HARMLESS as HARMLESS_DUBBO_PARAMETERS};
 pub use dubbo_overrides::Overrides;
 pub(crate) use dubbo_url::former_dubbo_service;

@@ -60,9 +60,11 @@ impl ViewName {
     /// The value that this view itself sets.
     #[must_use]
     pub fn own<'a>(&self, annotations: &'a Texts, name: &str) -> Option<Said<'a>> {
-        let annotation = self.annotation(name);
-        let value = annotations.get(&annotation)?;
-        Some(Said { annotation, value })
+        let value = match self.0 {
+            Some(_) => annotations.get(&self.annotation(name))?,
+            None => annotations.get(name)?,
+        };
+        Some(Said { annotation: self.annotation(name), value })
     }
 
     /// The value that this view sets, or else the default from the unnamed view.

@@ -74,21 +74,21 @@ pub fn causes(changes: &Changes, evidence: &Evidence<'_>, roots: &Roots) -> BTre
         let (_, host) = roots.endpoint_of(path)?;
         addresses.get(&host.ip()?).copied()
     };
-    let slice = |path: &ZnodePath| of_slice(path).map(|(_, origin)| origin.clone());
     let service = || evidence.service.map(Service::origin).or_else(|| evidence.news.clone());
     let renamed: BTreeSet<_> = changes.swaps.values().collect();
     for (paths, otherwise) in [(&changes.creates, Cause::Ready), (&changes.sets, Cause::Changed)] {
         for path in paths.keys() {
             let is_swapped = renamed.contains(path);
-            let drains =
-                of_slice(path).is_some_and(|(conditions, _)| conditions.terminating && !conditions.is_up());
+            let listed = of_slice(path);
+            let drains = listed.is_some_and(|(conditions, _)| conditions.terminating && !conditions.is_up());
             let otherwise = match (drains, is_swapped) {
                 (true, _) => Cause::Terminating,
                 (false, true) => Cause::Changed,
                 (false, false) => otherwise,
             };
             let cause = evidence.lost.get(path).copied().unwrap_or(otherwise);
-            let object = if cause == Cause::Changed { service() } else { slice(path).or_else(service) };
+            let slice = listed.filter(|_| cause != Cause::Changed);
+            let object = slice.map(|(_, origin)| origin.clone()).or_else(service);
             causes.insert(path.clone(), Because { cause, object });
         }
     }

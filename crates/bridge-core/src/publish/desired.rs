@@ -117,6 +117,16 @@ impl Roots {
         Some((format, format.host(path.name())?))
     }
 
+    /// The host and port that one of the bridge's leaves registers.
+    #[must_use]
+    pub fn address_of(&self, path: &ZnodePath, data: &[u8]) -> Option<(Host, u16)> {
+        match self.format_of(path)? {
+            // This is much faster than parsing the whole URL.
+            Format::Dubbo => crate::format::dubbo_address(path.name()),
+            _ => self.registered(path, data).map(|registered| (registered.host, registered.port)),
+        }
+    }
+
     /// The instance that importers read from a leaf.
     #[must_use]
     pub fn registered(&self, path: &ZnodePath, data: &[u8]) -> Option<Registered> {

@@ -138,6 +138,9 @@ fn swaps(
     creates: &BTreeMap<ZnodePath, Bytes>,
     roots: &Roots,
 ) -> BTreeMap<ZnodePath, ZnodePath> {
+    if replaced.is_empty() {
+        return BTreeMap::new();
+    }
     let place = |path: &ZnodePath| Some((path.parent()?, roots.endpoint_of(path)?));
     let mut creates: BTreeMap<_, _> =
         creates.keys().rev().filter_map(|path| Some((place(path)?, path.clone()))).collect();

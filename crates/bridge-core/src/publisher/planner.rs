@@ -458,14 +458,14 @@ impl Planner {
             request.waits = desired.waits;
         }
         if desired.draining.is_empty() {
-            drop(self.draining.remove(key))
+            self.draining.remove(key);
         } else {
-            drop(self.draining.insert(key.clone(), desired.draining.clone()))
+            self.draining.insert(key.clone(), desired.draining.clone());
         }
         if desired.first_ready.is_empty() {
-            drop(self.first_ready.remove(key))
+            self.first_ready.remove(key);
         } else {
-            drop(self.first_ready.insert(key.clone(), std::mem::take(&mut desired.first_ready)))
+            self.first_ready.insert(key.clone(), std::mem::take(&mut desired.first_ready));
         }
         Some((desired, kept))
     }

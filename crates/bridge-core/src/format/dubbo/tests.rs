@@ -30,7 +30,10 @@ fn a_provider_has_exactly_this_name() {
     assert_eq!(dubbo.leaf(&instance("fd00::1")), Err(NoIpv6));
     let dubbo = Dubbo { ipv6: true, ..dubbo };
     for text in ["10.1.2.3", "fd00::1", "orders.example"] {
-        assert_eq!(host(&dubbo.leaf(&instance(text)).unwrap().name), Host::parse(text));
+        assert_eq!(
+            crate::format::Format::Dubbo.host(&dubbo.leaf(&instance(text)).unwrap().name),
+            Host::parse(text)
+        );
     }
     let name = dubbo.leaf(&instance("orders.example")).unwrap().name;
     assert!(name.starts_with("dubbo%3A%2F%2Forders.example%3A20880%2Fcom.acme.OrderService%3F"), "{name}");

@@ -20,7 +20,7 @@ impl Ledger {
     ) {
         let absent = desired.leaves.keys().filter(|path| !held.contains_key(*path));
         let mut missing: BTreeSet<_> = absent.chain(&desired.withheld).cloned().collect();
-        if !missing.is_empty() {
+        if !missing.is_empty() && !held.is_empty() {
             let endpoint = |path: &ZnodePath| Some((path.parent()?, self.roots.endpoint_of(path)?));
             let others = held.keys().filter(|path| !desired.leaves.contains_key(*path));
             let seen: BTreeSet<_> = others.filter_map(endpoint).collect();
