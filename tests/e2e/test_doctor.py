@@ -132,6 +132,18 @@ def test_published_service_gets_an_invalid_annotation(shop, api):
     doctor.names(shop.config, "default/orders (BadAnnotation)", "drain-grace")
 
 
+def test_provider_moves_to_pods_outside_the_addresses_of_the_import(shop, api):
+    shop.instance("billing", "10.1.0.1")
+    api.service({"curator": "billing", "port": "http"})
+    api.ready(PODS[:1])
+    shop.start(f"{IMPORTS}\nrules: [{{formats: [curator], names: [billing], shared: true}}]")
+    shop.event("AddressNotAllowed")
+    shop.instance("excluded", "10.9.0.1")
+    assert not doctor.findings(shop.config)
+    shop.client.delete("/services/billing/10.1.0.1")
+    doctor.names(shop.config, "default/billing (AddressNotAllowed)", PODS[0])
+
+
 def import_orders(shop):
     shop.instance("orders", "10.1.0.1")
     shop.start(f"{IMPORTS}\nrules: []")

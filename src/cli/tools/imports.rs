@@ -157,6 +157,13 @@ impl Imports {
             )
             .chain(failure)
     }
+
+    /// The refusals of instances that leave an existing Service without endpoints. Others may be intended.
+    pub(super) fn why_empty(&self, key: &ServiceKey) -> impl Iterator<Item = Refused> + use<'_> {
+        let empty = self.get(key).filter(|import| !import.ports.is_empty() && import.wanted.is_empty());
+        let denied = empty.into_iter().flat_map(|import| &import.denied);
+        denied.map(|(_, denied)| Refused { reason: denied.reason.name(), message: denied.why.clone() })
+    }
 }
 
 impl Imported {

@@ -70,7 +70,10 @@ fn observed(state: &ObservedState) -> Published {
     let of_services = state.dry_run_result.refusals.iter();
     let of_services =
         of_services.map(|(key, all)| (key.to_string(), all.iter().map(Refused::from).collect()));
-    let of_imports = state.imports.keys().map(|key| (key.to_string(), state.imports.refusals(key).collect()));
+    let of_imports = state.imports.keys().map(|key| {
+        let refusals = state.imports.refusals(key).chain(state.imports.why_empty(key));
+        (key.to_string(), refusals.collect())
+    });
     let newest = state.tree.znodes.values().map(|znode| znode.stat.mtime).max().unwrap_or(i64::MIN);
     let mut published = Published {
         sessions: state.ours.len(),
