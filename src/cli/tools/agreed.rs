@@ -23,7 +23,8 @@ use super::bindings::{self, Bound, history};
 use super::exit;
 use super::observed::session;
 use super::output::{Output, json as print_json};
-use super::table::table;
+use super::table::{self, table};
+use super::terminal;
 use crate::cli::{ConfigFile, kubernetes};
 use crate::config::Config;
 
@@ -181,11 +182,29 @@ pub(in crate::cli) async fn log(args: BindingArgs) -> anyhow::Result<ExitCode> {
     if lines.is_empty() {
         writeln!(std::io::stdout(), "no revisions yet")?;
     }
+    if terminal::width().is_some_and(|width| width < LOG_TABLE_WIDTH) {
+        print_paragraphs(lines)?;
+        return Ok(ExitCode::SUCCESS);
+    }
     let rows = lines.into_iter().map(|RevisionLine { revision, time, by, changed, replaced }| {
         [revision.to_string(), time, short(&changed), short(&replaced), by]
     });
     table(["REVISION", "TIME", "CHANGED", "REPLACED A CHANGE OF", "BY"], &rows.collect::<Vec<_>>())?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// In a narrower terminal, the rows of the log's table would take several lines.
+const LOG_TABLE_WIDTH: usize = 160;
+
+fn print_paragraphs(lines: Vec<RevisionLine>) -> std::io::Result<()> {
+    for RevisionLine { revision, time, by, changed, replaced } in lines {
+        writeln!(std::io::stdout(), "revision {revision} at {time}")?;
+        let mut rows =
+            vec![("  changed", short(&changed)), ("  replaced a change of", short(&replaced)), ("  by", by)];
+        rows.retain(|(_, value)| !value.is_empty());
+        table::lines(&rows)?;
+    }
+    Ok(())
 }
 
 /// Shows the changes of a revision, or the current differences. In the second case the exit code is 3 if there are any.

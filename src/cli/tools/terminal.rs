@@ -23,6 +23,13 @@ pub(super) fn line(text: &str) -> io::Result<()> {
     writeln!(io::stdout(), "{}", fill(text, width()))
 }
 
+/// Prints a comment with `prefix` on each of its lines. Untrusted parts must already be [`printable`].
+pub(super) fn comment(prefix: &str, text: &str) -> io::Result<()> {
+    let text = format!("{prefix}{text}");
+    let wrapped = width().map(|width| wrap(&text, width, prefix).join("\n"));
+    writeln!(io::stdout(), "{}", wrapped.unwrap_or(text))
+}
+
 /// Prints a line of an error message.
 pub(in crate::cli) fn error_line(text: &str) -> io::Result<()> {
     let width = terminal_size::terminal_size_of(io::stderr()).map(|(width, _)| width.0.into());

@@ -19,6 +19,7 @@ use zoobridge_core::publish::ExportSource;
 use self::cluster::ClusterObjects;
 use self::patch::{Patch, PatchSettings};
 use super::observed::read_ensemble;
+use super::terminal::comment;
 use super::{ToolOptions, ToolResult};
 use crate::cli::kubernetes;
 use crate::config::Config;
@@ -229,7 +230,7 @@ fn manifest(key: &ServiceKey, adopted: &Adopted) -> Value {
 
 fn print_patch(Patch { patch, notes, .. }: &Patch) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    notes.iter().try_for_each(|note| writeln!(out, "# {note}"))?;
+    notes.iter().try_for_each(|note| comment("# ", note))?;
     write!(out, "{}", yaml::document(patch))
 }
 
@@ -238,7 +239,7 @@ fn human(AdoptReport { services, config, notes }: &AdoptReport, only_rules: bool
     if only_rules {
         return write!(out, "{}", yaml::document(config));
     }
-    notes.iter().try_for_each(|note| writeln!(out, "# {}", yaml::escaped(&printable(note))))?;
+    notes.iter().try_for_each(|note| comment("# ", &yaml::escaped(&printable(note))))?;
     if services.is_empty() {
         return writeln!(out, "# There is nothing to adopt.");
     }
@@ -246,14 +247,16 @@ fn human(AdoptReport { services, config, notes }: &AdoptReport, only_rules: bool
     yaml::document(config).lines().try_for_each(|line| writeln!(out, "#   {line}"))?;
     for Manifest { manifest, patches, notes, .. } in services {
         writeln!(out, "---")?;
-        notes.iter().try_for_each(|note| writeln!(out, "# {}", yaml::escaped(&printable(note))))?;
+        notes.iter().try_for_each(|note| comment("# ", &yaml::escaped(&printable(note))))?;
         write!(out, "{}", yaml::document(manifest))?;
         for Patch { namespace, kind, name, patch, notes } in patches {
-            writeln!(
-                out,
-                "# Then patch {kind} {namespace}/{name}, and its manifest; --patch {name} prints this:"
+            comment(
+                "# ",
+                &format!(
+                    "Then patch {kind} {namespace}/{name}, and its manifest; --patch {name} prints this:"
+                ),
             )?;
-            notes.iter().try_for_each(|note| writeln!(out, "#   # {note}"))?;
+            notes.iter().try_for_each(|note| comment("#   # ", note))?;
             yaml::document(patch).lines().try_for_each(|line| writeln!(out, "#   {line}"))?;
         }
     }
