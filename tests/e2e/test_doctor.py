@@ -9,7 +9,7 @@ from kazoo.security import make_acl, make_digest_acl
 
 from framework import doctor
 from framework.kubernetes import PODS
-from framework.process import eventually
+from framework.process import eventually, free_port
 from framework.programs import zoobridge
 from framework.zookeeper import connect
 
@@ -34,7 +34,8 @@ class Shop:
         digest = self.processes.directory / "digest"
         digest.write_text("bridge:secret")
         zookeeper = {"connect": self.address, "sessionTimeout": "20s", "digestFile": str(digest) if has_identity else None}
-        self.config.write_text(f"cluster: test\nzookeeper: {json.dumps(zookeeper)}\n{settings}")
+        http = {"address": f"127.0.0.1:{free_port()}", "statusPage": "none"}
+        self.config.write_text(f"cluster: test\nhttp: {json.dumps(http)}\nzookeeper: {json.dumps(zookeeper)}\n{settings}")
         self.processes.start("bridge", zoobridge(), "run", "--config", self.config)
 
     def until(self, path, count):
