@@ -9,7 +9,8 @@ from kazoo.security import make_acl, make_digest_acl
 
 from framework import doctor
 from framework.kubernetes import PODS
-from framework.process import eventually, free_port
+from framework.network import free_port
+from framework.process import eventually
 from framework.programs import zoobridge
 from framework.zookeeper import connect
 
