@@ -98,6 +98,7 @@ def test_interface_is_withheld(shop, interface, query, cause):
     doctor.names(shop.config, "default/orders", interface, cause)
 
 
+@pytest.mark.long(name="exports")
 def test_pod_registers_too_many_interfaces(shop):
     shop.pod()
     for number in range(1001):
