@@ -1,4 +1,4 @@
-# The zoobridge image. Required. It can also be one string, such as `registry.example/zoobridge:0.4.0-dev`.
+# The zoobridge image. Required. It can also be one string, such as `registry.example/zoobridge:0.4.0`.
 image:
   # The registry. `global.imageRegistry` overrides it.
   registry: ""
