@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use zab::net::snapshot_thread::write_snapshot;
 use zab::storage::{DiskStorage, Storage, StorageOptions};
 use zab::tree::restore::Restoring;
@@ -86,8 +86,12 @@ impl Member {
 
     /// As `kill -STOP` and `kill -CONT`.
     fn signal(&self, signal: Signal) {
-        let process = self.process.as_ref().unwrap().id();
-        kill_process(Pid::from_raw(process as i32).unwrap(), signal).unwrap();
+        let process = Pid::from_child(self.process.as_ref().unwrap());
+        kill_process(process, signal).unwrap();
+        if signal == Signal::STOP {
+            // The other threads keep running until the one that receives the signal is scheduled.
+            waitpid(Some(process), WaitOptions::UNTRACED).unwrap();
+        }
     }
 
     fn log(&self) -> String {
