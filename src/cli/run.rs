@@ -64,7 +64,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let _page = status_page(config.http.status_page, ensembles.overview(leadership.me())).await;
     let mut summaries = JoinSet::new();
     for Directions { bridge, imports } in ensembles.instruments() {
-        summaries.spawn(store_summaries(bridge, imports.status(), leadership.me().to_owned()));
+        summaries.spawn(store_summaries(bridge, imports, leadership.me().to_owned()));
     }
     ensembles.run_elected(elector, leadership, stop.clone()).await?;
     if !stop.is_cancelled() {

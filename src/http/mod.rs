@@ -3,6 +3,7 @@
 //! No request causes a call to another process. There is no authentication, and the responses contain no secrets. To
 //! restrict access, bind a loopback address or use a NetworkPolicy.
 
+pub(crate) mod client;
 mod page;
 
 use std::borrow::Cow;

@@ -43,7 +43,9 @@ impl Monitored for MonitoredServer {
     /// also must be in sync with a leader: one that serves stale data to read-only clients is not ready.
     async fn ready(&self) -> Result<(), Reason> {
         let report = self.reporter.report().await.ok_or(UNRESPONSIVE)?;
-        Ok(readiness(report.view.mode, report.view.is_out == Some(true))?)
+        let Err(state) = readiness(report.view.mode, report.view.is_out == Some(true)) else { return Ok(()) };
+        let cause = self.reporter.query_core(|core| core.why_leaderless()).await.flatten();
+        Err(cause.map_or(state.into(), |cause| format!("{state}\n{cause}").into()))
     }
 
     async fn families(&self) -> Result<Vec<MetricFamily>, &'static str> {

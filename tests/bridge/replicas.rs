@@ -242,6 +242,8 @@ async fn the_tools_show_deletions_that_wait_for_the_api_server_of_the_leader() {
         let line = text.lines().find(|line| line.contains("kept (Unverified)"));
         assert!(line.is_some_and(|line| line.contains("10.0.0.1")), "{text}");
     }
+    let (_, text) = files.run(&["doctor"]).await;
+    assert!(text.contains("the leader is waiting for the API server"), "{text}");
     claimed.send_replace(claim(true));
     until(&cluster.eye, DIRECTORY, &["10.0.0.2:8080"]).await;
     let record = "/zoobridge/test/state/deletions/postponed";

@@ -7,6 +7,7 @@ import pytest
 
 from framework import doctor
 from framework.membership import SETTINGS, THREE, Members, follow, last_option, rescue, started
+from framework.network import free_port
 from framework.process import attempt, eventually, run
 from framework.programs import zoobridge
 
@@ -38,8 +39,13 @@ def test_empty_member_waits_for_a_lost_voter(processes, mode):
 def test_new_list_without_a_quorum_of_the_old_one(processes):
     members = started(processes, voters=FIVE)
     members.stop(*FIVE)
-    members.start(1, 2, voters=THREE)
+    port = free_port()
+    provider = "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
+    members.configure(1, THREE, provider, "metricsProvider.httpHost=127.0.0.1", f"metricsProvider.httpPort={port}")
+    members.configure(2, THREE)
+    members.start(1, 2)
     advice = members.logged(1, "a majority of the former voters")
+    assert "a majority of the former voters" in run("curl", "-s", f"http://127.0.0.1:{port}/ready")
     assert not members[1].mode() and not members[2].mode()
     doctor.names(doctor.config_for(members), "it has no quorum", f"{members[3].address}: problem: does not respond")
     steps = rescue(members, 1, advice)

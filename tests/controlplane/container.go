@@ -42,7 +42,7 @@ func (r runtime) image(pod *core.Pod) string {
 // volumes is the folder of what pods have mounted.
 func (r runtime) volumes() string { return filepath.Join(r.dir, "volumes") }
 
-// logFile has the output of a container that runs only once.
+// logFile has the output of the last run of a container that runs only once, or whose log is its termination message.
 func (r runtime) logFile(namespace, pod string) string {
 	return filepath.Join(r.dir, namespace+"_"+pod+".out")
 }

@@ -459,6 +459,7 @@ func (k *kubelets) report(ctx context.Context, pod *core.Pod, state *podState, r
 	status.ContainerStatuses[0].RestartCount = restarts
 	if crashed {
 		status.ContainerStatuses[0].State = core.ContainerState{Waiting: &core.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}
+		status.ContainerStatuses[0].LastTerminationState.Terminated = state.probed.termination
 	}
 	_, err := k.client.CoreV1().Pods(pod.Namespace).UpdateStatus(ctx, updated, meta.UpdateOptions{})
 	return err

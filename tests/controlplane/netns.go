@@ -39,6 +39,18 @@ type containerRun struct {
 	*exec.Cmd
 	restarts int32
 	exited   atomic.Bool
+	// Set before exited.
+	termination *core.ContainerStateTerminated
+}
+
+// terminatedState reports a failure as the policy FallbackToLogsOnError does: with the last 2 KiB of the log.
+func terminatedState(exitCode int, logFile string) *core.ContainerStateTerminated {
+	if exitCode == 0 {
+		return &core.ContainerStateTerminated{Reason: "Completed"}
+	}
+	logged, _ := os.ReadFile(logFile)
+	message := string(logged[max(0, len(logged)-2048):])
+	return &core.ContainerStateTerminated{ExitCode: int32(exitCode), Reason: "Error", Message: message}
 }
 
 const (
@@ -88,6 +100,7 @@ func (n *podNetwork) supervise(pod *core.Pod, containers runtime, changed func()
 		last := n.current.Load()
 		if !last.exited.Load() {
 			last.Wait()
+			last.termination = terminatedState(last.ProcessState.ExitCode(), containers.logFile(pod.Namespace, pod.Name))
 			last.exited.Store(true)
 			changed()
 		}
@@ -126,7 +139,7 @@ func (n *podNetwork) run(pod *core.Pod, containers runtime, restarts int32) (err
 	}
 	process := exec.Command("ip", append([]string{"netns", "exec", n.name}, command...)...)
 	process.Stdout, process.Stderr = os.Stdout, os.Stderr
-	if runsOnce(pod) {
+	if runsOnce(pod) || container.TerminationMessagePolicy == core.TerminationMessageFallbackToLogsOnError {
 		// The garbage collector closes it.
 		file, err := os.Create(containers.logFile(pod.Namespace, pod.Name))
 		if err != nil {

@@ -34,6 +34,10 @@ def signal_container(name, how):
         os.kill(int(pid), how)
 
 
+def volume(cluster, name):
+    return cluster / "volumes" / kubectl("get", f"pvc/data-{name}", "-o=jsonpath={.metadata.uid}", namespace=NAMESPACE)
+
+
 def ready_bridges():
     return {one["metadata"]["name"] for one in items("pods", NAMESPACE, "app=zoobridge") if is_ready(one)}
 
@@ -135,8 +139,7 @@ def test_upgrade_while_a_voter_is_down(zoobridge, cluster, page):
     )
     consumer = Consumer(publish_orders())
     servers = pod_ids(NAMESPACE)
-    claim = kubectl("get", "pvc/data-zookeeper-0", "-o=jsonpath={.metadata.uid}", namespace=NAMESPACE)
-    data = cluster / "volumes" / claim / "version-2"
+    data = volume(cluster, "zookeeper-0") / "version-2"
     mode = data.stat().st_mode
     data.chmod(0)
     signal_container("zookeeper-0", signal.SIGKILL)
@@ -160,6 +163,32 @@ def test_upgrade_while_a_voter_is_down(zoobridge, cluster, page):
     guide.path = ROOT / pages.UNINSTALL
     guide.run_block(*guide.blocks("Remove the release")[1])
     eventually("no pod is left", lambda: not items("pods", NAMESPACE))
+
+
+def test_doctor_names_a_full_volume_and_the_empty_member_that_waits_for_it(zoobridge, cluster):
+    values = {"image": chart_image(cluster, zoobridge, TAG), "replicaCount": 1}
+    helm("install", RELEASE, CHART, "--create-namespace", "--wait", values=values)
+    publish_orders()
+
+    def doctor_says(pattern):
+        print(found := tool("doctor"))
+        return re.search(pattern, found)
+
+    full = volume(cluster, "zookeeper-0")
+    run("mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", full)
+    try:
+        (full / "filler").write_bytes(bytes(64 * 1024))
+        signal_container("zookeeper-0", signal.SIGKILL)
+        eventually("the full volume is named", lambda: doctor_says("pod zookeeper-0 .*exited with code 1: .*No space left"))
+        signal_container("zookeeper-1", signal.SIGSTOP)
+        shutil.rmtree(volume(cluster, "zookeeper-1") / "version-2")
+        signal_container("zookeeper-1", signal.SIGKILL)
+        eventually("the empty member is named", lambda: doctor_says("pod zookeeper-1 .*this member has no data.*tool rescue"))
+        eventually("the Service has no endpoint", lambda: not members())
+    finally:
+        run("umount", "--lazy", full)
+    eventually("all members serve", lambda: len(members()) == 3)
+    assert not doctor_says("pod zookeeper")
 
 
 def test_hook_finds_an_added_voter_that_is_down_although_clients_need_sasl(zoobridge, cluster):

@@ -10,11 +10,12 @@ from kazoo.security import make_acl, make_digest_acl
 from framework import doctor
 from framework.kubernetes import PODS
 from framework.network import free_port
-from framework.process import eventually
+from framework.process import attempt, eventually
 from framework.programs import zoobridge
 from framework.zookeeper import connect
 
 CORE = "api/v1/namespaces/default"
+SLICES = "apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 EXPORTS = "paths: {staging: /staging}\nrules: [{formats: [dubbo], names: ['shop.*']}]"
 BINDINGS = "bindByLabel: true\nrules: [{formats: [], bindings: {paths: [/config]}}]"
 CURATOR = "rules: [{formats: [curator], names: [orders]}]"
@@ -27,6 +28,7 @@ class Shop:
     def __init__(self, processes, api, server):
         self.processes = processes
         self.api = api
+        self.is_large = False
         self.address = server.address
         self.client = connect(server.address)
         self.config = processes.directory / "zoobridge.yaml"
@@ -38,6 +40,9 @@ class Shop:
         http = {"address": f"127.0.0.1:{free_port()}", "statusPage": "none"}
         self.config.write_text(f"cluster: test\nhttp: {json.dumps(http)}\nzookeeper: {json.dumps(zookeeper)}\n{settings}")
         self.processes.start("bridge", zoobridge(), "run", "--config", self.config)
+        if self.is_large:
+            self.client.add_auth("digest", "bridge:secret")
+            self.until("/zoobridge/test/state/summary", 2)
 
     def until(self, path, count):
         eventually(f"{path} has {count} children", lambda: (stat := self.client.exists(path)) and stat.numChildren == count)
@@ -69,6 +74,18 @@ class Shop:
 @pytest.fixture
 def shop(processes, api, server):
     return Shop(processes, api, server)
+
+
+@pytest.fixture(params=["small", "large"])
+def any_size(request, shop, api):
+    """In a large installation, `doctor` has only the leader's summary."""
+    shop.is_large = request.param == "large"
+    for number in range(5 if shop.is_large else 0):
+        name = f"batch-{number}"
+        api.apply(f"{CORE}/services/{name}", "v1", "Service", {"name": name}, spec={"ports": [{"port": 80}]})
+        metadata = {"name": name, "labels": {"kubernetes.io/service-name": name}}
+        endpoints = [{"addresses": [f"10.20{number}.{pod // 250}.{pod % 250 + 1}"]} for pod in range(1000)]
+        api.apply(f"{SLICES}/{name}", "discovery.k8s.io/v1", "EndpointSlice", metadata, addressType="IPv4", endpoints=endpoints)
 
 
 def test_running_pod_registers_an_ungranted_parameter(shop):
@@ -135,26 +152,27 @@ def test_published_service_gets_an_invalid_annotation(shop, api):
     doctor.names(shop.config, "default/orders (BadAnnotation)", "drain-grace")
 
 
-def test_provider_moves_to_pods_outside_the_addresses_of_the_import(shop, api):
+def test_provider_moves_to_pods_outside_the_addresses_of_the_import(shop, api, any_size):
     shop.instance("billing", "10.1.0.1")
     api.service({"curator": "billing", "port": "http"})
     api.ready(PODS[:1])
     shop.start(f"{IMPORTS}\nrules: [{{formats: [curator], names: [billing], shared: true}}]")
     shop.event("AddressNotAllowed")
     shop.instance("excluded", "10.9.0.1")
-    assert not doctor.findings(shop.config)
+    eventually("nothing is wrong", lambda: not doctor.findings(shop.config))
     shop.client.delete("/services/billing/10.1.0.1")
     doctor.names(shop.config, "default/billing (AddressNotAllowed)", PODS[0])
+    shop.instance("billing", "10.1.0.1")
+    eventually("the warning ends", lambda: not doctor.findings(shop.config))
 
 
 def import_orders(shop):
     shop.instance("orders", "10.1.0.1")
     shop.start(f"{IMPORTS}\nrules: []")
-    slices = "apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
-    eventually("it is imported", lambda: "10.1.0.1" in str(shop.api.request("GET", slices)))
+    eventually("it is imported", lambda: "10.1.0.1" in str(shop.api.request("GET", SLICES)))
 
 
-def test_team_takes_an_imported_service_over_with_other_ports(shop, api):
+def test_team_takes_an_imported_service_over_with_other_ports(shop, api, any_size):
     import_orders(shop)
     service = api.request("GET", f"{CORE}/services/orders")
     service["spec"] |= {"selector": {"app": "orders"}, "ports": [{"name": "a", "port": 1}, {"name": "b", "port": 2}]}
@@ -182,6 +200,15 @@ def test_config_map_is_created_again_with_fewer_keys(shop, api):
     shop.bind("orders", {"a": "2"})
     shop.event("DeletionsHeld")
     doctor.names(shop.config, "deletion guard", "2 of 3 keys")
+
+
+def test_unknown_binding_name_does_not_deny_the_labelled_ones(shop):
+    shop.bind("orders", {"a": "1"})
+    shop.start(BINDINGS)
+    shop.event("Synced")
+    log = (zoobridge(), "config", "log", "--config", shop.config)
+    assert "NAMESPACE.NAME; the configuration has none" in attempt(*log, "default/orders").stderr
+    assert "there are: default.orders" in attempt(*log, "default.typo").stderr
 
 
 def test_restored_config_maps_have_one_binding_name(shop):

@@ -103,10 +103,12 @@ impl BindingArgs {
         } else {
             ""
         };
+        let is_partial = config.rules.binds_by_label() && !self.binding.contains('.');
+        let subject = if is_partial { "the configuration has" } else { "there are" };
         let known = if names.is_empty() {
-            "there are none".to_owned()
+            format!("{subject} none")
         } else {
-            format!("there are: {}", names.join(", "))
+            format!("{subject}: {}", names.join(", "))
         };
         bail!("there is no binding {}{labelled}; {known}", self.binding)
     }

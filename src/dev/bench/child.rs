@@ -7,8 +7,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use zk_load::process::Used;
 
 /// A running process. It is killed when this value is dropped.
@@ -146,12 +144,6 @@ async fn is_ready(port: u16) -> bool {
     get(port, "/ready").await.is_ok_and(|answer| answer.starts_with("HTTP/1.1 200"))
 }
 
-/// Returns the response, with its status line and headers.
-async fn get(port: u16, path: &str) -> anyhow::Result<String> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
-    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
-    Ok(answer)
+async fn get(port: u16, path: &str) -> std::io::Result<String> {
+    crate::http::client::get(([127, 0, 0, 1], port).into(), path, u64::MAX).await
 }

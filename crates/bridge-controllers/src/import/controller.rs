@@ -1,6 +1,7 @@
 //! The reconciler of imports: passes events from ZooKeeper and Kubernetes to the planner, and starts the writes and
 //! the DNS lookups that are due.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -245,7 +246,14 @@ impl Reconciler<'_> for Controller {
             self.importer.instruments.refused.set(obstacle, count);
         }
         if let Some((pool, holds)) = &self.leader {
-            report::report(&mut self.planner, pool, holds, &mut self.problems, now);
+            report::report(
+                &mut self.planner,
+                pool,
+                holds,
+                &mut self.problems,
+                &self.importer.instruments,
+                now,
+            );
         }
         if self.is_active {
             self.importer.instruments.set_status(self.planner.status());
@@ -260,6 +268,7 @@ impl Reconciler<'_> for Controller {
 impl Controller {
     fn new(importer: Importer) -> Self {
         let Importing { imports, owner, .. } = &importer.importing;
+        importer.instruments.warnings.send_modify(BTreeMap::clear);
         Controller {
             problems: Problems::new(&importer.events),
             planner: ImportPlanner::new(imports.clone(), Arc::clone(&owner.elsewhere)),

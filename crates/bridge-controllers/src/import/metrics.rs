@@ -1,5 +1,6 @@
 //! Status and metrics of the imports.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Duration;
@@ -7,6 +8,8 @@ use std::time::Duration;
 use prometheus::{Histogram, IntGauge, Registry};
 use tokio::sync::watch;
 use zoobridge_core::import::{ImportStatus, Obstacle};
+use zoobridge_core::model::ServiceKey;
+use zoobridge_core::publish::Refused;
 use zoobridge_io::metrics::{CounterBy, GaugeBy, Label, gauge, histogram, register};
 
 use super::write::Answer;
@@ -23,6 +26,8 @@ pub struct ImportInstruments {
     endpoints: IntGauge,
     pending: IntGauge,
     status: Arc<watch::Sender<ImportStatus>>,
+    /// The warnings that need attention, for the leader's summary.
+    pub(crate) warnings: Arc<watch::Sender<BTreeMap<ServiceKey, Vec<Refused>>>>,
     /// How many wipes and restores of ZooKeeper this process had noticed when its importer last became the leader.
     pub(super) resets: Arc<AtomicU64>,
     /// See [`EarlierReads::newest_ms`](super::watch::Past::newest_ms).
@@ -65,6 +70,7 @@ impl Default for ImportInstruments {
             endpoints: gauge("zoobridge_imported_endpoints"),
             pending: gauge("zoobridge_imports_pending"),
             status: Arc::default(),
+            warnings: Arc::default(),
             resets: Arc::default(),
             newest_ms: Arc::default(),
         }
@@ -89,6 +95,7 @@ impl ImportInstruments {
             endpoints,
             pending,
             status: _,
+            warnings: _,
             resets: _,
             newest_ms: _,
         } = self;
@@ -98,6 +105,16 @@ impl ImportInstruments {
         for gauge in [synced, services, endpoints, pending] {
             register(registry, gauge.clone());
         }
+    }
+
+    pub(super) fn set_warnings(&self, key: &ServiceKey, warnings: Vec<Refused>) {
+        self.warnings.send_modify(|all| {
+            if warnings.is_empty() {
+                all.remove(key);
+            } else {
+                all.insert(key.clone(), warnings);
+            }
+        });
     }
 
     /// Reports the status. A replica that does not lead imports nothing, so its sizes are 0.

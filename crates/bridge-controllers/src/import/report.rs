@@ -5,9 +5,11 @@ use std::time::Duration;
 use zoobridge_core::guard::{ActiveHold, Hold, HoldKind, ms_after, time_until};
 use zoobridge_core::import::{HoldCause, ImportHold, ImportPlanner, ObservedService, service_reference};
 use zoobridge_core::model::ServiceKey;
+use zoobridge_core::publish::Refused;
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
+use super::metrics::ImportInstruments;
 use crate::report::{HoldReporter, Problems};
 
 /// Passes the holds of the previous leader to the planner of a new leader.
@@ -24,9 +26,16 @@ pub(super) fn report(
     pool: &Pool,
     holds: &HoldReporter,
     problems: &mut Problems<ServiceKey>,
+    instruments: &ImportInstruments,
     now: Duration,
 ) {
-    planner.take_problems().into_iter().for_each(|(key, new, all)| problems.set(key, new, all));
+    for (key, new, all) in planner.take_problems() {
+        let warnings = all.iter().filter(|_| planner.needs_attention(&key));
+        let warnings =
+            warnings.map(|problem| Refused { reason: problem.reason, message: problem.message.clone() });
+        instruments.set_warnings(&key, warnings.collect());
+        problems.set(key, new, all);
+    }
     for (key, problem) in planner.take_failures() {
         let answer = problem.map(|problem| format!("{}: {}", problem.kind.name(), problem.message));
         pool.failures().set(FailedWrite::Import, &key.to_string(), answer);

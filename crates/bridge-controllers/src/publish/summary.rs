@@ -7,14 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 use zoobridge_core::model::ServiceKey;
-use zoobridge_core::publish::{KeepReason, KeptStatus, Reason, Refusal};
+use zoobridge_core::publish::{KeepReason, KeptStatus, Reason, Refusal, Refused};
 use zoobridge_io::zookeeper::{RecordKey, Records};
 
 use super::metrics::Instruments;
 use super::queries::LeaderView;
-use crate::import::ImportStatus;
+use crate::import::ImportInstruments;
 
 /// The leader's counts, with examples of what is wrong.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -50,7 +49,36 @@ pub struct Summary {
     pub skipped: u64,
     /// The counts of the imports.
     pub imports: ImportCounts,
+    /// The imported Services whose warnings need attention.
+    pub refused_imports: Refusals,
     kept: Vec<Kept>,
+}
+
+/// The refusals of one kind of objects.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Refusals {
+    /// How many objects have any.
+    pub objects: usize,
+    /// The first one with each reason. Its object is named as `explain` takes it.
+    pub examples: BTreeMap<String, StoredRefusal>,
+}
+
+impl<Object: ToString, List: AsRef<[Refused]>> FromIterator<(Object, List)> for Refusals {
+    fn from_iter<I: IntoIterator<Item = (Object, List)>>(objects: I) -> Self {
+        let mut refusals = Refusals::default();
+        for (object, all) in objects {
+            refusals.objects += usize::from(!all.as_ref().is_empty());
+            for &Refused { reason, ref message } in all.as_ref() {
+                refusals.examples.entry(reason.to_owned()).or_insert_with(|| StoredRefusal {
+                    service: object.to_string(),
+                    reason: reason.to_owned(),
+                    message: message.clone(),
+                });
+            }
+        }
+        refusals
+    }
 }
 
 /// The counts of the imports.
@@ -124,15 +152,12 @@ impl Summary {
 }
 
 /// Keeps the summary current whenever this process is the leader. `replica` is its name. Never ends.
-pub async fn store_summaries(
-    instruments: Instruments,
-    imports: watch::Receiver<ImportStatus>,
-    replica: String,
-) {
+pub async fn store_summaries(instruments: Instruments, imports: ImportInstruments, replica: String) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         let status = *instruments.status().borrow();
-        let imports = *imports.borrow();
+        let refused_imports = imports.warnings.borrow().iter().collect();
+        let imports = *imports.status().borrow();
         let summary = Summary {
             leader: replica.clone(),
             is_settled: status.settled,
@@ -149,6 +174,7 @@ pub async fn store_summaries(
                 refused_services: imports.refused,
                 refused_instances: imports.refused_instances,
             },
+            refused_imports,
             ..Summary::default()
         };
         if status.leading && status.synced {

@@ -317,6 +317,16 @@ impl ImportPlanner {
         self.refusals.of_plan(key)
     }
 
+    /// Whether the warnings about a Service need attention. Refused instances may be intended, unless they leave an
+    /// imported Service without endpoints.
+    pub fn needs_attention(&self, key: &ServiceKey) -> bool {
+        let is_empty = || {
+            let slices = self.cluster.state(key).slices;
+            slices.values().all(|slice| slice.members.iter().all(|members| members.is_empty()))
+        };
+        self.refusals.has(key) || self.cluster.import_of(key).is_some() && is_empty()
+    }
+
     /// The objects under a Service's name, as far as they are known.
     pub fn state(&self, key: &ServiceKey) -> State {
         self.cluster.state(key)

@@ -336,33 +336,50 @@ impl Election {
     /// Logs once why there is no leader.
     fn explain(&mut self, now: Duration, tally: &Tally) {
         let abstains = self.abstains(tally);
-        let lacks_former_voters = tally.is_changing() && now >= self.began + RESTART_TIME;
-        if !(abstains || lacks_former_voters) || std::mem::replace(&mut self.has_warned, true) {
-            return;
+        let is_due = !self.has_warned && (abstains || now >= self.began + RESTART_TIME);
+        let Some(cause) = self.cause_of_wait(tally).filter(|_| is_due) else { return };
+        self.has_warned = true;
+        let missing = self.missing_voters(tally);
+        if abstains && self.differs {
+            tracing::error!(?missing, "{cause}");
+        } else {
+            tracing::warn!(voters = ?tally.voters(), ?missing, "{cause}");
         }
-        match self.empty_vote {
-            _ if !abstains => tracing::warn!(
-                voters = ?tally.voters(), missing = ?self.missing_voters(tally),
-                "there is no leader, and the voters of zoo.cfg are not in force yet: a majority of the former voters \
-                 must run. Start them; if they are lost, {RESCUE}"
-            ),
-            _ if self.differs => tracing::error!(
-                missing = ?self.missing_voters(tally),
+    }
+
+    /// The cause that has been logged, as long as it applies.
+    pub(super) fn explanation(&self, tally: &Tally) -> Option<String> {
+        self.cause_of_wait(tally).filter(|_| self.has_warned && self.state == MemberState::Looking)
+    }
+
+    /// Why a majority of the configured voters may not be enough to elect a leader, with the remedy.
+    fn cause_of_wait(&self, tally: &Tally) -> Option<String> {
+        const INITIALIZE: &str = "Only if the ensemble is new and no member has data, create the file initialize in \
+                                  dataDir on a majority of the voters, and restart them";
+        if !self.abstains(tally) {
+            return tally.is_changing().then(|| {
+                format!(
+                    "there is no leader, and the voters of zoo.cfg are not in force yet: a majority of the former \
+                     voters must run. Start them; if they are lost, {RESCUE}"
+                )
+            });
+        }
+        Some(match self.empty_vote {
+            _ if self.differs => format!(
                 "there is no leader without this member, whose tree differs from the last leader's. If the data here \
                  are wrong, start the missing voters. If the leader's are: on the leader, {RESET}; then restart all \
                  other members. If the missing voters are lost, stop all members, run `zoobridge server tool rescue` on \
                  the one whose data are right, and follow its steps"
             ),
-            EmptyVote::Never => tracing::warn!(
-                "this member has no data and db.autocreate is false: it waits for a leader that the others elect. Only if the ensemble is new and no member has data, create the file initialize in dataDir on a majority of the voters, and restart them"
+            EmptyVote::Never => format!(
+                "this member has no data and db.autocreate is false: it waits for a leader that the others elect. \
+                 {INITIALIZE}"
             ),
-            _ => tracing::warn!(
-                missing = ?self.missing_voters(tally),
+            _ => format!(
                 "this member has no data: it votes only when it has received votes from all voters, since they may \
-                 have acknowledged writes. Start them; if they are lost, {RESCUE}. Only if the ensemble is new and no \
-                 member has data, create the file initialize in dataDir on a majority of the voters, and restart them"
+                 have acknowledged writes. Start them; if they are lost, {RESCUE}. {INITIALIZE}"
             ),
-        }
+        })
     }
 
     /// Handles the expiry of [`Election::next_timeout`].

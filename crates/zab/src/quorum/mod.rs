@@ -418,6 +418,10 @@ impl Quorum {
             || matches!(self.role, Role::Looking(_)) && self.vote_filter.is_foreign_here(&self.member)
     }
 
+    pub(crate) fn why_leaderless(&self) -> Option<String> {
+        self.election.explanation(&self.member.tally)
+    }
+
     /// The whole snapshot that [`Local::Image`] requested is queued.
     pub fn snapshot_sent(&mut self, link: LinkId, commands: &mut Vec<Command>) {
         if let Role::Leading(leading) = &mut self.role {

@@ -1,11 +1,11 @@
 //! The facts that `zoobridge doctor` checks, as plain values. `gather.rs` collects them, and `judge.rs` evaluates them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use zk_wire::acl::Acl;
-use zoobridge_controllers::publish::StoredRefusal;
+pub(super) use zoobridge_controllers::publish::Refusals;
 use zoobridge_core::guard::Hold;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::Access;
@@ -51,11 +51,27 @@ pub(super) struct EnsembleFacts {
     pub(super) published: Known<Published>,
     pub(super) acls: Vec<Directory>,
     pub(super) needs: Needs,
-    pub(super) foreign_pods: Vec<ForeignPods>,
+    pub(super) server_pods: ServerPods,
     /// The namespace of the bridge.
     pub(super) namespace: String,
     /// Whether the last leader ran in another cluster.
     pub(super) is_in_other_cluster: bool,
+}
+
+/// What is wrong with the pods behind the Services of the servers.
+#[derive(Debug, Default)]
+pub(super) struct ServerPods {
+    pub(super) foreign: Vec<ForeignPods>,
+    pub(super) unready: Vec<UnreadyPod>,
+}
+
+/// A pod of the servers that is not ready.
+#[derive(Debug)]
+pub(super) struct UnreadyPod {
+    pub(super) namespace: String,
+    pub(super) name: String,
+    /// The error that it exited with, or the response of its readiness probe.
+    pub(super) cause: Option<String>,
 }
 
 /// Pods of another workload behind the Service of the servers.
@@ -63,15 +79,6 @@ pub(super) struct EnsembleFacts {
 pub(super) struct ForeignPods {
     pub(super) service: String,
     pub(super) pods: Vec<String>,
-}
-
-/// The refusals of one kind of objects.
-#[derive(Debug, Default)]
-pub(super) struct Refusals {
-    /// How many objects have any.
-    pub(super) objects: usize,
-    /// The first one with each reason. Its object is named as `explain` takes it.
-    pub(super) examples: BTreeMap<String, StoredRefusal>,
 }
 
 /// The configuration's requirements for an ensemble.

@@ -31,10 +31,11 @@ use super::super::history::last_expiry;
 use super::super::installation::{Installation, children};
 use super::super::observed::{leader_name, session};
 use super::facts::{
-    ClusterFacts, Directory, EnsembleFacts, Granted, Known, Needs, RecordReaders, Server, SessionFacts,
+    ClusterFacts, Directory, EnsembleFacts, Granted, Known, Needs, RecordReaders, Server, ServerPods,
+    SessionFacts,
 };
-use super::foreign_pods::foreign_pods;
 use super::publishing::published;
+use super::server_pods::server_pods;
 use super::voters::voters;
 use crate::config::{Config, Permission};
 
@@ -138,8 +139,8 @@ pub(super) async fn ensemble(
     let mut namespace = kubernetes.as_ref().map_or("zoobridge", |(_, namespace)| namespace).to_owned();
     let mut is_in_other_cluster = false;
     let members = opened.as_ref().map_or("", |(_, session)| &session.members);
-    let foreign_pods = async {
-        let Ok((client, assumed)) = kubernetes else { return Vec::new() };
+    let server_pods = async {
+        let Ok((client, assumed)) = kubernetes else { return ServerPods::default() };
         let finding = async {
             Installation::find(config, client, assumed, session.clone()?)
                 .await
@@ -149,10 +150,10 @@ pub(super) async fn ensemble(
             namespace = installation.namespace;
             is_in_other_cluster = installation.is_in_other_cluster;
         }
-        foreign_pods(config, client, &namespace, members).await
+        server_pods(config, client, &namespace, members).await
     };
-    let (voters, published, foreign_pods) =
-        tokio::join!(voters(config, kubernetes, &servers, members), published, foreign_pods);
+    let (voters, published, server_pods) =
+        tokio::join!(voters(config, kubernetes, &servers, members), published, server_pods);
     let mut acls = Vec::new();
     let known = match opened {
         Err(why) => Err(why),
@@ -181,7 +182,7 @@ pub(super) async fn ensemble(
         published,
         acls,
         needs,
-        foreign_pods,
+        server_pods,
         namespace,
         is_in_other_cluster,
     })

@@ -15,7 +15,7 @@ use super::super::output::count;
 use super::super::readable::acl_entry;
 use super::facts::{
     ClusterFacts, Directory, EnsembleFacts, FileFacts, ForeignPods, Granted, Known, Needs, Published,
-    RecordReaders, Refusals, Server, SessionFacts, Source, Voters,
+    RecordReaders, Refusals, Server, SessionFacts, Source, UnreadyPod, Voters,
 };
 
 /// The outcome of a check, from best to worst.
@@ -155,7 +155,8 @@ pub(super) fn ensemble(ensemble: &EnsembleFacts) -> Vec<Check> {
     let mut checks: Vec<_> = servers.iter().map(|one| server(one, is_unavailable)).collect();
     checks.extend(members.iter().flat_map(voters));
     checks.extend(member_lists(servers));
-    checks.extend(ensemble.foreign_pods.iter().map(foreign_pods));
+    checks.extend(ensemble.server_pods.foreign.iter().map(foreign_pods));
+    checks.extend(ensemble.server_pods.unready.iter().map(unready_pod));
     match session {
         Ok(session) => {
             checks.push(leader(session, ensemble));
@@ -197,13 +198,14 @@ fn server(Server { address, srvr, .. }: &Server, is_unavailable: bool) -> Check 
             // The other servers are enough for the bridge.
             let verdict = if is_unavailable { Verdict::Problem } else { Verdict::Warning };
             return Check::new(check, verdict, format!("does not respond: {why}"))
-                .remedy("start it, or remove it from zookeeper.connect if it is decommissioned");
+                .remedy("start it, or remove it from zookeeper.connect if it is decommissioned. If it exits, its log ends \
+                 with the cause");
         }
     };
     let Some(release) = value(answer, "Zookeeper version:") else {
         return if answer.contains("not currently serving") {
             Check::new(check, Verdict::Problem, "running, but not serving: it has no quorum")
-                .remedy("start the other members; its log shows which of them it cannot reach")
+                .remedy("start the other members; its log shows which of them it needs, and what to do if they are lost")
         } else {
             Check::new(check, Verdict::CannotTell, "responds, but does not report its version")
                 .remedy("add srvr to 4lw.commands.whitelist")
@@ -289,6 +291,13 @@ fn foreign_pods(ForeignPods { service, pods }: &ForeignPods) -> Check {
     )
 }
 
+/// The checks of the voters and of the session decide whether this is a problem.
+fn unready_pod(UnreadyPod { namespace, name, cause }: &UnreadyPod) -> Check {
+    let found = cause.as_ref().map_or("not ready".to_owned(), |cause| format!("not ready: {cause}"));
+    Check::new(format!("pod {name}"), Verdict::Warning, found)
+        .remedy(format!("`kubectl -n {namespace} logs {name}` has the details"))
+}
+
 fn leader(SessionFacts { leads, .. }: &SessionFacts, ensemble: &EnsembleFacts) -> Check {
     let problem = |found: &str| Check::new("leader", Verdict::Problem, found);
     match leads {
@@ -341,15 +350,11 @@ fn refusals(check: &str, Refusals { objects, examples: by_reason }: &Refusals) -
         reasons.entry(service).or_default().push(reason.as_str());
         let _ = writeln!(remedy, "{}", printable(&format!("{service}: {message}")));
     }
-    let found = if let Some(first) = reasons.keys().next() {
-        let _ = write!(remedy, "`zoobridge explain {first}` shows what is refused, and why");
-        let named = reasons.iter().map(|(object, reasons)| format!("{object} ({})", reasons.join(", ")));
-        examples(named.collect(), reasons.len().max(*objects))
-    } else {
-        remedy += "`kubectl events -A --types Warning` shows what is refused, and why";
-        objects.to_string()
-    };
-    (*objects > 0).then(|| Check::new(check, Verdict::Warning, found).remedy(remedy))
+    let first = reasons.keys().next()?;
+    let _ = write!(remedy, "`zoobridge explain {first}` shows what is refused, and why");
+    let named = reasons.iter().map(|(object, reasons)| format!("{object} ({})", reasons.join(", ")));
+    let found = examples(named.collect(), reasons.len().max(*objects));
+    Some(Check::new(check, Verdict::Warning, found).remedy(remedy))
 }
 
 fn timeout(SessionFacts { granted, .. }: &SessionFacts, needs: &Needs) -> Check {

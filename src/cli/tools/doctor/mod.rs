@@ -1,10 +1,11 @@
 //! `zoobridge doctor`: checks everything that a bridge needs, and suggests remedies.
 
 mod facts;
-mod foreign_pods;
 mod gather;
 mod judge;
 mod publishing;
+mod server_pods;
+mod unready_pods;
 mod voters;
 
 use std::cmp::Reverse;

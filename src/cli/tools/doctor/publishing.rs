@@ -1,13 +1,13 @@
 //! Collects the facts about what is published: by a dry run, or in a large installation from the leader's summary.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use kube::Client;
 use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
-use zoobridge_controllers::publish::{StoredRefusal, Summary};
+use zoobridge_controllers::publish::Summary;
 use zoobridge_core::model::{MemberSource, ZnodePath};
 use zoobridge_core::publish::Refused;
 
@@ -43,7 +43,7 @@ pub(super) async fn published(
         compared(config, client, namespace).await?
     };
     let bound = bindings::read(config, client, |_| true).await.what;
-    published.refused_bindings = refusals(bound.into_iter().map(|bound| (bound.object, bound.refusals)));
+    published.refused_bindings = bound.into_iter().map(|bound| (bound.object, bound.refusals)).collect();
     let imports =
         config.imports.iter().filter(|import| import.ensemble == config.ensemble && import.has_dubbo_rules());
     published.dubbo_imports = imports.map(|import| import.name.clone()).collect();
@@ -68,18 +68,17 @@ async fn compared(config: &Config, client: &Client, namespace: &str) -> anyhow::
 
 fn observed(state: &ObservedState) -> Published {
     let of_services = state.dry_run_result.refusals.iter();
-    let of_services =
-        of_services.map(|(key, all)| (key.to_string(), all.iter().map(Refused::from).collect()));
+    let of_services = of_services.map(|(key, all)| (key, Vec::from_iter(all.iter().map(Refused::from))));
     let of_imports = state.imports.keys().map(|key| {
         let refusals = state.imports.refusals(key).chain(state.imports.why_empty(key));
-        (key.to_string(), refusals.collect())
+        (key, Vec::from_iter(refusals))
     });
     let newest = state.tree.znodes.values().map(|znode| znode.stat.mtime).max().unwrap_or(i64::MIN);
     let mut published = Published {
         sessions: state.ours.len(),
         waiting: waiting(state),
-        refused: refusals(of_services),
-        refused_imports: refusals(of_imports),
+        refused: of_services.collect(),
+        refused_imports: of_imports.collect(),
         rootless_imports: state.imports.rootless.clone(),
         servers_ahead_ms: newest.saturating_sub(Timestamp::now().as_millisecond()),
         ..Published::default()
@@ -115,7 +114,7 @@ fn reported(summary: Summary) -> Published {
         sessions: summary.sessions.len(),
         waiting,
         refused: Refusals { objects: summary.refused, examples: summary.examples },
-        refused_imports: Refusals { objects: summary.imports.refused_services, examples: BTreeMap::new() },
+        refused_imports: summary.refused_imports,
         ..Published::default()
     }
 }
@@ -130,16 +129,4 @@ async fn rootless_imports(config: &Config, session: &Session) -> Result<Vec<Stri
         }
     }
     Ok(rootless)
-}
-
-fn refusals(objects: impl Iterator<Item = (String, Vec<Refused>)>) -> Refusals {
-    let mut refusals = Refusals::default();
-    for (object, all) in objects {
-        refusals.objects += usize::from(!all.is_empty());
-        for Refused { reason, message } in all {
-            let example = || StoredRefusal { service: object.clone(), reason: reason.to_owned(), message };
-            refusals.examples.entry(reason.to_owned()).or_insert_with(example);
-        }
-    }
-    refusals
 }

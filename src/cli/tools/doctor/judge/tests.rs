@@ -29,7 +29,7 @@ fn healthy() -> EnsembleFacts {
         }),
         published: Ok(Published { services: 3, sessions: 1, ..Published::default() }),
         acls: vec![directory("/services", &["world:anyone:cdrwa"])],
-        foreign_pods: Vec::new(),
+        server_pods: super::super::facts::ServerPods::default(),
         namespace: "zoobridge".to_owned(),
         is_in_other_cluster: false,
         needs: Needs {

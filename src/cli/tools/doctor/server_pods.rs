@@ -1,5 +1,4 @@
-//! Finds pods of another workload behind the Service of the bundled servers. A selector of only `app: zookeeper` also
-//! matches the pods of other ZooKeeper charts.
+//! Collects the facts about the pods behind the Services in `zookeeper.connect`.
 
 use std::collections::BTreeSet;
 
@@ -8,21 +7,21 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use zoobridge_core::model::is_label;
 
-use super::facts::ForeignPods;
+use super::facts::{ForeignPods, ServerPods};
 use super::gather::within;
+use super::unready_pods::unready_pods;
 use crate::config::Config;
 
-/// One entry for each Service in `zookeeper.connect` that has such pods. `namespace` is that of the bridge, and
-/// `members` the data of `/zookeeper/config`.
-pub(super) async fn foreign_pods(
+/// `namespace` is that of the bridge, and `members` the data of `/zookeeper/config`.
+pub(super) async fn server_pods(
     config: &Config,
     client: &Client,
     namespace: &str,
     members: &str,
-) -> Vec<ForeignPods> {
+) -> ServerPods {
     let servers: Vec<_> = config.zookeeper.connect.servers().map(|server| server.to_string()).collect();
     let services: BTreeSet<_> = servers.iter().filter_map(|server| service(server, namespace)).collect();
-    let mut found = Vec::new();
+    let mut found = ServerPods::default();
     for (namespace, name) in services {
         let api = Api::<EndpointSlice>::namespaced(client.clone(), namespace);
         let selector = ListParams::default().labels(&format!("kubernetes.io/service-name={name}"));
@@ -34,7 +33,9 @@ pub(super) async fn foreign_pods(
         let mut pods = foreign(name, &slices.items);
         // During a migration, an ensemble may have members in two StatefulSets.
         pods.retain(|pod| !members.contains(&format!("={pod}.")));
+        found.unready.extend(unready_pods(client, namespace, &slices.items).await);
         found
+            .foreign
             .extend((!pods.is_empty()).then(|| ForeignPods { service: format!("{namespace}/{name}"), pods }));
     }
     found
@@ -50,6 +51,8 @@ fn service<'a>(address: &'a str, namespace: &'a str) -> Option<(&'a str, &'a str
     (is_label(namespace) && is_label(name)).then_some((namespace, name))
 }
 
+/// The pods of another workload. A selector of only `app: zookeeper` also matches the pods of other ZooKeeper charts.
+///
 /// The bundled servers are a StatefulSet with the name of their Service. Nothing is known about other Services.
 fn foreign(service: &str, slices: &[EndpointSlice]) -> Vec<String> {
     let is_own = |pod: &String| {
