@@ -202,16 +202,21 @@ impl Bound {
 
     /// Checks that nothing is written on either side for a while.
     async fn is_at_rest(&self) {
-        let marker = async |name: &str| {
-            self.eye.create(name, Bytes::new(), Acl::open(), CreateMode::Persistent).await.unwrap().1.czxid.0
+        let marker = async || {
+            let created =
+                self.eye.create("/marker", Bytes::new(), Acl::open(), CreateMode::PersistentSequential);
+            created.await.unwrap().1.czxid.0
         };
         let version = async || self.maps().get("orders").await.unwrap().metadata.resource_version;
         self.until_closed().await;
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        let before = marker("/a").await;
-        let map = version().await;
-        tokio::time::sleep(Duration::from_millis(500)).await;
-        assert_eq!((marker("/b").await, version().await), (before + 1, map));
+        // Records may still be in flight, and the sessions of a killed bridge expire at any time.
+        eventually(async || {
+            let before = marker().await;
+            let map = version().await;
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            (marker().await, version().await) == (before + 1, map)
+        })
+        .await;
     }
 }
 
