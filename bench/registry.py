@@ -135,6 +135,9 @@ def compare(options: Namespace) -> None:
                     able[kind].run(row, JVM_WARM_UP, name)
                 for kind, deployment in [*able.items()] * options.rounds:
                     for title, unit, value, cpu in measures(row, deployment.run(row, SECONDS, name)):
+                        # The limit's server does not put short replies first, so it is no limit for unrelated reads.
+                        if kind == "limit" and title != row.title:
+                            continue
                         lines[title, unit][kind].append((value, cpu))
                         print(f"{title}, {kind}: {number(value, unit)}", file=sys.stderr, flush=True)
     rows = []
