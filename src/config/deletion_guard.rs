@@ -10,7 +10,7 @@ use zoobridge_core::model::value::duration;
 #[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub(super) struct DeletionGuard {
-    /// How long a mass deletion of published endpoints is held unless it is confirmed. `0s` disables the hold.
+    /// How long a mass deletion of endpoints is held unless it is confirmed. `0s` disables the hold.
     #[serde(deserialize_with = "hold_time")]
     #[schemars(with = "HoldTime")]
     pub(super) hold_for: Duration,

@@ -45,7 +45,7 @@ def test_new_list_without_a_quorum_of_the_old_one(processes):
     members.configure(2, THREE)
     members.start(1, 2)
     advice = members.logged(1, "a majority of the former voters")
-    assert "a majority of the former voters" in run("curl", "-s", f"http://127.0.0.1:{port}/ready")
+    assert re.search("the former voters.*Missing voters: 3, 4, 5", run("curl", "-s", f"http://127.0.0.1:{port}/ready"))
     assert not members[1].mode() and not members[2].mode()
     doctor.names(doctor.config_for(members), "it has no quorum", f"{members[3].address}: problem: does not respond")
     steps = rescue(members, 1, advice)

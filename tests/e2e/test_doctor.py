@@ -181,6 +181,19 @@ def test_team_takes_an_imported_service_over_with_other_ports(shop, api, any_siz
     doctor.names(shop.config, "default/orders (HasSelector)")
 
 
+def test_last_instance_of_a_released_service_is_refused(shop, api, any_size):
+    import_orders(shop)
+    service = api.request("GET", f"{CORE}/services/orders")
+    service["metadata"]["labels"]["app.kubernetes.io/managed-by"] = "Helm"
+    service["metadata"]["annotations"]["meta.helm.sh/release-name"] = "orders"
+    api.request("PUT", f"{CORE}/services/orders", json.dumps(service).encode())
+    eventually("it is released", lambda: len(api.request("GET", f"{CORE}/services/orders")["metadata"]["labels"]) == 1)
+    shop.instance("orders", "10.9.0.1")
+    shop.client.delete("/services/orders/10.1.0.1")
+    doctor.names(shop.config, "default/orders (AddressNotAllowed)")
+    assert "10.9.0.1" in attempt(zoobridge(), "explain", "default/orders", "--config", shop.config).stdout
+
+
 def test_import_is_held_after_a_loss_of_data(shop, server):
     import_orders(shop)
     server.stop()

@@ -219,7 +219,10 @@ impl ImportDryRun {
             import.denied.sort_by(|one, other| one.0.cmp(&other.0));
             match state.service {
                 Some(ObservedService::Elsewhere(released)) if released.is_released() => {
-                    (import.import, import.source) = self.planner.claimed(key).unzip();
+                    if let Some((name, source)) = self.planner.claimed(key) {
+                        import.import = Some(name);
+                        import.source = Some(source);
+                    }
                     import.ports = released.ports;
                 }
                 Some(ObservedService::Ours(ours) | ObservedService::Elsewhere(ours)) => {
@@ -239,7 +242,8 @@ impl ImportDryRun {
         // So are foreign Services that have only the name of published pods.
         all.retain(|key, planned| match self.planner.state(key).service {
             Some(ObservedService::Elsewhere(_)) => {
-                self.planner.claimed(key).is_some() || !planned.writes.is_empty()
+                let is_all_refused = !planned.denied.is_empty() && self.planner.lacks_endpoints(key);
+                is_all_refused || self.planner.claimed(key).is_some() || !planned.writes.is_empty()
             }
             Some(ObservedService::Foreign(_)) => {
                 !(planned.refused.is_empty() && planned.denied.is_empty() && planned.writes.is_empty())

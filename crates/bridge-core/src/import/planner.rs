@@ -320,11 +320,19 @@ impl ImportPlanner {
     /// Whether the warnings about a Service need attention. Refused instances may be intended, unless they leave an
     /// imported Service without endpoints.
     pub fn needs_attention(&self, key: &ServiceKey) -> bool {
-        let is_empty = || {
-            let slices = self.cluster.state(key).slices;
-            slices.values().all(|slice| slice.members.iter().all(|members| members.is_empty()))
+        self.refusals.has(key) || self.lacks_endpoints(key)
+    }
+
+    /// Whether this is an imported or released Service that has neither endpoints nor a selector.
+    pub fn lacks_endpoints(&self, key: &ServiceKey) -> bool {
+        let state = self.cluster.state(key);
+        let is_imported = match state.service {
+            Some(ObservedService::Ours(_)) => true,
+            Some(ObservedService::Elsewhere(service)) => service.is_released(),
+            Some(ObservedService::Foreign(_)) | None => false,
         };
-        self.refusals.has(key) || self.cluster.import_of(key).is_some() && is_empty()
+        let mut members = state.slices.values().flat_map(|slice| &slice.members);
+        is_imported && !self.cluster.has_selector(key) && members.all(|members| members.is_empty())
     }
 
     /// The objects under a Service's name, as far as they are known.

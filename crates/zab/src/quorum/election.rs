@@ -349,7 +349,14 @@ impl Election {
 
     /// The cause that has been logged, as long as it applies.
     pub(super) fn explanation(&self, tally: &Tally) -> Option<String> {
-        self.cause_of_wait(tally).filter(|_| self.has_warned && self.state == MemberState::Looking)
+        let cause =
+            self.cause_of_wait(tally).filter(|_| self.has_warned && self.state == MemberState::Looking)?;
+        let missing: Vec<_> = self.missing_voters(tally).iter().map(ToString::to_string).collect();
+        Some(if missing.is_empty() {
+            cause
+        } else {
+            format!("{cause}. Missing voters: {}", missing.join(", "))
+        })
     }
 
     /// Why a majority of the configured voters may not be enough to elect a leader, with the remedy.

@@ -295,7 +295,7 @@ fn foreign_pods(ForeignPods { service, pods }: &ForeignPods) -> Check {
 fn unready_pod(UnreadyPod { namespace, name, cause }: &UnreadyPod) -> Check {
     let found = cause.as_ref().map_or("not ready".to_owned(), |cause| format!("not ready: {cause}"));
     Check::new(format!("pod {name}"), Verdict::Warning, found)
-        .remedy(format!("`kubectl -n {namespace} logs {name}` has the details"))
+        .remedy(format!("see `kubectl -n {namespace} describe pod {name}`, and its log"))
 }
 
 fn leader(SessionFacts { leads, .. }: &SessionFacts, ensemble: &EnsembleFacts) -> Check {
