@@ -14,6 +14,7 @@ use zoobridge_core::model::{ZnodePath, is_label};
 use zoobridge_io::zookeeper::LEADER;
 use zoobridge_io::zookeeper::own::members::named;
 
+use super::observed::refused;
 use crate::cli::kubernetes::has_bridge_namespace;
 use crate::config::Config;
 
@@ -41,7 +42,7 @@ impl Installation {
         let (cluster, lease) = owner.split_once(' ').unwrap_or((&owner, ""));
         let election = &config.leader_election;
         let is_in_other_cluster =
-            !cluster.is_empty() && cluster_id(client).await.is_some_and(|id| id != cluster);
+            !cluster.is_empty() && cluster_id(client).await?.is_some_and(|id| id != cluster);
         let recorded = lease.split_once('/').map(|(namespace, _)| namespace);
         let recorded = recorded.filter(|namespace| is_label(namespace) && !is_in_other_cluster);
         let mut namespace = assumed;
@@ -111,8 +112,12 @@ async fn fence_data(session: &Session, directory: &ZnodePath) -> Result<String, 
     }
 }
 
-async fn cluster_id(client: &Client) -> Option<String> {
+/// `None` if the API server refuses the request. If it does not respond, further requests would only add timeouts.
+async fn cluster_id(client: &Client) -> anyhow::Result<Option<String>> {
     let only = ListParams::default().fields("metadata.name=kubernetes");
-    let found = Api::<Service>::namespaced(client.clone(), "default").list_metadata(&only).await.ok()?;
-    found.items.into_iter().next()?.metadata.uid
+    match Api::<Service>::namespaced(client.clone(), "default").list_metadata(&only).await {
+        Ok(found) => Ok(found.items.into_iter().next().and_then(|service| service.metadata.uid)),
+        Err(error @ (kube::Error::Service(_) | kube::Error::HyperError(_))) => Err(refused(&error)),
+        Err(_) => Ok(None),
+    }
 }
