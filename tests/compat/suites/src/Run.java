@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
+import org.junit.platform.engine.DiscoverySelector;
 import org.junit.platform.engine.FilterResult;
 import org.junit.platform.engine.TestDescriptor;
 import org.junit.platform.engine.TestExecutionResult;
@@ -19,15 +20,20 @@ import org.junit.platform.launcher.core.LauncherFactory;
 
 /**
  * Run CLASS[#METHOD] [EXCLUDED_METHOD...]: runs the tests of one class, and prints a line for each.
- * A line begins with passed, failed, excluded, skipped (by the test's authors), or unrelated (passed without a server).
+ * A line begins with passed, failed, retried (it failed, and runs again), excluded, skipped (by the test's authors),
+ * or unrelated (passed without a server).
  */
 public final class Run implements TestExecutionListener {
     private static final boolean IS_CONTROL = "control".equals(System.getProperty("suites.mode"));
+    /** The rerunFailingTestsCount of Curator's own build. */
+    private static final int CURATOR_RETRIES = 2;
 
     private final PrintStream out = System.out;
     private final String className;
     private final List<String> excluded;
     private final List<String> unused;
+    private final List<DiscoverySelector> toRetry = new ArrayList<>();
+    private int retriesLeft;
     private int passed;
     private int startedBefore;
     private boolean wasRunning;
@@ -36,6 +42,7 @@ public final class Run implements TestExecutionListener {
         this.className = className;
         this.excluded = excluded;
         this.unused = new ArrayList<>(excluded);
+        this.retriesLeft = className.startsWith("org.apache.curator.") ? CURATOR_RETRIES : 0;
     }
 
     public static void main(String[] arguments) {
@@ -61,18 +68,28 @@ public final class Run implements TestExecutionListener {
             }
             return name.matches(selected);
         }).orElse(true));
+        launch(List.of(DiscoverySelectors.selectClass(className)), filter);
+        while (!toRetry.isEmpty()) {
+            List<DiscoverySelector> tests = List.copyOf(toRetry);
+            toRetry.clear();
+            retriesLeft--;
+            launch(tests, filter);
+        }
+        unused.forEach(name -> report("failed", "#" + name, ": is excluded, but does not exist"));
+        if (passed == 0) {
+            report("failed", "", IS_CONTROL ? ": no test passed" : ": no test passed with a server of ours");
+        }
+    }
+
+    private void launch(List<DiscoverySelector> tests, PostDiscoveryFilter filter) {
         LauncherFactory.create().execute(
             LauncherDiscoveryRequestBuilder.request()
-                .selectors(DiscoverySelectors.selectClass(className))
+                .selectors(tests)
                 .filters(filter)
                 .configurationParameter("junit.jupiter.execution.timeout.default", "120 s")
                 .configurationParameter("junit.jupiter.execution.timeout.thread.mode.default", "SEPARATE_THREAD")
                 .build(),
             this);
-        unused.forEach(name -> report("failed", "#" + name, ": is excluded, but does not exist"));
-        if (passed == 0) {
-            report("failed", "", IS_CONTROL ? ": no test passed" : ": no test passed with a server of ours");
-        }
     }
 
     private static Optional<String> method(TestDescriptor test) {
@@ -99,7 +116,12 @@ public final class Run implements TestExecutionListener {
         } else if (result.getStatus() != TestExecutionResult.Status.SUCCESSFUL) {
             result.getThrowable().ifPresent(Throwable::printStackTrace);
             boolean isFailure = result.getStatus() == TestExecutionResult.Status.FAILED;
-            report(isFailure ? "failed" : "skipped", name(test), ": " + result.getThrowable().map(Run::describe).orElse(""));
+            String outcome = isFailure ? "failed" : "skipped";
+            if (isFailure && test.isTest() && retriesLeft > 0) {
+                toRetry.add(DiscoverySelectors.selectUniqueId(test.getUniqueId()));
+                outcome = "retried";
+            }
+            report(outcome, name(test), ": " + result.getThrowable().map(Run::describe).orElse(""));
         } else if (test.isTest()) {
             boolean hadServer = IS_CONTROL || wasRunning || Server.started() > startedBefore;
             passed += hadServer ? 1 : 0;
