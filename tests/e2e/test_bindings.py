@@ -200,6 +200,8 @@ class Bindings(Installation):
                 paths += [f"{at}/{name}" for name in self.kazoo.get_children(at)]
             except (NoAuthError, NoNodeError):
                 pass
+        # This container is empty, so the server deletes it at its next periodic check.
+        found.pop("/dubbo/config/dubbo", None)
         return found
 
 
