@@ -34,9 +34,9 @@ use crate::world::{eventually, leaves, session, until};
 #[derive(Clone, Copy)]
 struct Release(&'static str);
 
-const RELEASES: [Release; 3] = [Release("0.1"), Release("0.2"), Release("0.3")];
+const RELEASES: [Release; 4] = [Release("0.1"), Release("0.2"), Release("0.3"), Release("0.4")];
 /// The releases whose recordings have imported Services, bindings and ensembles.
-const SINCE_0_2: [Release; 2] = [Release("0.2"), Release("0.3")];
+const SINCE_0_2: [Release; 3] = [Release("0.2"), Release("0.3"), Release("0.4")];
 
 impl Release {
     fn path(self, name: &str) -> PathBuf {
