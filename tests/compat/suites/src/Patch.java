@@ -69,7 +69,12 @@ public final class Patch {
         });
         setup.insertAfter("client.start();");
 
-        for (CtClass changed : new CtClass[] {factory, peer, clientBase, peerBase, reconfig, jmx, metrics, curator, expiry}) {
+        // This watcher takes SaslAuthenticated for a disconnection, so a test that wakes after it waits in vain.
+        CtClass watcher = pool.get("org.apache.zookeeper.test.ClientBase$CountdownWatcher");
+        watcher.getDeclaredMethod("process").insertBefore("if ($1.getState().name().equals(\"SaslAuthenticated\")) return;");
+
+        CtClass[] all = {factory, peer, clientBase, peerBase, reconfig, jmx, metrics, curator, expiry, watcher};
+        for (CtClass changed : all) {
             changed.writeFile(arguments[0]);
         }
     }
