@@ -60,6 +60,8 @@ class Application:
             "dubbo.protocol.name": "dubbo",
             "dubbo.protocol.port": PORT,
             "dubbo.protocol.threads": 20,
+            # Callbacks use the provider's timeout. The default of 1 s is too short while other JVMs start.
+            "dubbo.provider.timeout": 20_000,
             "org.slf4j.simpleLogger.defaultLogLevel": "error",
         }
         return [
