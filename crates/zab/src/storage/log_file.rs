@@ -129,7 +129,7 @@ fn log_end(
     Ok(LogEnd { end, empty, torn })
 }
 
-fn not_io(path: &Path, error: RecordError) -> Result<RecordError, StorageError> {
+pub(super) fn not_io(path: &Path, error: RecordError) -> Result<RecordError, StorageError> {
     match error.kind {
         RecordErrorKind::Io(source) => named(Operation::Read, path, Err(source)),
         _ => Ok(error),

@@ -14,7 +14,7 @@ use super::directory::Directories;
 use super::disk::Files;
 use super::error::StorageError;
 use super::log_entry::without_span;
-use super::log_file::{unknown_txn, zxid_of};
+use super::log_file::{not_io, unknown_txn, zxid_of};
 use super::recovery::from_base;
 
 /// Read-only access to the logs of a storage.
@@ -82,22 +82,42 @@ impl Proposals {
         if is_wanted && last != until { Err(StorageError::NoSuchTxn { zxid: until }) } else { Ok(()) }
     }
 
-    /// Visits entries, starting slightly before `from`, until `visit` returns false.
+    /// Visits entries, starting slightly before `from`, until `visit` returns false or a gap may follow.
+    ///
+    /// The zxids do not reveal a gap at the end of an epoch. An unreadable record, a purged log, or a snapshot whose last
+    /// transaction is in no log is evidence of one.
     fn visit(&self, from: Zxid, visit: &mut VisitEntry<'_>) -> Result<(), StorageError> {
         let logs = self.directories.logs(&self.files)?;
+        // They are listed second, since a purge deletes them first.
+        let snapshots = self.directories.snapshots(&self.files)?;
+        let mut is_interrupted = logs.iter().chain(&snapshots).all(|file| file.zxid > from);
+        let mut previous = from;
         for log in from_base(&logs, Some(from)) {
             let file = self.files.open_to_read(&log.path)?;
             let input = BufReader::with_capacity(READ_AHEAD, file.stream(FileHeader::LENGTH as u64));
             let mut records = RecordReader::new(input, self.limit);
             loop {
                 let offset = records.offset();
-                // An in-progress or torn record comes after all durable records of this log.
-                let Ok(Some(entry)) = records.next_entry() else { break };
+                let entry = match records.next_entry() {
+                    Ok(Some(entry)) => entry,
+                    Ok(None) => break,
+                    // The record is being written, torn, or corrupt.
+                    Err(error) => {
+                        not_io(&log.path, error)?;
+                        is_interrupted = true;
+                        break;
+                    }
+                };
                 let wrong = |source| unknown_txn(&log.path, offset, source);
                 let zxid = zxid_of(entry).map_err(wrong)?;
-                if !visit(zxid, entry).map_err(wrong)? {
+                let skips_snapshot = || snapshots.iter().any(|file| previous < file.zxid && file.zxid < zxid);
+                let may_follow_gap =
+                    zxid > from && previous.next() != Some(zxid) && (is_interrupted || skips_snapshot());
+                if may_follow_gap || !visit(zxid, entry).map_err(wrong)? {
                     return Ok(());
                 }
+                is_interrupted = false;
+                previous = zxid;
             }
         }
         Ok(())

@@ -8,6 +8,7 @@ mod damage;
 mod fuzzy;
 mod place;
 mod promises;
+mod proposals;
 mod purging;
 mod recorded;
 mod refusals;
