@@ -36,7 +36,7 @@ def test_empty_member_waits_for_a_lost_voter(processes, mode):
         assert voters(members, 1) == [1, 2]
 
 
-def test_new_list_without_a_quorum_of_the_old_one(processes):
+def test_new_list_without_a_quorum_of_the_old_one(processes, api):
     members = started(processes, voters=FIVE)
     members.stop(*FIVE)
     port = free_port()
@@ -46,6 +46,7 @@ def test_new_list_without_a_quorum_of_the_old_one(processes):
     members.start(1, 2)
     advice = members.logged(1, "a majority of the former voters")
     assert re.search("the former voters.*Missing voters: 3, 4, 5", run("curl", "-s", f"http://127.0.0.1:{port}/ready"))
+    doctor.names(doctor.config_for_pod(api, members, {"running": {}}, port), "pod zk-1", "a majority of the former voters")
     assert not members[1].mode() and not members[2].mode()
     doctor.names(doctor.config_for(members), "it has no quorum", f"{members[3].address}: problem: does not respond")
     steps = rescue(members, 1, advice)
@@ -170,7 +171,7 @@ def test_restored_ensemble_has_the_voters_of_zoo_cfg(processes, tmp_path):
     assert voters(members, 1) == [*THREE]
 
 
-def test_new_addresses_with_a_dynamic_configuration(processes):
+def test_new_addresses_with_a_dynamic_configuration(processes, api):
     members = started(processes, "reconfigEnabled=true")
     members.stop(*THREE)
     for myid in (2, 3):
@@ -183,6 +184,9 @@ def test_new_addresses_with_a_dynamic_configuration(processes):
     members.stop(*THREE)
     for myid in THREE:
         members.move(myid)
+    members.configure(1, THREE)
+    state = {"terminated": {"exitCode": 1, "message": members.refusal(1)}}
+    doctor.names(doctor.config_for_pod(api, members, state), "pod zk-1", "server tool fork")
     for myid in THREE:
         members.configure(myid, THREE)
         follow(members, myid, members.refusal(myid), "fork")
