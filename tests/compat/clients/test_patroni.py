@@ -165,6 +165,8 @@ def test_patroni(server, restart, tmp_path):
 
     primary.kill()
     eventually("the replica is promoted", lambda: the_primary(nodes) is other)
+    # Patroni reports a primary as soon as it has the lock.
+    eventually("PostgreSQL accepts writes", lambda: other.sql("SELECT pg_is_in_recovery()") == [(False,)])
     assert other.numbers() == written
     other.sql("INSERT INTO numbers SELECT max(n) + 1 FROM numbers")
     primary.start()

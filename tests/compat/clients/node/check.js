@@ -3,7 +3,7 @@
 'use strict';
 
 const assert = require('assert');
-const {execFile} = require('child_process');
+const {execFileSync} = require('child_process');
 const crypto = require('crypto');
 const {promisify} = require('util');
 const zookeeper = require('node-zookeeper-client');
@@ -189,7 +189,9 @@ const steps = {
     await handle.create(`${place}/e`, CreateMode.EPHEMERAL);
     const heard = new Heard();
     await handle.exists(`${place}/soon`, heard.watcher);
-    await promisify(execFile)(restart[0], restart.slice(1));
+    // The client must not reconnect meanwhile. It has no handshake timeout, and Apache ZooKeeper 3.9.3 neither answers
+    // nor closes a connection that it accepts early in its start.
+    execFileSync(restart[0], restart.slice(1));
     await until('it was away', () => handle.states.includes('DISCONNECTED'));
     await until('it is back', () => handle.client.getState() === State.SYNC_CONNECTED);
     assert.deepStrictEqual(handle.client.getSessionId(), session);
