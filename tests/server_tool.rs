@@ -90,7 +90,8 @@ fn the_commands_in_the_documentation_print_the_documented_answers() {
 #[test]
 fn fork_refuses_beside_a_running_majority() {
     let dir = tempfile::tempdir().unwrap();
-    let mut members: Vec<_> = (0..3).map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+    let mut members: Vec<_> =
+        (0..3).map(|_| std::net::TcpListener::bind(test_ports::reserve()).unwrap()).collect();
     let mut config = format!("dataDir={}\nclientPort=2181\n", dir.path().display());
     for (member, sid) in members.iter().zip(1..) {
         config += &format!("server.{sid}=127.0.0.1:{sid}:{}\n", member.local_addr().unwrap().port());

@@ -65,7 +65,7 @@ impl Two {
     async fn new() -> Two {
         let sides = Sides::new().await;
         let eye = session(sides.zookeeper()).await;
-        let legacy = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let legacy = test_ports::reserve();
         let dir = tempfile::tempdir().unwrap();
         for name in ["orders", "first", "carts"] {
             service(&sides.client, name, &[("curator", "")]).await;

@@ -307,7 +307,7 @@ async fn another_pod_of_the_same_name_is_another_pod() {
 #[tokio::test]
 async fn a_pod_waits_for_each_ensemble_that_publishes_it_and_for_no_other() {
     let cluster = Cluster::new(true).await;
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let free = test_ports::reserve();
     let mut config = cluster.config(&format!(
         "readinessGates: true, ensembles: [{{name: legacy, zookeeper: {{connect: '{free}', sessionTimeout: 10s}}}}]"
     ));

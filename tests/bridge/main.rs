@@ -252,7 +252,7 @@ async fn a_foreign_znode_is_left_alone_until_it_is_deleted() {
 #[tokio::test]
 async fn a_bridge_waits_for_an_unavailable_zookeeper() {
     let dir = tempfile::tempdir().unwrap();
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let free = test_ports::reserve();
     let (_kube, client) = kubernetes().await;
     service(&client, "orders", &[("curator", "")]).await;
     slice(&client, "orders", &[1]).await;

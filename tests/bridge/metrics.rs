@@ -299,7 +299,7 @@ async fn no_label_has_a_user_supplied_value() {
 #[tokio::test]
 async fn a_bridge_is_ready_when_all_existing_services_are_published() {
     let dir = tempfile::tempdir().unwrap();
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let free = test_ports::reserve();
     let (_kube, client) = kubernetes().await;
     service(&client, "orders", &[("curator", "")]).await;
     slice(&client, "orders", &[1]).await;
@@ -445,7 +445,7 @@ async fn a_server_has_apaches_names_and_reads_its_sizes_when_asked() {
 #[tokio::test]
 async fn a_port_in_use_is_named_and_a_released_port_is_free() {
     let http = HttpServer::start(
-        "127.0.0.1:0".parse().unwrap(),
+        test_ports::reserve(),
         MonitoredBridges::new(&ReloadMetrics::default(), [Instruments::default()]),
     );
     let http = http.await.unwrap();

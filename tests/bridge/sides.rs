@@ -23,7 +23,10 @@ pub(crate) struct Sides {
 impl Sides {
     pub(crate) async fn new() -> Sides {
         let dir = tempfile::tempdir().unwrap();
-        let config = ServerConfig::local(dir.path().to_owned());
+        let config = ServerConfig {
+            client_address: test_ports::reserve(),
+            ..ServerConfig::local(dir.path().to_owned())
+        };
         Sides::with(config, dir).await
     }
 

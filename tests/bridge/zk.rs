@@ -18,10 +18,6 @@ use crate::world::{eventually, service, session, slice, within};
 const PROVIDER: &str = "dubbo%3A%2F%2F10.1.2.3%3A20880%2Fa.B%3Fapplication%3Dshop%26version%3D1.0";
 const INSTANCE: &str = r#"{"name":"orders","id":"6ba7","address":"10.1.2.3","port":8080}"#;
 
-fn free() -> SocketAddr {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
-}
-
 /// Returns the exit code, stdout and stderr.
 async fn zk(at: SocketAddr, args: &[&str]) -> (i32, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_zoobridge"));
@@ -38,7 +34,7 @@ async fn create(eye: &Session, path: &str, data: &[u8]) {
 #[tokio::test]
 async fn zk_commands_show_znodes_as_text_raw_and_json() {
     let dir = tempfile::tempdir().unwrap();
-    let at = free();
+    let at = test_ports::reserve();
     let server = server_at(at, dir.path()).await;
     let eye = session(at).await;
     for path in ["/dubbo", "/dubbo/a.B", "/dubbo/a.B/providers", "/services", "/services/orders"] {
@@ -98,7 +94,7 @@ async fn zk_commands_show_znodes_as_text_raw_and_json() {
 #[tokio::test]
 async fn a_watch_reports_each_change_including_those_while_disconnected() {
     let dir = tempfile::tempdir().unwrap();
-    let at = free();
+    let at = test_ports::reserve();
     let server = server_at(at, dir.path()).await;
     let eye = session(at).await;
     create(&eye, "/services", b"").await;
@@ -133,7 +129,7 @@ async fn a_watch_reports_each_change_including_those_while_disconnected() {
     server.stop().await.unwrap();
     assert!(next().await.starts_with("reconnecting: "));
     // The watching client cannot see these changes.
-    let hidden = free();
+    let hidden = test_ports::reserve();
     let server = server_at(hidden, dir.path()).await;
     let eye = session(hidden).await;
     eye.delete("/services/orders/a", -1).await.unwrap();

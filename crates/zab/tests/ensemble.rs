@@ -9,7 +9,7 @@ mod security;
 mod trouble;
 
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -135,10 +135,7 @@ impl Ensemble {
     /// Members that do not run yet.
     fn new(size: usize) -> Ensemble {
         let directory = tempfile::tempdir().unwrap();
-        let sockets: Vec<_> =
-            (0..3 * size).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap()).collect();
-        let ports: Vec<u16> = sockets.iter().map(|socket| socket.local_addr().unwrap().port()).collect();
-        drop(sockets);
+        let ports: Vec<u16> = (0..3 * size).map(|_| test_ports::reserve().port()).collect();
         let line = |(id, ports): (usize, &[u16])| {
             format!("server.{id}=127.0.0.1:{}:{};127.0.0.1:{}\n", ports[0], ports[1], ports[2])
         };

@@ -315,10 +315,7 @@ mod tests {
     async fn every_server_is_tried_and_the_last_error_is_returned() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let open = listener.local_addr().unwrap();
-        let closed = {
-            let gone = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-            gone.local_addr().unwrap()
-        };
+        let closed = test_ports::reserve();
         let both = format!("{closed},{open}").parse().unwrap();
         Connector::new(both, Duration::from_secs(5)).connect().await.unwrap();
         let error = Connector::new(closed.to_string().parse().unwrap(), Duration::from_secs(5))
