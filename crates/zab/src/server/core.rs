@@ -422,6 +422,8 @@ impl Core {
     fn dispatch(&mut self, now: Now, id: ConnectionId, session: SessionId, xid: i32, request: Request) {
         match request {
             Request::CloseSession if self.sessions.is_local(session) => {
+                // It needs no transaction. Only the reply waits for earlier requests.
+                self.sessions.end(session);
                 self.wait(id, Waiting::EndLocal { xid });
                 self.answer_waiting(id);
             }
@@ -481,7 +483,9 @@ impl Core {
                 }
                 Waiting::EndLocal { xid } => {
                     self.count_answered(id, Some(OpCode::CloseSession), Some(xid), false, since);
-                    self.end_local_session(id, xid);
+                    let header = self.header(xid, ErrorCode::Ok);
+                    self.reply(id, header, &Response::Empty);
+                    self.close(id);
                 }
                 Waiting::Sync { xid, path, .. } => {
                     self.count_answered(id, Some(OpCode::Sync), Some(xid), false, since);

@@ -112,3 +112,17 @@ async fn closing_a_local_session_is_answered_after_earlier_requests() {
     assert_eq!(xids, [1, 2, 3, 4]);
     assert_eq!(place.client().await.names(&place.root).await, ["a", "b", "c"]);
 }
+
+#[tokio::test]
+async fn writes_after_the_close_of_a_local_session_are_not_executed() {
+    let place = Place::ours("late", upgrading).await;
+    let mut client = place.client().await;
+    client.send(&create(&place.path("before"), b"", CreateMode::Persistent)).await;
+    client.send(&Request::CloseSession).await;
+    client.send(&create(&place.path("persistent"), b"", CreateMode::Persistent)).await;
+    client.send(&create(&place.path("ephemeral"), b"", CreateMode::Ephemeral)).await;
+    client.rest().await;
+    let mut witness = place.client().await;
+    witness.create(&place.path("witness"), CreateMode::Persistent).await;
+    assert_eq!(witness.names(&place.root).await, ["before", "witness"]);
+}

@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use zk_wire::acl::{Acl, Id};
-use zk_wire::codes::{CreateMode, ErrorCode, OpCode};
+use zk_wire::codes::{CreateMode, OpCode};
 use zk_wire::connect::{ConnectRequest, ConnectResponse, ConnectResponseBody};
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::jute::Jute;
@@ -181,20 +181,12 @@ impl Core {
         }
     }
 
-    /// Ends a local session, which needs no transaction.
-    pub(super) fn end_local_session(&mut self, id: ConnectionId, xid: i32) {
-        let header = self.header(xid, ErrorCode::Ok);
-        self.reply(id, header, &Response::Empty);
-        if let Some(session) = self.connections.get(&id).and_then(|connection| connection.session) {
-            self.sessions.end(session);
-        }
-        self.close(id);
-    }
-
     /// Handles a request after the end of its session. If the client has ended the session, earlier requests are still
     /// answered.
     pub(super) fn too_late(&mut self, id: ConnectionId) {
-        let is_end = |w: &Waiting| matches!(w, Waiting::Write { op: OpCode::CloseSession, .. });
+        let is_end = |w: &Waiting| {
+            matches!(w, Waiting::Write { op: OpCode::CloseSession, .. } | Waiting::EndLocal { .. })
+        };
         let is_answered = self.connections.get(&id).is_some_and(|connection| connection.waits_for(is_end));
         if !is_answered {
             self.close(id);
