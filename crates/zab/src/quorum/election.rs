@@ -288,7 +288,10 @@ impl Election {
             }
         }
         if !tally.is_voter(from) {
-            return self.answer(now, from, tally, outcomes);
+            if asks || tally.is_voter(self.me) {
+                self.answer(now, from, tally, outcomes);
+            }
+            return;
         }
         let abstained = self.abstains(tally);
         if asks {
@@ -403,10 +406,12 @@ impl Election {
         }
     }
 
-    /// Replies to a member whose vote is not counted. Otherwise it would not learn the leader.
+    /// Replies to a member whose vote is not counted. Otherwise it would not learn the leader. A non-voting member
+    /// replies only if it has a leader: the sender may have missed the change that removed both of them.
     pub fn answer(&mut self, now: Duration, to: Sid, tally: &Tally, outcomes: &mut Vec<Outcome>) {
         self.answered.retain(|_, at| now < *at + BETWEEN_ANSWERS);
-        if tally.is_voter(self.me) && !self.answered.contains_key(&to) {
+        let has_leader = self.state != MemberState::Looking;
+        if (tally.is_voter(self.me) || has_leader) && !self.answered.contains_key(&to) {
             self.answered.insert(to, now);
             outcomes.push(Outcome::Notify(to, self.notification(tally)));
         }
@@ -525,12 +530,14 @@ impl Election {
         self.announce(now, tally, outcomes);
     }
 
-    /// Sends this member's proposal to all voters.
+    /// Sends this member's proposal to all voters, and to those of `zoo.cfg`, which may have replaced them.
     fn announce(&mut self, now: Duration, tally: &Tally, outcomes: &mut Vec<Outcome>) {
         self.repeat_at = now + self.repeat_after;
         let notification = self.notification(tally);
-        let others = tally.voters().into_iter().filter(|sid| *sid != self.me);
-        outcomes.extend(others.map(|sid| Outcome::Notify(sid, notification.clone())));
+        let mut others = tally.voters();
+        others.extend(tally.active().voters());
+        others.remove(&self.me);
+        outcomes.extend(others.into_iter().map(|sid| Outcome::Notify(sid, notification.clone())));
     }
 
     fn notification(&self, tally: &Tally) -> Notification {

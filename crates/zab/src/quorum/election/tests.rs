@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::super::members::tests::members;
+use super::super::voters::Voters;
 use super::*;
 
 const STEP: Duration = Duration::from_millis(5);
@@ -422,6 +423,33 @@ fn replies_to_a_non_voting_member_are_rate_limited() {
         observer.notified(Duration::ZERO, Sid(from), &answer, &tally, &mut found);
     }
     assert_eq!((found, observer.state()), (vec![Outcome::Found(Sid(3))], MemberState::Observing));
+}
+
+#[test]
+fn a_member_that_may_have_missed_a_change_also_asks_the_configured_voters() {
+    let mut tally = Tally::fixed(members(5, 0));
+    tally.set_static_voters(Voters::inherited(members(3, 0)));
+    let mut outcomes = Vec::new();
+    Election::new(Sid(1)).begin(Duration::ZERO, Zxid::new(4, 9), 4, &tally, &mut outcomes);
+    assert!(
+        matches!(outcomes[..], [_, _, Outcome::Notify(Sid(4), _), Outcome::Notify(Sid(5), _)]),
+        "{outcomes:?}"
+    );
+}
+
+#[test]
+fn a_non_voting_member_tells_another_one_its_leader() {
+    let (mut observer, tally, _) = begun(4, 3);
+    let count_replies = |observer: &mut Election, state| {
+        let mut outcomes = Vec::new();
+        let notification = Notification { state, ..looking(5, Zxid::new(4, 9), 1, 4) };
+        observer.notified(Duration::ZERO, Sid(5), &notification, &tally, &mut outcomes);
+        outcomes.len()
+    };
+    assert_eq!(count_replies(&mut observer, MemberState::Looking), 0, "it has no leader");
+    observer.follow(Sid(3), Zxid::new(4, 9), 5, &tally, &mut Vec::new());
+    assert_eq!(count_replies(&mut observer, MemberState::Observing), 0, "the sender has a leader");
+    assert_eq!(count_replies(&mut observer, MemberState::Looking), 1);
 }
 
 /// `Vote.equals`, with all its cases.
