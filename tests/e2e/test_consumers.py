@@ -22,7 +22,8 @@ from framework.kubernetes import ready_set
 from framework.process import TIMEOUT, eventually, run
 from framework.programs import HIGH_PRIORITY, debug_zoobridge, java, kubernetes_program, node_consumer, rust_program
 
-RATE = 500
+# Lower it on a machine where even the calls of the baseline time out.
+RATE = int(os.environ.get("ZOOBRIDGE_CALL_RATE", "500"))
 FEW = 25
 WINDOW_MS = 1_000  # The timeout of a call.
 TIMED_OUT = re.compile("[Rr]emote (method|invoke) timeout|server-side response timeout")
