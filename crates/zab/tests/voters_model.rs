@@ -140,6 +140,7 @@ impl Model {
                     after.members[at] = Member { accepted: epoch, term: None, ..state.members[at] };
                 }
                 let term = Some(Term::default());
+                let voters = Voters { version: (epoch, 0), ..voters };
                 after.members[leader] = Member { accepted: epoch, current: epoch, voters, term, ..own };
                 after.led |= 1 << epoch;
                 after.led_without_write |= u8::from(!own.has_write) << epoch;

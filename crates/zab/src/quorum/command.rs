@@ -76,11 +76,21 @@ pub enum PeerRequest {
     Send(LinkId, Packet),
     /// A chunk of a snapshot. [`super::event::Event::Sent`] requests the next one.
     SendSnapshotChunk(LinkId, Bytes),
-    /// Find the last transaction that a learner's log, which ends at the first zxid, has in common with the log on
-    /// disk, which is durable up to the second zxid.
-    Find(LinkId, Zxid, Zxid),
+    /// Find the last transaction that a learner's log has in common with the log on disk.
+    Find(LinkId, LogSearch),
     /// Send the transactions on disk after the first zxid up to the second, each with its `COMMIT`.
     SendLog(LinkId, Zxid, Zxid),
+}
+
+/// What a leader knows when it searches its logs for a learner.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogSearch {
+    /// Where the learner's log ends.
+    pub last: Zxid,
+    /// The logs must reach this transaction.
+    pub durable: Zxid,
+    /// The last transactions of epochs, as far as they are known. The logs must not skip one.
+    pub epoch_ends: Vec<Zxid>,
 }
 
 /// The role in which a member serves clients.

@@ -45,6 +45,11 @@ impl Terms {
         self.0.last().map_or(0, |term| term.epoch)
     }
 
+    /// The last transactions of earlier epochs. A zxid with counter 0 is not a transaction.
+    pub(super) fn epoch_ends(&self) -> Vec<Zxid> {
+        self.0.iter().map(|term| term.inherited).filter(|end| end.counter() > 0).collect()
+    }
+
     /// Whether the history with these terms lacks transactions of a member. That member has the terms `own`, and a log
     /// that ends at `last` and is committed up to `committed`.
     pub(super) fn exclude(&self, own: &Terms, committed: Zxid, last: Zxid) -> bool {

@@ -6,8 +6,9 @@
 //! 1. It adds the new list. From then on it needs a quorum of both.
 //! 2. When a quorum of both has stored that, and so has the log, it removes the old list.
 //!
-//! Each step has a higher version. A member adopts later voters from any vote, and promises nothing to a leader whose
-//! voters it knows to be outdated. `tests/voters_model.rs` checks these rules exhaustively.
+//! Each step has a higher version. So has each new epoch, which abandons a step that no member of its quorum stored. A
+//! member adopts later voters from any vote, and promises nothing to a leader whose voters it knows to be outdated.
+//! `tests/voters_model.rs` checks these rules exhaustively.
 //!
 //! Apache ZooKeeper and releases before 0.4 count by their own files. They do not receive these messages.
 

@@ -16,6 +16,7 @@ use super::error::StorageError;
 use super::log_entry::without_span;
 use super::log_file::{not_io, unknown_txn, zxid_of};
 use super::recovery::from_base;
+use crate::quorum::command::LogSearch;
 
 /// Read-only access to the logs of a storage.
 #[derive(Debug, Clone)]
@@ -27,13 +28,14 @@ pub struct Proposals {
 }
 
 impl Proposals {
-    /// Finds the last transaction that these logs share with another member's log, which ends at `last`: `last` itself,
-    /// or the one before it. `None` if the member needs a snapshot: the logs start later or have a gap before
-    /// `durable`, or the remainder is longer than a third of a snapshot (`snapshotSizeFactor`).
+    /// Finds the last transaction that these logs share with a learner's log: its last one, or the one before that.
+    /// `None` if the learner needs a snapshot: the logs start later or have a gap, or the remainder is longer than a
+    /// third of a snapshot (`snapshotSizeFactor`).
     ///
     /// # Errors
     /// The files cannot be read.
-    pub fn find(&self, last: Zxid, durable: Zxid) -> Result<Option<Zxid>, StorageError> {
+    pub fn find(&self, search: &LogSearch) -> Result<Option<Zxid>, StorageError> {
+        let &LogSearch { last, durable, ref epoch_ends } = search;
         let snapshot = self.directories.snapshots(&self.files)?.into_iter().next();
         let length = snapshot.map_or(Ok(0), |snapshot| self.files.open_to_read(&snapshot.path)?.len())?;
         let mut common = None;
@@ -45,6 +47,9 @@ impl Proposals {
                 return Ok(true);
             }
             let order = order.get_or_insert_with(|| Continuity::new(common, false));
+            if epoch_ends.iter().any(|&end| order.last() < end && end < zxid) {
+                common = None;
+            }
             bytes += entry.len() as u64;
             Ok(common.is_some() && order.step(zxid) == ReplayStep::Apply && bytes <= length / SNAPSHOT_SHARE)
         });

@@ -45,10 +45,10 @@ impl World {
             PeerRequest::HangUp(link) => return self.close_link(link),
             PeerRequest::Greet(link, greeting) => (link, Event::Greeted(Network::other(link), greeting)),
             PeerRequest::Notify(link, vote) => (link, Event::Notified(Network::other(link), vote)),
-            PeerRequest::Find(link, last, durable) => {
+            PeerRequest::Find(link, search) => {
                 let Some(proposals) = self.proposals(member) else { return };
                 // A failing disk soon stops the member.
-                let found = proposals.find(last, durable).unwrap_or_default();
+                let found = proposals.find(&search).unwrap_or_default();
                 let time = self.faults.latency(&mut self.chance);
                 return self.after(time, Action::Own(member, life, Event::Found(link, found)));
             }

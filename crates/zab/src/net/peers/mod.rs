@@ -158,7 +158,7 @@ impl Peers {
             PeerRequest::Notify(link, notification) => self.election.notify(link, &notification),
             PeerRequest::Send(link, packet) => self.quorum.send(link, &packet),
             PeerRequest::SendSnapshotChunk(link, part) => self.quorum.send_image(link, part),
-            PeerRequest::Find(link, last, durable) => self.quorum.find(link, last, durable),
+            PeerRequest::Find(link, search) => self.quorum.find(link, search),
             PeerRequest::SendLog(link, from, until) => self.quorum.send_log(link, from, until),
         }
     }

@@ -26,6 +26,7 @@ use super::connections::{Caller, SHUTDOWN_TIMEOUT, Stream, accept, displaced, en
 use super::gate::Gate;
 use super::listen::Callers;
 use super::twins::Twins;
+use crate::quorum::command::LogSearch;
 use crate::quorum::event::{Event, Incoming, Port};
 use crate::quorum::links::LinkId;
 use crate::quorum::members::{HostPort, Sid};
@@ -158,10 +159,10 @@ impl QuorumPort {
     }
 
     /// Searches the log on disk for a learner's missing transactions, and reports [`Event::Found`].
-    pub fn find(&self, link: LinkId, last: Zxid, durable: Zxid) {
+    pub fn find(&self, link: LinkId, search: LogSearch) {
         let shared = Arc::clone(&self.shared);
         tokio::task::spawn_blocking(move || {
-            let common = shared.proposals.find(last, durable).unwrap_or_else(|error| {
+            let common = shared.proposals.find(&search).unwrap_or_else(|error| {
                 tracing::warn!(
                     error = &error as &dyn std::error::Error,
                     "cannot search the log for a learner"

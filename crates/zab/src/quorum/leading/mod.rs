@@ -24,7 +24,7 @@ use std::time::Duration;
 use zk_wire::ids::Zxid;
 use zk_wire::quorum::{ACCEPTED_BEFORE, LearnerInfo, PROTOCOL, Packet};
 
-use super::command::{Command, DiskRequest, Local, PeerRequest, Serving};
+use super::command::{Command, DiskRequest, Local, LogSearch, PeerRequest, Serving};
 use super::entry::Entry;
 use super::history::Plan;
 use super::identity::{Identity, noted, packet_with};
@@ -381,8 +381,8 @@ impl Leading {
             commands.push(Command::Local(Local::Deliver(entry)));
         }
         self.phase = LeaderPhase::Synchronising { epoch, is_entered: false };
-        if let Some(first) = member.tally.static_voters().filter(|voters| !voters.is_from_a_leader()) {
-            member.set_voters(first.renewed(epoch));
+        if let Some(voters) = member.tally.static_voters() {
+            member.set_voters(voters.renewed(epoch));
         }
         member.begin_epoch(epoch, commands);
         commands.push(Command::Disk(DiskRequest::SetCurrentEpoch(epoch)));
@@ -406,7 +406,9 @@ impl Leading {
             Plan::Older if last == Zxid::ZERO => self.send_snapshot(member, link, commands),
             Plan::Older => {
                 learner.stage = JoinStage::Sought;
-                commands.push(Command::Peer(PeerRequest::Find(link, last, history.durable())));
+                let search =
+                    LogSearch { last, durable: history.durable(), epoch_ends: self.terms.epoch_ends() };
+                commands.push(Command::Peer(PeerRequest::Find(link, search)));
             }
         }
     }

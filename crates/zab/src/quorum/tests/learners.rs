@@ -143,7 +143,8 @@ fn learner_older_than_the_history_syncs_from_the_log_on_disk() {
     let link = LinkId(3);
     let from = Zxid::new(1, 7);
     let end = Zxid::new(2, 9);
-    let find = format!("{:?}", [Command::Peer(PeerRequest::Find(link, from, end))]);
+    let search = crate::quorum::command::LogSearch { last: from, durable: end, epoch_ends: vec![from] };
+    let find = format!("{:?}", [Command::Peer(PeerRequest::Find(link, search))]);
     for (common, expected) in [(from, Packet::Diff(end)), (Zxid::new(1, 6), Packet::Trunc(Zxid::new(1, 6)))] {
         let mut quorum = lead(9);
         assert_eq!(join(&mut quorum, link, 3, from), find);

@@ -3,6 +3,7 @@
 use zk_wire::ids::Zxid;
 
 use super::place::{Place, bounds, log, snapshot};
+use crate::quorum::command::LogSearch;
 use crate::storage::{MemoryDisk, Operation, Proposals};
 
 const NEXT_EPOCH: i64 = 0x1_0000_0001;
@@ -27,16 +28,27 @@ fn sent_after_1(proposals: &Proposals) -> Option<Vec<i64>> {
     read.ok().map(|()| sent)
 }
 
+fn find_1(proposals: &Proposals, epoch_ends: &[Zxid]) -> Option<Zxid> {
+    let search = LogSearch { last: Zxid(1), durable: Zxid(NEXT_EPOCH), epoch_ends: epoch_ends.to_vec() };
+    proposals.find(&search).unwrap()
+}
+
 fn assert_needs_snapshot(proposals: &Proposals) {
     assert_eq!(sent_after_1(proposals), None);
-    assert_eq!(proposals.find(Zxid(1), Zxid(NEXT_EPOCH)).unwrap(), None);
+    assert_eq!(find_1(proposals, &[]), None);
 }
 
 #[test]
 fn complete_logs_are_sent_across_epochs() {
     let proposals = two_epochs(&Place::Memory(MemoryDisk::new()), 3);
-    assert_eq!(proposals.find(Zxid(1), Zxid(NEXT_EPOCH)).unwrap(), Some(Zxid(1)));
+    assert_eq!(find_1(&proposals, &[Zxid(3)]), Some(Zxid(1)));
     assert_eq!(sent_after_1(&proposals), Some(vec![2, 3, NEXT_EPOCH]));
+}
+
+#[test]
+fn a_log_that_lacks_the_known_end_of_its_epoch_is_not_sent() {
+    let proposals = two_epochs(&Place::Memory(MemoryDisk::new()), 3);
+    assert_eq!(find_1(&proposals, &[Zxid(4)]), None);
 }
 
 #[test]
