@@ -77,6 +77,7 @@ const FAILED_ONCE: &[(u64, &str)] = &[
     (4_006_744, "the simulator expected transactions of a later epoch at a leader that was late"),
     (466_901_288, "a write that followed the close of a local session upgraded the session"),
     (466_901_729, "a member missed a change of the voters, and asked only the former ones"),
+    (700_016_771, "a new ensemble had no leader after only a voter with weight 0 had entered an epoch"),
     (2_544_802_644, "a leader could not read the end of an epoch from its log, and sent the rest"),
     (2_766_600_344, "the simulator reordered requests when a pause ended early"),
 ];

@@ -492,7 +492,7 @@ impl Election {
     fn count(&mut self, now: Duration, tally: &Tally, outcomes: &mut Vec<Outcome>) {
         let agrees = |sid| self.ballots.get(&sid).is_some_and(|ballot| ballot.vote == self.vote);
         // A voter with weight 0 votes for itself, and no other member adopts that vote.
-        let is_neutral = |sid| !tally.may_lead(sid) && self.position_of(sid) == Some((0, Zxid::ZERO));
+        let is_neutral = |sid| !tally.may_lead(sid) && matches!(self.position_of(sid), Some((_, Zxid::ZERO)));
         if !tally.is_quorum(agrees) || self.abstains(tally) {
             self.wins_at = None;
         } else if now < self.not_before {
