@@ -337,13 +337,15 @@ async fn a_binding_without_a_grant_is_neither_read_nor_written() {
 /// Invariant (bindings): With `both`, a new key that one side rejects blocks no other key.
 #[tokio::test]
 async fn a_key_that_cannot_be_written_blocks_no_other_key() {
-    let bound = Bound::new("direction: both, wins: kubernetes").await;
+    // A running bridge would create the ConfigMap from the znode.
+    let mut bound = Bound::without_bridge("direction: both, wins: kubernetes").await;
     bound.set("locked", "theirs").await;
     let read_only = vec![Acl::world(zk_wire::acl::perms::READ)];
     let set = zk_wire::request::SetAclRequest { path: format!("{ROOT}/locked"), acl: read_only, version: -1 };
     bound.eye.request(zk_wire::request::Request::SetAcl(set)).await.unwrap();
     let long = "x".repeat(1_000_001);
     bound.create(json!({"locked": "ours", "good": "1", "a_x2E_b": "no name", "long": long})).await;
+    bound.start().await;
     eventually(async || bound.znodes().await.get("good").map(String::as_str) == Some("1")).await;
     assert!(bound.event("Rejected").await.contains("key locked:"));
     assert!(bound.event("TooLong").await.contains("1000001 bytes"));
