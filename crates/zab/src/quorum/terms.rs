@@ -50,6 +50,12 @@ impl Terms {
         self.0.iter().map(|term| term.inherited).filter(|end| end.counter() > 0).collect()
     }
 
+    /// Whether transactions are missing from a log in which `next`, the first of its epoch, follows `last`.
+    pub(crate) fn reveal_a_gap(&self, last: Zxid, next: Zxid) -> bool {
+        let term = self.0.iter().find(|term| term.epoch == next.epoch());
+        term.is_some_and(|term| term.inherited > last && term.inherited.counter() > 0)
+    }
+
     /// Whether the history with these terms lacks transactions of a member. That member has the terms `own`, and a log
     /// that ends at `last` and is committed up to `committed`.
     pub(super) fn exclude(&self, own: &Terms, committed: Zxid, last: Zxid) -> bool {

@@ -49,6 +49,9 @@ impl Quorum {
             self.give_up_rescue(now, from);
         }
         let is_admitted = self.vote_filter.admits(&self.member, from, &notification);
+        if is_admitted && self.leads_replaced_voters(from, &notification) {
+            return Err("another member has later voters, which could elect a second leader");
+        }
         if is_admitted {
             self.learn_voters(now, from, &notification, commands);
         }
@@ -74,6 +77,17 @@ impl Quorum {
         }
         self.election.notified(now, from, &notification, tally, &mut self.outcomes);
         Ok(())
+    }
+
+    /// Whether this member leads by voters that the sender knows to be replaced. Its quorum then has restored volumes.
+    fn leads_replaced_voters(&self, from: Sid, notification: &Notification) -> bool {
+        let epoch = u32::try_from(notification.epoch).unwrap_or_default();
+        let both =
+            self.member.tally.static_voters().zip(self.vote_filter.later_voters(&self.member, from, epoch));
+        matches!(&self.role, Role::Leading(leading) if leading.is_serving())
+            && both.is_some_and(|(ours, theirs)| {
+                theirs.version() > ours.version() && !theirs.has_the_quorums_of(ours)
+            })
     }
 
     /// Adopts later voters while there is no leader, and votes again if they have other quorums.

@@ -22,7 +22,7 @@ use super::error::StorageError;
 use super::log_entry::decode;
 use super::log_file::{LogEnd, LogRecord, Torn, read_log, unknown_txn};
 use super::snapshot::{check_snapshot, longest_znode, restore_snapshot};
-use super::{Restore, StorageOptions};
+use super::{Restore, StorageOptions, record};
 
 /// Streams the contents of the directories into `restore`. Returns the last zxid, or zero if there is none.
 pub(super) fn recover(
@@ -41,16 +41,44 @@ pub(super) fn recover(
     let options =
         StorageOptions { trust_empty: options.trust_empty && chosen.unusable.is_none(), ..*options };
     let replayed = replay(files, &logs, snapshot, Zxid::MAX, &options, restore);
-    let Replayed { last, repair_tail } = replayed.map_err(|error| match (error, &chosen.unusable) {
-        (StorageError::NoSnapshot { .. }, Some(unusable)) => unusable.refuse(),
-        (error, _) => error,
-    })?;
+    let Replayed { last, repair_tail, epoch_starts } =
+        replayed.map_err(|error| match (error, &chosen.unusable) {
+            (StorageError::NoSnapshot { .. }, Some(unusable)) => unusable.refuse(),
+            (error, _) => error,
+        })?;
     if let Some(unusable) = &chosen.unusable {
         unusable.must_be_covered(last)?;
     }
+    check_epoch_starts(files, directories, epoch_starts, last)?;
     repair_tail.apply(files, directories)?;
     info!(snapshot = ?snapshot.map(|snapshot| snapshot.zxid), %last, "recovered");
     Ok(last)
+}
+
+/// The zxids do not show a gap at the end of an epoch, but the terms in a member's record do.
+fn check_epoch_starts(
+    files: &Files,
+    directories: &Directories,
+    starts: Vec<EpochStart>,
+    last: Zxid,
+) -> Result<(), StorageError> {
+    // An invalid record has an error of its own, and one that is ahead of the log belongs to other data.
+    let record = record::read(files, directories).ok().flatten().filter(|record| record.committed <= last);
+    let terms = record.map(|record| record.terms).unwrap_or_default();
+    match starts.into_iter().find(|start| terms.reveal_a_gap(start.last, start.found)) {
+        Some(EpochStart { path, offset, last, found }) => {
+            Err(StorageError::Gap { path, offset, last, found })
+        }
+        None => Ok(()),
+    }
+}
+
+/// The first replayed transaction of an epoch, with the fields of [`StorageError::Gap`].
+struct EpochStart {
+    path: PathBuf,
+    offset: u64,
+    last: Zxid,
+    found: Zxid,
 }
 
 /// How a replay ended.
@@ -59,6 +87,7 @@ pub(super) struct Replayed {
     pub(super) last: Zxid,
     /// What to change before the next append.
     pub(super) repair_tail: TailRepair,
+    epoch_starts: Vec<EpochStart>,
 }
 
 /// Streams an already verified snapshot and the transactions after it, up to `until`. Read-only.
@@ -76,11 +105,16 @@ pub(super) fn replay(
     }
     let base = snapshot.map(|snapshot| snapshot.zxid);
     let order = Continuity::new(base, options.trust_empty);
-    let mut replay = Replay { order, limit, until, repair_tail: TailRepair::default(), restore };
+    let mut replay =
+        Replay { order, limit, until, repair_tail: TailRepair::default(), epoch_starts: Vec::new(), restore };
     for log in from_base(logs, base).iter().filter(|log| log.zxid <= until) {
         replay.log(files, &log.path)?;
     }
-    Ok(Replayed { last: replay.order.last(), repair_tail: replay.repair_tail })
+    Ok(Replayed {
+        last: replay.order.last(),
+        repair_tail: replay.repair_tail,
+        epoch_starts: replay.epoch_starts,
+    })
 }
 
 /// The logs that may contain transactions after the snapshot: the newest that starts at or before it, and all that
@@ -152,6 +186,7 @@ struct Replay<'a> {
     /// The last transaction to replay.
     until: Zxid,
     repair_tail: TailRepair,
+    epoch_starts: Vec<EpochStart>,
     restore: &'a mut dyn Restore,
 }
 
@@ -160,6 +195,7 @@ impl Replay<'_> {
         let order = &mut self.order;
         let restore = &mut *self.restore;
         let repair_tail = &mut self.repair_tail;
+        let epoch_starts = &mut self.epoch_starts;
         let limit = self.limit;
         let until = self.until;
         let mut first = true;
@@ -167,10 +203,15 @@ impl Replay<'_> {
             if std::mem::take(&mut first) {
                 repair_tail.superseded();
             }
-            match record.zxid {
-                zxid if zxid > until => Ok(()),
-                _ => replay_record(path, &record, limit, order, restore),
+            let last = order.last();
+            let found = record.zxid;
+            if found > until {
+                return Ok(());
             }
+            if found.epoch() > last.epoch() {
+                epoch_starts.push(EpochStart { path: path.to_owned(), offset: record.offset, last, found });
+            }
+            replay_record(path, &record, limit, order, restore)
         })?;
         if end.torn.is_some() {
             self.order.interrupted();
