@@ -73,7 +73,7 @@ impl Shared {
         let ids = |all: Vec<Credentials>| all.into_iter().map(|one| one.id).collect::<BTreeSet<_>>();
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            if let Ok(Ok(stored)) = timeout(REQUEST_TIMEOUT, self.store.load()).await
+            if let Ok(stored) = with_timeout(self.store.load()).await
                 && (ids(stored) != ids(self.credentials()) || self.store.accepted_rules().is_outdated())
             {
                 return;
@@ -82,12 +82,12 @@ impl Shared {
     }
 
     async fn write_secret(&self) -> Result<(), CredentialError> {
-        match self.store.save(&self.credentials()).await {
+        match with_timeout(self.store.save(&self.credentials())).await {
             Err(CredentialError::Conflict { .. }) => {
                 // The previous leader may have written the Secret late. Overwrite it, since the fence determines the
                 // leader.
-                self.store.load().await?;
-                self.store.save(&self.credentials()).await
+                with_timeout(self.store.load()).await?;
+                with_timeout(self.store.save(&self.credentials())).await
             }
             saved => saved,
         }
@@ -98,7 +98,7 @@ impl Shared {
     /// # Errors
     /// The stored content is not ours, or the pool has ended.
     pub(super) async fn load(&self) -> Result<Vec<Credentials>, PoolError> {
-        self.retry_store_request(|| self.store.load()).await
+        self.retry_store_request(|| with_timeout(self.store.load())).await
     }
 
     /// Retries a request until the store responds.
@@ -109,15 +109,14 @@ impl Shared {
         let mut delays = Delays::new(BACKOFF);
         let mut is_logged = false;
         loop {
-            let error =
-                match timeout(REQUEST_TIMEOUT, request()).await.unwrap_or(Err(CredentialError::Timeout)) {
-                    Ok(answer) => {
-                        Failures(self).set(FailedWrite::Secret, "", None);
-                        return Ok(answer);
-                    }
-                    Err(error @ CredentialError::Content { .. }) => return Err(error.into()),
-                    Err(error) => error,
-                };
+            let error = match request().await {
+                Ok(answer) => {
+                    Failures(self).set(FailedWrite::Secret, "", None);
+                    return Ok(answer);
+                }
+                Err(error @ CredentialError::Content { .. }) => return Err(error.into()),
+                Err(error) => error,
+            };
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::warn!("cannot write the sessions to the Secret, retrying: {error}");
             } else if matches!(error, CredentialError::Api { .. }) && self.leadership.sees_kubernetes() {
@@ -130,4 +129,10 @@ impl Shared {
     fn credentials(&self) -> Vec<Credentials> {
         lock(&self.slots).iter().map(|slot| lock(&slot.tenant).credentials.clone()).collect()
     }
+}
+
+async fn with_timeout<T>(
+    request: impl Future<Output = Result<T, CredentialError>>,
+) -> Result<T, CredentialError> {
+    timeout(REQUEST_TIMEOUT, request).await.unwrap_or(Err(CredentialError::Timeout))
 }

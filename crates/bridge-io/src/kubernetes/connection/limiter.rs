@@ -10,7 +10,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// The classes of requests, most urgent first. A request never waits for one of a later class.
+/// The classes of requests, most urgent first. A request never waits for one of a later class, and each class may
+/// always have one in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Priority {
     /// The Lease and the probe of the API server. They never wait, and do not count against the limit.
@@ -114,7 +115,9 @@ impl LimiterState {
     }
 
     fn admit(&mut self, priority: Priority, now: Instant) -> bool {
-        let has_room = self.load(priority) < self.limit(now);
+        // Otherwise a steady stream of reads would starve the writes, whose retries cause more reads.
+        let is_first = self.in_flight[priority as usize] == 0;
+        let has_room = is_first || self.load(priority) < self.limit(now);
         self.in_flight[priority as usize] += usize::from(has_room);
         has_room
     }

@@ -242,19 +242,19 @@ async fn a_throttled_client_sends_fewer_requests_and_then_recovers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_never_waits_for_a_less_urgent_one() {
+async fn a_request_never_waits_for_a_less_urgent_one_and_no_class_starves() {
     let classes = [Priority::Election, Priority::Read, Priority::Write, Priority::Event];
     for (index, busy) in classes.into_iter().enumerate().skip(1) {
         let limiter = Limiter::default();
         limiter.acquire(busy).await.back_off(Duration::ZERO).await;
         let _permits = [limiter.acquire(busy).await, limiter.acquire(busy).await];
-        let mut admitted = Vec::new();
-        for priority in classes {
-            admitted.extend(
-                timeout(Duration::from_millis(100), limiter.acquire(priority)).await.map(|_| priority),
-            );
+        for (other, priority) in classes.into_iter().enumerate() {
+            let acquire = || timeout(Duration::from_millis(100), limiter.acquire(priority));
+            let first = acquire().await;
+            let second = acquire().await;
+            assert_eq!(first.is_ok(), other != index, "{priority:?} beside {busy:?}");
+            assert_eq!(second.is_ok(), other < index, "{priority:?} beside {busy:?}");
         }
-        assert_eq!(admitted, classes[..index]);
     }
 }
 
