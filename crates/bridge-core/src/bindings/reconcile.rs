@@ -235,6 +235,13 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
         skipped: observed.skipped(),
     };
     let mut plan = plan_within(terms, &agreed, object, znodes, &memory.refusals, limits);
+    let edit_replaces_a_change = || {
+        let limits = PlanRestrictions { awaits_event: false, ..limits };
+        let whole = plan_within(terms, &agreed, object, znodes, &memory.refusals, limits);
+        whole.revision.is_some_and(|revision| revision.losses().any(|change| change.now != change.was))
+    };
+    let is_part_held =
+        matches!(verdict, DeletionVerdict::Hold(_)) || limits.awaits_event && edit_replaces_a_change();
     if !matches!(verdict, DeletionVerdict::Wait(_)) {
         memory.contention.yielded(|key| {
             plan.problems.contains_key(&Subject::caused(ProblemCause::OtherWriter, Some(key)))
@@ -242,7 +249,7 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
     }
     let is_held_whole = observed.is_source()
         && !failpoints::is_active("edits-are-split")
-        && hold_whole(&mut plan, &verdict, &agreed, object);
+        && hold_whole(&mut plan, is_part_held, &agreed, object);
     forget_restricted(&mut plan, observed.restricted);
     if let DeletionVerdict::Hold(held) = &verdict {
         let revision = observed.last_in_scope().filter(|_| !observed.spec.expands).map(|last| last.number);
@@ -300,13 +307,8 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
 }
 
 /// Drops all writes if a part of the edit cannot be written. Returns whether it did.
-fn hold_whole(
-    plan: &mut BindingPlan,
-    verdict: &DeletionVerdict,
-    agreed: &Agreed,
-    object: Option<&Object>,
-) -> bool {
-    let mut is_held = matches!(verdict, DeletionVerdict::Hold(_));
+fn hold_whole(plan: &mut BindingPlan, is_part_held: bool, agreed: &Agreed, object: Option<&Object>) -> bool {
+    let mut is_held = is_part_held;
     // A foreign znode can be too long as well.
     let is_owned =
         |key| agreed.contains_key(key) || object.is_some_and(|object| object.values.contains_key(key));

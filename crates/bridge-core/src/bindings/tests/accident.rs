@@ -699,3 +699,20 @@ fn a_foreign_znode_that_is_too_long_holds_no_edit() {
     world.settle();
     assert_eq!(world.values(Side::Zookeeper)["k0"], "new");
 }
+
+#[test]
+fn an_edit_waits_as_a_whole_if_a_part_waits_for_an_event() {
+    let mut world = World::new(Direction::ToZookeeper, Wins::Kubernetes, numbered(3));
+    let mut edit = |side, keys: &[&str], value: &str, unreported| {
+        world.settle();
+        world.zookeeper.history.last_mut().unwrap().checkpoint.unreported = unreported;
+        keys.iter().for_each(|key| world.set(side, key, value));
+        world.settle();
+        Vec::from_iter(world.values(Side::Zookeeper).into_values())
+    };
+    let unreported = Some((1, Written::Yes));
+    assert_eq!(edit(Side::Zookeeper, &["k0"], "theirs", unreported), ["theirs", "v1", "v2"]);
+    assert_eq!(edit(Side::Kubernetes, &["k2"], "new", unreported), ["theirs", "v1", "new"]);
+    assert_eq!(edit(Side::Kubernetes, &["k0", "k1"], "new", unreported), ["theirs", "v1", "new"]);
+    assert_eq!(edit(Side::Kubernetes, &[], "", None), ["new", "new", "new"]);
+}
