@@ -113,6 +113,7 @@ impl Importer {
         let ended = driver.run(&mut controller, &stop).await;
         // The next leader can safely retry an interrupted write, since each names the version that it replaces.
         driver.shutdown(Duration::ZERO).await;
+        controller.keep_unhandled_reset();
         match ended {
             Ended::Stopped => Ok(()),
             Ended::Exited(result) => result,
@@ -135,6 +136,14 @@ struct Controller {
     relisted: Duration,
     /// The name of this replica, for the history.
     by: String,
+    /// Until the holds for a wipe or a restore are stored: what the process knew before this term.
+    before_reset: Option<BeforeReset>,
+}
+
+/// The values of the same names in [`ImportInstruments`].
+struct BeforeReset {
+    resets: u64,
+    newest_ms: i64,
 }
 
 enum Event {
@@ -255,6 +264,7 @@ impl Reconciler<'_> for Controller {
                 now,
             );
         }
+        self.forget_handled_reset();
         if self.is_active {
             self.importer.instruments.set_status(self.planner.status());
         }
@@ -278,6 +288,7 @@ impl Controller {
             is_active: !imports.is_empty(),
             relisted: Duration::ZERO,
             by: process_name(),
+            before_reset: None,
             importer,
         }
     }
@@ -290,8 +301,11 @@ impl Controller {
         }
         let Importer { importing, ensemble, instruments, .. } = &self.importer;
         let hold_for = self.importer.hold_for();
-        let is_new = instruments.resets.swap(pool.resets(), Ordering::Relaxed) < pool.resets();
-        let is_reset = is_new && pool.last_reset().is_some_and(|time| time.elapsed() < hold_for);
+        let resets = instruments.resets.swap(pool.resets(), Ordering::Relaxed);
+        let is_reset =
+            resets < pool.resets() && pool.last_reset().is_some_and(|time| time.elapsed() < hold_for);
+        let newest_ms = instruments.newest_ms.load(Ordering::Relaxed);
+        self.before_reset = is_reset.then_some(BeforeReset { resets, newest_ms });
         let past = EarlierReads { is_reset, newest_ms: Arc::clone(&instruments.newest_ms) };
         let (sender, receiver) = mpsc::channel(FINDINGS);
         let watcher = watch_registries(
@@ -314,6 +328,20 @@ impl Controller {
         self.planner.set_hold_for(hold_for);
         report::inherit(&mut self.planner, &holds);
         self.planner.lead(Box::new(move |path, session| pool.has_published(path, session)));
+    }
+
+    fn forget_handled_reset(&mut self) {
+        let is_stored = || self.leader.as_ref().is_some_and(|(pool, _)| !pool.state().is_pending());
+        self.before_reset.take_if(|_| self.planner.has_reviewed_imports() && is_stored());
+    }
+
+    /// Leaves a wipe or a restore to the next term of this process, if this one has ended before its holds were stored.
+    fn keep_unhandled_reset(&mut self) {
+        self.forget_handled_reset();
+        if let Some(BeforeReset { resets, newest_ms }) = self.before_reset {
+            self.importer.instruments.resets.store(resets, Ordering::Relaxed);
+            self.importer.instruments.newest_ms.store(newest_ms, Ordering::Relaxed);
+        }
     }
 
     /// Restarts the watches of the cluster, each with a list.

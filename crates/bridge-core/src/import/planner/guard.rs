@@ -85,6 +85,11 @@ impl ImportPlanner {
         self.guard_state.reviews.insert(import, Some(until));
     }
 
+    /// Whether the Services of each import have been compared with its registry since the takeover.
+    pub fn has_reviewed_imports(&self) -> bool {
+        self.guard_state.reviews.is_empty()
+    }
+
     /// An operator has confirmed the deletions that an import holds.
     pub fn confirm_hold(&mut self, import: &str) {
         if let Some(Some(until)) = self.guard_state.reviews.get_mut(import) {
