@@ -265,6 +265,9 @@ impl Leader {
             if let Some(received) = received {
                 self.received.entry(owner.clone()).or_insert(received);
             }
+            if matches!(owner, Owner::Group(_)) {
+                self.planner.members_changed(&self.store);
+            }
             self.planner.observed([owner]);
         }
         if is_relisted {
@@ -474,6 +477,8 @@ impl Leader {
     fn update_status(&mut self, driver: &mut Driver<'_, Event>) {
         let now = driver.now();
         self.planner.observed(self.store.expire_gates(now).into_iter().map(Owner::Service));
+        let held = self.planner.guard.follow_clock(now, now_ms());
+        self.planner.observed(held.into_iter().map(Owner::Service));
         self.reporter.holds(&mut self.planner, &self.store, now);
         self.reporter.failing_writes(self.gates.failure());
         let (attached, sessions) = self.pool.attached();

@@ -42,7 +42,7 @@ pub struct SilentKubelets {
 pub struct Outage {
     /// The directories.
     pub directories: BTreeSet<ZnodePath>,
-    /// The hosts that were published there when they emptied.
+    /// The hosts that were published there when they emptied, or since.
     pub last_hosts: BTreeSet<Host>,
     /// The pods that were unready then, and still are.
     pods: BTreeMap<PodId, UnreadyPod>,
@@ -145,6 +145,10 @@ impl SilentKubelets {
         let Emptied { directories, unready } = emptied;
         let mut outage = self.outages.remove(key).unwrap_or_default();
         outage.directories.retain(|directory| directories.contains_key(directory));
+        // A write whose outcome was unknown when the directory emptied may have published another host.
+        outage
+            .last_hosts
+            .extend(outage.directories.iter().flat_map(|directory| &directories[directory]).cloned());
         let joining: Vec<_> = directories
             .into_iter()
             .filter(|(directory, hosts)| !hosts.is_empty() && !outage.directories.contains(directory))

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::store::StoreView;
 use crate::groups::{Groups, GroupsContext, Signs};
-use crate::model::{Known, MemberSource, ZnodePath};
+use crate::model::{Known, MemberSource, Members, ZnodePath};
 use crate::publish::Desired;
 
 /// The groups of one ensemble.
@@ -35,6 +35,15 @@ impl GroupPlanner {
     /// The API server is unavailable at this time.
     pub(super) fn api_unavailable(&mut self, now: Duration) {
         self.available_since = now;
+    }
+
+    /// Forgets since when nodes have been unready, if they are ready again. A plan may come too late to see that.
+    pub(super) fn forget_recovered(&mut self, store: &impl StoreView) {
+        if let Some(signs) = self.heartbeats.get_mut(&MemberSource::Nodes)
+            && let Known::Known(Members::Nodes(nodes)) = store.members(&MemberSource::Nodes)
+        {
+            signs.retain(|name, _| nodes.get(name).is_some_and(|node| !node.ready));
+        }
     }
 
     /// Like [`GroupPlanner::desired`], but stores the heartbeats for the next plan.

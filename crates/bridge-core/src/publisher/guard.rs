@@ -26,6 +26,9 @@ use records::{SERVICES, json, record_key, stored_by_service};
 pub use expiries::stored_expiry;
 pub use records::{Applied, AppliedBindings};
 
+/// A smaller difference between the two clocks is not worth rewriting the holds.
+const MIN_CLOCK_STEP_MS: u64 = 2_000;
+
 /// The state of the deletion guard.
 #[derive(Debug, Default)]
 pub struct PublishGuard {
@@ -150,6 +153,21 @@ impl PublishGuard {
     /// new hold would expire.
     fn time_of(&self, ms: i64, now: Duration) -> Duration {
         time_until(self.began_ms, ms).min(now + self.timeout)
+    }
+
+    /// Follows a step of the wall clock, by which the next leader reads the stored expiries. Returns the Services to plan
+    /// again.
+    pub fn follow_clock(&mut self, now: Duration, now_ms: i64) -> Vec<ServiceKey> {
+        let step_ms = now_ms.saturating_sub(ms_after(self.began_ms, now));
+        // Inherited expiries were written before the step.
+        if step_ms.unsigned_abs() < MIN_CLOCK_STEP_MS || !self.inherited.is_empty() {
+            return Vec::new();
+        }
+        self.began_ms = self.began_ms.saturating_add(step_ms);
+        if let Some(RuleHold { hold, held, .. }) = &mut self.rule_hold {
+            hold.expires_ms = Some(ms_after(self.began_ms, held.expires));
+        }
+        self.expiries.services().cloned().collect()
     }
 
     /// The rules that are in effect, if a change to these rules may have to be held.

@@ -231,6 +231,11 @@ impl Planner {
         }
     }
 
+    /// Processes a change of a group's members, even while its plan waits for a write.
+    pub fn members_changed(&mut self, store: &impl StoreView) {
+        self.groups.forget_recovered(store);
+    }
+
     /// Processes an event of the staging root.
     pub fn staged(&mut self, event: RegistrationEvent) {
         let services = self.exports.staged(event).into_iter().filter(|_| self.is_synced);
