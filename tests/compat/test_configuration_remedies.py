@@ -49,7 +49,7 @@ GENERAL = [
     ("-dataDir", "* is missing: set it in zoo.cfg", "{0}=ours-1/data"),
     ("-dataDir", "or with --set *=…", "--set={0}=ours-1/data"),
     ("--set=tickTime", '"*" is not key=value', "--set={0}=500"),
-    ("dataLogDir=", "otherwise remove the line", "-dataLogDir"),
+    ("dataLogDir=", "use the parent of their version-2", "dataLogDir=ours-1/data"),
     (r"superUser=DOMAIN\user", "four hexadecimal digits; a backslash itself is *", "superUser=DOMAIN{0}user"),
     ("clientPortAdress=127.0.0.1", "unknown key *: did you mean *?", "-{0} {1}=127.0.0.1"),
     ("ssl.crl=true", "* is not supported: this server does not check whether certificates are revoked; remove the key", "-{0}"),
@@ -65,15 +65,15 @@ GENERAL = [
     invalid("session.passwords=random", "it must be * or *", "{0}", "{1}"),
     invalid(
         "metricsProvider.className=Prometheus",
-        "it must be one of Apache's providers: *, * or *, with its package",
-        *(f"org.apache.zookeeper.metrics.{{{index}}}" for index in range(3)),
+        "it must be one of Apache's providers: *, * or *, with the package *",
+        *(f"{{3}}.{{{index}}}" for index in range(3)),
     ),
     invalid(
         "pod=zookeeper-0",
         "it must be the pod's name in its headless Service and the initial number of members, as in *:3.",
         "{0}:1",
     ),
-    ("server.1=127.0.0.1:2888:3888:observer", "the only server is an observer: it needs a *", "server.1=127.0.0.1:2888:3888:{0}"),
+    ("server.1=127.0.0.1:2888:3888:observer", "every server is an observer: one must be a *", "server.1=127.0.0.1:2888:3888:{0}"),
 ]
 
 AUTHENTICATION = [
@@ -82,15 +82,16 @@ AUTHENTICATION = [
     (f"{DIGEST}.superFile=logins", "use a path that does not exist", f"{DIGEST}.superFile=superuser"),
     (
         "authProvider.1=SASL",
-        "it must be one of Apache's providers, with its package: *-, *-, *-, *- or *AuthenticationProvider",
+        f"it must be one of Apache's providers, with the package {AUTH}: *-, *-, *-, *- or *AuthenticationProvider",
         " ".join(f"authProvider.{index}={AUTH}.{{{index}}}AuthenticationProvider" for index in range(5)),
     ),
     ("enforce.auth.enabled=true", "authentication is enforced, but * is missing", "{0}=digest"),
     (
         f"enforce.auth.enabled=true enforce.auth.schemes=digest {DIGEST}.enabled=false",
         "is enforced but has no provider: set *",
-        f"{{0}}={AUTH}.{DIGEST}",
+        "{0}",
     ),
+    ("enforce.auth.enabled=true enforce.auth.schemes=kerberos", "no provider: use *, *, * or *", "enforce.auth.schemes={2}"),
     (f"sasl.serverconfig=Server -{JAAS}", "* is missing", "{0}=logins"),
     (write("logins", LOGINS, "latin-1"), "save the file as UTF-8", write("logins", LOGINS)),
     (in_logins(f"{AUTH}.Digest", "Krb5"), "Krb5LoginModule is not supported; * is", in_logins("Krb5LoginModule", "{0}")),
@@ -104,7 +105,12 @@ CLIENT_TLS = [
     (f"{TLS} -ssl.trustStore.location", "but * is missing: set it, or *", "{0}=certificate.pem", "{1}"),
     (f"{TLS} ssl.keyStore.location=key.pem", "*: key.pem contains no private key with a certificate", "{0}=both.pem"),
     (f"{TLS} ssl.trustStore.location=key.pem", "*: key.pem contains no certificate", "{0}=certificate.pem"),
-    (f"{TLS} ssl.ciphersuites=TLS_RSA_WITH_RC4_128_SHA", "*: none of these ciphers is supported; use some of *", "{0}={1}"),
+    (
+        f"{TLS} ssl.ciphersuites=TLS_RSA_WITH_RC4_128_SHA",
+        "*: none of these ciphers is supported; use those that fit the key (RSA or ECDSA) of *",
+        "{0}={1}",
+    ),
+    (f"{TLS} ssl.trustStore.type=PKCS12", "set its type to *", "ssl.trustStore.type={0}"),
     invalid("ssl.authProvider=custom", "the only provider is *", "{0}", context=TLS),
     invalid("ssl.keyStore.type=BCFKS", "it must be JKS, PKCS12 or *", "{0}", context=TLS),
     invalid("ssl.clientAuth=true", "it must be *, * or *", "{0}", "{1}", "{2}", context=TLS),
@@ -302,7 +308,7 @@ def test_client_port_is_in_use(alone):
 def test_data_directory_is_elsewhere(alone):
     directory = alone.server.config.parent
     alone.edit(f"dataDir=data -{JAAS}")
-    assert "start the server there" in alone.refusal()
+    assert "start the server in the directory of zoo.cfg" in alone.refusal()
     os.chdir(directory)
     alone.serve()
 

@@ -19,7 +19,9 @@ pub enum StartError {
         source: Box<StorageError>,
     },
     /// The server cannot listen on a port.
-    #[error("cannot listen on {address}: is another server running there? ({keys})")]
+    #[error(
+        "cannot listen on {address}: is another server running there? Otherwise correct the address ({keys})"
+    )]
     Listen {
         /// The settings that name the port.
         keys: &'static str,

@@ -27,8 +27,8 @@ fn others(value: &str, zoo_cfg: &Path) -> Vec<(PathBuf, &'static str)> {
     let mut others = Vec::new();
     let dir = Path::new(value);
     if let Some(folder) = zoo_cfg.parent().filter(|_| dir.is_relative()) {
-        let why =
-            "the path is relative to the working directory: start the server there, or use an absolute path";
+        let why = "the path is relative to the working directory: start the server in the directory of zoo.cfg, \
+                   or use an absolute path";
         others.push((folder.join(dir), why));
     }
     if let Some(above) = dir.parent().filter(|_| dir.ends_with(VERSION)) {

@@ -26,7 +26,7 @@ pub(super) fn parse(text: &str, file: &str) -> Result<Vec<Setting>, ConfigError>
                 key,
                 place,
                 instead_of = other.place,
-                "this key is set twice; the later line is used"
+                "this key is set twice; only one of the lines is used"
             );
         }
         settings.push(counts);

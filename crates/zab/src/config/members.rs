@@ -185,7 +185,7 @@ impl Ensemble {
         }
         if !self.servers.is_empty() && self.servers.iter().all(|server| server.is_observer) {
             return Err(
-                self.contradiction("the only server is an observer: it needs a participant".to_owned())
+                self.contradiction("every server is an observer: one must be a participant".to_owned())
             );
         }
         Ok(())

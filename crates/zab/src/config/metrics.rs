@@ -67,7 +67,7 @@ fn is_for_prometheus(class: &Setting) -> Result<bool, ConfigError> {
         Some("impl.DefaultMetricsProvider" | "impl.NullMetricsProvider") => Ok(false),
         _ => Err(class.invalid(
             "it must be one of Apache's providers: prometheus.PrometheusMetricsProvider, \
-             impl.DefaultMetricsProvider or impl.NullMetricsProvider, with its package",
+             impl.DefaultMetricsProvider or impl.NullMetricsProvider, with the package org.apache.zookeeper.metrics",
         )),
     }
 }

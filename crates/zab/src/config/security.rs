@@ -127,6 +127,9 @@ pub(super) const KEYS: &[Group] = &[
     },
 ];
 
+/// The prefix of the classes of Apache's authentication providers.
+const PROVIDERS: &str = "org.apache.zookeeper.server.auth.";
+
 /// The settings for authentication, authorization and TLS.
 #[derive(Debug, Clone)]
 pub struct SecurityConfig {
@@ -304,8 +307,12 @@ impl Security {
             return contradiction(&names, "authentication is enforced, but enforce.auth.schemes is missing");
         }
         if let Some(scheme) = self.rules.enforced.iter().find(|scheme| !self.rules.has(scheme)) {
-            let why =
-                format!("the scheme {scheme} is enforced but has no provider: set authProvider.{scheme}");
+            let classes = ["SASL", "X509", "Digest", "Ensemble"];
+            let remedy = match classes.into_iter().find(|class| class.to_lowercase() == *scheme) {
+                Some(class) => format!("set authProvider.{scheme}={PROVIDERS}{class}AuthenticationProvider"),
+                None => "use sasl, x509, digest or ip".to_owned(),
+            };
+            let why = format!("the scheme {scheme} is enforced but has no provider: {remedy}");
             return contradiction(&names, &why);
         }
         let mut nonce_key = Key([0; 32]);
@@ -325,7 +332,7 @@ impl Security {
     }
 
     fn provider(&mut self, setting: &Setting) -> Result<(), ConfigError> {
-        match setting.value.strip_prefix("org.apache.zookeeper.server.auth.") {
+        match setting.value.strip_prefix(PROVIDERS) {
             Some("SASLAuthenticationProvider") => self.rules.sasl = true,
             Some("X509AuthenticationProvider") => self.rules.x509 = true,
             Some("DigestAuthenticationProvider") => self.rules.digest = true,
@@ -333,8 +340,8 @@ impl Security {
             Some("EnsembleAuthenticationProvider") => self.ensemble = true,
             _ => {
                 return Err(setting.invalid(
-                    "it must be one of Apache's providers, with its package: SASL-, X509-, Digest-, IP- or \
-                     EnsembleAuthenticationProvider",
+                    "it must be one of Apache's providers, with the package org.apache.zookeeper.server.auth: \
+                     SASL-, X509-, Digest-, IP- or EnsembleAuthenticationProvider",
                 ));
             }
         }

@@ -184,7 +184,7 @@ impl Setting {
         if self.value.is_empty() {
             return Err(self.invalid(
                 "it must be a directory; if there are files already, use the parent of their version-2, otherwise \
-                 remove the line",
+                 name a new directory",
             ));
         }
         let path = PathBuf::from(&self.value);

@@ -30,6 +30,11 @@ pub(super) struct ZxidFile {
 
 impl Directories {
     pub(super) fn new(data_dir: &Path, log_dir: &Path) -> Self {
+        // A directory with two names would be locked twice.
+        let resolved =
+            |dir: &Path| dir.canonicalize().or_else(|_| std::path::absolute(dir)).unwrap_or(dir.into());
+        let log_dir =
+            if data_dir == log_dir || resolved(data_dir) == resolved(log_dir) { data_dir } else { log_dir };
         Directories { snapshots: data_dir.join(VERSION), logs: log_dir.join(VERSION) }
     }
 

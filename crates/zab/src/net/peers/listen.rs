@@ -163,7 +163,7 @@ async fn addresses(on: ListenOn, host: &str, members: &Members) -> io::Result<Ve
             tracing::warn!(
                 host,
                 "listening for other members on all addresses: the host in this member's server.N does not resolve to an \
-                 address of this machine that they can reach. Set quorumListenOnAllIPs=true if that is intended, or false to forbid it"
+                 address of this machine that they can reach. Set quorumListenOnAllIPs=true if that is intended; otherwise correct server.N"
             );
             Ok(vec![ALL])
         }

@@ -78,7 +78,9 @@ pub enum TlsError {
         reason: String,
     },
     /// None of the ciphers is supported.
-    #[error("{key}: none of these ciphers is supported; use some of {supported}")]
+    #[error(
+        "{key}: none of these ciphers is supported; use those that fit the key (RSA or ECDSA) of {supported}"
+    )]
     Ciphers {
         /// The setting.
         key: String,

@@ -114,6 +114,9 @@ fn from_jks(bytes: &[u8], password: &str) -> Result<Store, String> {
 }
 
 fn from_pkcs12(bytes: &[u8], password: &str) -> Result<Store, String> {
+    if bytes.trim_ascii_start().starts_with(b"-----BEGIN") {
+        return Err("the file is not a PKCS12 key store: set its type to PEM".to_owned());
+    }
     let wrong = |error| format!("the file is not a PKCS12 key store, or the password is wrong: {error}");
     let found = KeyStore::from_pkcs12(bytes, password, Pkcs12ImportPolicy::Strict).map_err(wrong)?;
     let mut store = Store::default();
