@@ -253,13 +253,16 @@ impl Pool {
         }
     }
 
-    /// Waits until this replica has recently seen its fence. Call it before writing anything outside
-    /// ZooKeeper, where the fence does not protect the write.
+    /// Waits until ZooKeeper confirms this replica's fence. Call it between planning and writing anything outside
+    /// ZooKeeper, where the fence does not protect the write. A former leader would otherwise undo its successor's writes.
     pub async fn wait_for_fence(&self) {
-        let recent = self.0.config.ensemble.session_timeout / 5;
-        let mut seen = self.0.fence_seen.clone();
-        let is_recent = |seen: &Option<Instant>| seen.is_some_and(|seen| seen.elapsed() < recent);
-        if seen.wait_for(is_recent).await.is_err() {
+        self.wait_until_it_may_write().await;
+        let _confirmed = self.0.permit().await;
+    }
+
+    /// Waits until [`Self::may_write`] is true.
+    pub(super) async fn wait_until_it_may_write(&self) {
+        if self.0.fence_seen.clone().wait_for(Option::is_some).await.is_err() {
             // The pool has ended, so nothing may be written any more.
             std::future::pending::<()>().await;
         }

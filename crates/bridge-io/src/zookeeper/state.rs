@@ -172,7 +172,7 @@ impl Pool {
         let keeping = async {
             loop {
                 self.state().changed.notified().await;
-                self.wait_for_fence().await;
+                self.wait_until_it_may_write().await;
                 let mut backoff = Delays::new(BACKOFF);
                 while let Err(error) = self.flush().await {
                     if let WriteError::Culprit { code, .. }
