@@ -265,8 +265,9 @@ impl Leader {
             if let Some(received) = received {
                 self.received.entry(owner.clone()).or_insert(received);
             }
-            if matches!(owner, Owner::Group(_)) {
-                self.planner.members_changed(&self.store);
+            if let Owner::Group(source) = &owner {
+                let (attached, sessions) = self.pool.attached();
+                self.planner.members_changed(source, &self.store, attached == sessions);
             }
             self.planner.observed([owner]);
         }

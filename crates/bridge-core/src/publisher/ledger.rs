@@ -268,8 +268,7 @@ impl Ledger {
         // The retry would otherwise wait for the session, and be sent before the ledger learns that it was resumed.
         if failed_at.is_some() && refusals.is_empty() && matches!(owner, Owner::Group(MemberSource::Lease(_)))
         {
-            self.wants_lists = true;
-            self.awaiting_lists.get_or_insert_default();
+            self.require_lists();
         }
         let Some(state) = self.owners.get_mut(owner) else { return };
         state.written = refusals;
@@ -374,6 +373,19 @@ impl Ledger {
         }
     }
 
+    /// A directory is watched and has these children. A persistent leaf that was deleted between the takeover and the
+    /// watch is in no event and in no session's list.
+    pub(super) fn directory_listed(&mut self, directory: &ZnodePath, names: &[String]) {
+        let persistent =
+            ours_in(&self.leaves, directory).filter(|(_, owned)| owned.session == SessionId::NONE);
+        let paths: Vec<_> = persistent.map(|(path, _)| path.expand()).collect();
+        let mut missing: BTreeMap<_, _> = paths.iter().map(|path| (path.name(), path)).collect();
+        for name in names {
+            missing.remove(name.as_str());
+        }
+        missing.into_values().for_each(|path| self.mark_dirty(path.key()));
+    }
+
     /// Events may have been lost, so everything must be read back.
     pub(super) fn gap(&mut self) {
         self.wants_lists = true;
@@ -412,9 +424,14 @@ impl Ledger {
 
     /// A session is attached again, so writes that waited for it can be retried.
     pub(super) fn resumed(&mut self) {
+        self.require_lists();
+        self.retry_now();
+    }
+
+    /// Publishes no new holder of a Lease until the sessions' lists are read. A restore may have revived an old one.
+    pub(super) fn require_lists(&mut self) {
         self.wants_lists = true;
         self.awaiting_lists.get_or_insert_default();
-        self.retry_now();
     }
 
     /// A session has expired, and all its leaves are deleted.

@@ -38,7 +38,7 @@ use super::store::StoreView;
 use crate::exports::{Comparison, Grants, Resolution};
 use crate::groups::Groups;
 use crate::guard::{Hold, NO_SLICES, RELIST_TIMEOUT};
-use crate::model::{Known, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
+use crate::model::{Known, MemberSource, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
 use crate::owner::Owner;
 use crate::publish::budget::{Size, Usage};
 use crate::publish::{
@@ -231,9 +231,14 @@ impl Planner {
         }
     }
 
-    /// Processes a change of a group's members, even while its plan waits for a write.
-    pub fn members_changed(&mut self, store: &impl StoreView) {
-        self.groups.forget_recovered(store);
+    /// Processes a change of a group's members, even while its plan waits for a write. `is_attached` is whether all
+    /// sessions are.
+    pub fn members_changed(&mut self, source: &MemberSource, store: &impl StoreView, is_attached: bool) {
+        match source {
+            MemberSource::Nodes => self.groups.forget_recovered(store),
+            MemberSource::Lease(_) if !is_attached => self.ledger.require_lists(),
+            MemberSource::Lease(_) => {}
+        }
     }
 
     /// Processes an event of the staging root.
@@ -722,6 +727,7 @@ impl Planner {
             // These changes may have waited for a whole window already.
             self.limits.coalescer.skip_next_delay(owner);
         }
+        listed.iter().for_each(|(directory, names)| self.ledger.directory_listed(directory, names));
         self.ledger.written(owner, shared_znodes, &settled, refusals, failed_at, is_live);
         for (directory, names) in &listed {
             self.directories.listed(directory, names, |path| self.ledger.expects(path.as_str()));
