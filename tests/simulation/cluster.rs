@@ -33,6 +33,8 @@ pub(super) struct Cluster {
     pub(super) accidents: Vec<(Accident, Duration)>,
     /// The offset of the replicas' wall clock.
     pub(super) skew_ms: i64,
+    /// The paths of the holds that were stored when that clock stepped forward.
+    overtaken_holds: Vec<String>,
     /// The latest events, for the message of a failure.
     pub(super) log: VecDeque<String>,
 }
@@ -70,6 +72,7 @@ impl Cluster {
             recovered: Some(STARTUP),
             accidents: Vec::new(),
             skew_ms: 0,
+            overtaken_holds: Vec::new(),
             log: VecDeque::new(),
         }
     }
@@ -102,6 +105,19 @@ impl Cluster {
         self.time_of(accident).is_some() && !self.is_healthy()
     }
 
+    /// Steps the replicas' wall clock by up to three hours.
+    pub(super) fn step_clock(&mut self) {
+        let step_ms = self.random.i64(-10_000_000..10_000_000);
+        self.skew_ms += step_ms;
+        let holds = self.tree.below("/zoobridge/test/state/holds").filter(|_| step_ms > 0);
+        self.overtaken_holds.extend(holds.map(|(path, _)| path.clone()));
+    }
+
+    /// Whether the hold whose id ends with this name may seem expired to a new leader.
+    pub(super) fn may_have_expired(&self, name: &str) -> bool {
+        !self.is_healthy() && self.overtaken_holds.iter().any(|path| path.ends_with(name))
+    }
+
     /// The ops that create a directory and its parents, if they are missing.
     pub(super) fn make_directory(&self, path: &str) -> Vec<WriteOp> {
         let parents = path.match_indices('/').skip(1).map(|(end, _)| &path[..end]);
@@ -124,9 +140,14 @@ impl Cluster {
     }
 
     pub(super) fn note(&mut self, what: &str) {
+        let line = format!("{:>9.3} {what}", self.now.as_secs_f64());
+        // The log of a single seed has all events, between those of the replicas.
+        if tracing::enabled!(tracing::Level::INFO) {
+            println!("{line}");
+        }
         if self.log.len() == LOG_LINES {
             self.log.pop_front();
         }
-        self.log.push_back(format!("{:>9.3} {what}", self.now.as_secs_f64()));
+        self.log.push_back(line);
     }
 }

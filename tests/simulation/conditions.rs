@@ -18,10 +18,10 @@ pub(super) struct Conditions {
     pub(super) throttles_every: Option<usize>,
     /// Whether ZooKeeper answers a create2 in a multi without a stat, as Apache's does before 3.7.2 and 3.8.2.
     pub(super) has_old_multi: bool,
+    /// The longest sequence of requests that one change needs, such as the pages of a list and the watch after it.
+    pub(super) round_trips: u32,
 }
 
-/// The longest sequence of requests that one change needs, such as the pages of a list and the watch after it.
-const ROUND_TRIPS: u32 = 8;
 /// `Retry-After: 1` with the client's jitter.
 const RETRY_AFTER: Duration = Duration::from_millis(1_250);
 
@@ -33,6 +33,7 @@ impl Default for Conditions {
             latency_ms: 0,
             throttles_every: None,
             has_old_multi: false,
+            round_trips: 8,
         }
     }
 }
@@ -41,13 +42,20 @@ impl Conditions {
     pub(super) fn random(seed: u64) -> Conditions {
         // The world's generator has the same seed, and must not repeat these choices.
         let mut random = fastrand::Rng::with_seed(!seed);
-        Conditions {
+        let mut conditions = Conditions {
             session_seconds: random.choice([10, 30, 30, 120]).unwrap(),
             page_size: random.choice([3, 500]).unwrap(),
             latency_ms: random.choice([0, 0, 200, 2_000]).unwrap(),
             throttles_every: random.choice([None, None, Some(4), Some(8)]).unwrap(),
             has_old_multi: random.bool(),
+            ..Conditions::default()
+        };
+        // A throttled bridge sends about two requests at a time. At 2 s each, that is less than the workloads cause, so no
+        // deadline would hold.
+        if conditions.latency_ms == 2_000 {
+            conditions.throttles_every = None;
         }
+        conditions
     }
 
     pub(super) fn session_timeout(&self) -> Duration {
@@ -60,7 +68,12 @@ impl Conditions {
 
     /// How much longer anything may take than with an idle API server.
     pub(super) fn api_delay(&self) -> Duration {
-        ROUND_TRIPS * (self.latency() + self.throttles_every.map_or(Duration::ZERO, |_| RETRY_AFTER))
+        self.round_trips * (self.latency() + self.throttles_every.map_or(Duration::ZERO, |_| RETRY_AFTER))
+    }
+
+    /// Whether a relist ends before the deletion breaker times out. Otherwise the bridge believes a wrong list.
+    pub(super) fn relists_in_time(&self) -> bool {
+        self.api_delay().is_zero() || self.page_size >= 500 && self.latency_ms <= 200
     }
 
     /// The time in which the bridge must recover from any faults, with an idle API server.

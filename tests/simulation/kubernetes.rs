@@ -278,6 +278,7 @@ impl Route {
             let mut slices = list["items"].as_array_mut().into_iter().flatten();
             if let Some(slice) = slices.find(|slice| slice["metadata"]["name"] == "fleet-1")
                 && self.is_stage_due(1)
+                && self.conditions.relists_in_time()
             {
                 slice["endpoints"] = json!([]);
             }

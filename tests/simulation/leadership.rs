@@ -2,7 +2,7 @@
 //!
 //! - Only the replica with the fence writes to ZooKeeper, and no other one takes its sessions.
 //! - Foreign znodes are not changed, except those of bindings.
-//! - No session with published znodes ends while a replica can keep it.
+//! - No session with published znodes ends while a replica can keep it, unless a new leader has failed too.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +18,8 @@ pub(super) struct Leadership {
     leader: Option<(usize, Duration)>,
     /// Sessions that a restore has brought back. Their owners may have forgotten them.
     restored: BTreeSet<SessionId>,
-    pub(super) takeovers: usize,
+    /// Each leader so far, with the time of its takeover.
+    pub(super) takeovers: Vec<(usize, Duration)>,
     /// Sessions with published znodes that expired because no replica could keep them.
     pub(super) expiries: usize,
 }
@@ -87,7 +88,7 @@ impl Leadership {
         }
         let Some(by) = commit.by else { return Ok(()) };
         if creates_fence(commit) {
-            self.takeovers += 1;
+            self.takeovers.push((by, cluster.now));
             self.leader = Some((by, cluster.now));
         }
         for Change { path, before, .. } in commit.changes.iter().filter(|change| needs_fence(&change.path)) {
@@ -111,8 +112,13 @@ impl Leadership {
         let session_timeout = cluster.conditions.session_timeout();
         let could_keep =
             |health: &Health| health.connected.is_some_and(|since| cluster.now - since > session_timeout);
+        // A session outlasts one failover, but not always two.
+        let has_failed_again = self.takeovers.iter().any(|&(leader, time)| {
+            cluster.now - time < session_timeout
+                && cluster.replicas[leader].connected.is_none_or(|since| since > time)
+        });
         match cluster.replicas.iter().position(could_keep) {
-            Some(replica) if !self.restored.contains(&session) => {
+            Some(replica) if !has_failed_again && !self.restored.contains(&session) => {
                 Err(format!("session {session} expires, and replica {replica} could have kept it"))
             }
             _ => Ok(()),

@@ -43,6 +43,25 @@ use scenario::Scenario;
 
 /// These seeds always run. Together they have every accident, the fleet and churn.
 const SEEDS: &[u64] = &[341, 582, 670, 999];
+/// Seeds with a rare order of events.
+const REGRESSIONS: &[u64] = &[
+    // The wall clock steps, a hold begins, and the leader changes.
+    439_896_802_153,
+    // The first term after a wipe ends before the holds of imports are stored.
+    613_378_521_808,
+    // A node recovers and fails again while a write of its group hangs.
+    1_662_369,
+    // Kubelets fall silent while the outcome of a create is unknown.
+    8_201_582,
+    // A new leader needs three slow requests to replace the Secret.
+    1_537_816,
+    // A former leader in a partition sees the imports of its successor.
+    1_898_425,
+    // A static znode is deleted between a takeover and the first plan.
+    4_981_757,
+    // A Lease changes hands just before the sessions reach a restored ensemble.
+    7_153_116,
+];
 /// The name of the scenario without accidents.
 const ORDINARY: &str = "ordinary";
 /// The name of the scenario with two clusters, in which providers move.
@@ -96,6 +115,7 @@ fn run_here(seed: u64) {
         return eprintln!("{}", serde_json::json!(run()));
     }
     tracing_subscriber::fmt().with_max_level(tracing::Level::DEBUG).with_timer(replica::Clock).init();
+    println!("{:?}", scenario.conditions);
     println!("{}", run().unwrap_or_else(|violation| panic!("{violation}")));
 }
 
@@ -107,7 +127,7 @@ fn invariants_hold_through_faults() {
     let fresh =
         (0..number("ZOOBRIDGE_SIMULATIONS").unwrap_or_default()).map(|_| fastrand::u64(1_000..1 << 40));
     let mut failed = Vec::new();
-    for seed in SEEDS.iter().copied().chain(fresh) {
+    for seed in SEEDS.iter().chain(REGRESSIONS).copied().chain(fresh) {
         match run_in_child(seed, &[]) {
             Ok(statistics) => println!("seed {seed}: {statistics}"),
             Err(violation) => {

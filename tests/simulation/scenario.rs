@@ -145,10 +145,16 @@ impl Scenario {
                 break;
             }
         }
+        let has_fleet = seed.is_multiple_of(9);
+        let mut conditions = Conditions::random(seed);
+        // The large application has 26 Services, which change together and make each list longer.
+        if has_fleet {
+            conditions.round_trips += 26;
+        }
         Scenario {
             controllers: vec![Publishing, Groups, Imports, Bindings, Requests],
-            conditions: Conditions::random(seed),
-            has_fleet: seed.is_multiple_of(9),
+            conditions,
+            has_fleet,
             has_churn: seed.is_multiple_of(3),
             script,
             is_random: true,

@@ -71,6 +71,7 @@ pub(super) fn run(seed: u64, scenario: &Scenario) -> Result<String, String> {
         return Err(format!("seed {seed}, at {:.3} s: {violation}\n{log}", world.cluster.now.as_secs_f64()));
     }
     let Leadership { takeovers, expiries, .. } = world.leadership;
+    let takeovers = takeovers.len();
     let accidents: Vec<_> = world.cluster.accidents.iter().map(|(accident, _)| accident).collect();
     Ok(format!(
         "{} faults, {takeovers} takeovers, {expiries} expiries, {} transactions, {} API writes, trace {:x}, {accidents:?}, {:?}",
@@ -188,7 +189,7 @@ impl World {
     /// Checks the writes since the last call.
     fn observe(&mut self) -> Checked {
         let World { cluster, workloads, leadership, trace, .. } = self;
-        let takeovers = leadership.takeovers;
+        let takeovers = leadership.takeovers.len();
         for write in cluster.kubernetes.take_writes() {
             (cluster.now, write.by, write.kind()).hash(trace);
             workloads.iter_mut().try_for_each(|(workload, _)| workload.written(&write, cluster))?;
@@ -222,7 +223,7 @@ impl World {
             leadership.committed(&commit, cluster)?;
             workloads.iter_mut().try_for_each(|(workload, _)| workload.committed(&commit, cluster))?;
         }
-        if self.leadership.takeovers > takeovers {
+        if self.leadership.takeovers.len() > takeovers {
             self.after_takeover();
         }
         Ok(())

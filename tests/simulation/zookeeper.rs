@@ -84,6 +84,8 @@ pub(super) struct ZooKeeper {
     network: Arc<Mutex<Network>>,
     connections: BTreeMap<u64, Connection>,
     opened: u64,
+    /// The replica that has last used each session.
+    users: BTreeMap<SessionId, usize>,
     /// What happens to the next transaction of each replica.
     pub(super) losses: BTreeMap<usize, Loss>,
     seen: Vec<Seen>,
@@ -150,6 +152,7 @@ impl ZooKeeper {
             network: Arc::default(),
             connections: BTreeMap::new(),
             opened: 0,
+            users: BTreeMap::new(),
             losses: BTreeMap::new(),
             seen: Vec::new(),
             now: Duration::ZERO,
@@ -379,6 +382,7 @@ impl ZooKeeper {
             && let Ok(request) = Reader::new(frame).read::<ConnectRequest>()
             && request.body.session_id != SessionId::NONE
         {
+            self.users.insert(request.body.session_id, replica);
             self.seen.push(Seen::Resumes(replica, request.body.session_id, connection.opened_at));
         }
     }
@@ -396,7 +400,13 @@ impl ZooKeeper {
         let mut has_snapshot = false;
         for output in core.outputs() {
             match output {
-                Output::Persist(txn) => self.in_log.push((by, txn)),
+                Output::Persist(txn) => {
+                    // The server defers the requests of a connection until its replies have been taken.
+                    let is_expiry = txn.header.op == OpCode::CloseSession;
+                    let user = self.users.get(&txn.header.session).copied().filter(|_| !is_expiry);
+                    self.users.extend(by.map(|replica| (txn.header.session, replica)));
+                    self.in_log.push((by.or(user), txn));
+                }
                 Output::Reply(id, frame) | Output::Notify(id, frame) if !is_lost => {
                     if let Some(connection) = self.connections.get_mut(&id.0) {
                         connection.sent.extend_from_slice(&frame);

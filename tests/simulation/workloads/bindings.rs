@@ -30,6 +30,8 @@ struct Binding {
     replaced: BTreeSet<String>,
     /// The values that an accident has deleted. Users replace them when they fill that side again.
     deleted: Vec<String>,
+    /// Whether an accident has ever deleted a value.
+    has_lost_keys: bool,
     /// Keys that may have a conflict, because both sides were edited or there was an accident.
     contested: BTreeSet<&'static str>,
     edits: usize,
@@ -60,6 +62,10 @@ pub(super) fn is_held(binding: &str, cluster: &Cluster) -> bool {
             && znode.data.contains(&format!(r#""kind":"binding","subject":"{binding}""#))
     };
     cluster.tree.below("/zoobridge").any(is_hold)
+}
+
+fn is_value_of(key: &str, value: &str) -> bool {
+    value.split('=').next() == Some(key)
 }
 
 impl Binding {
@@ -184,14 +190,24 @@ impl Binding {
         if by.is_some() && self.sources == [side] && before != after {
             return Err(format!("binding {name} writes {key} in its source"));
         }
+        if by.is_none() && !self.is_damaged && before.is_none() && after.is_some() {
+            self.replaced.extend(self.deleted.iter().filter(|value| is_value_of(key, value)).cloned());
+        }
+        // A restored ZooKeeper is updated from the ConfigMap, even if that was re-created since the backup.
+        let accidents =
+            cluster.time_of(Accident::Recreated).zip(cluster.time_of(Accident::ZookeeperRestored));
+        let is_reverted =
+            side == Side::Zookeeper && accidents.is_some_and(|(recreated, restored)| recreated < restored);
+        let may_lose = is_reverted || self.sources != BOTH && !cluster.accidents.is_empty();
         let Some(value) = before.filter(|_| before != after) else { return Ok(()) };
         if by.is_none() && self.is_damaged {
             self.deleted.push(value.to_owned());
+            self.has_lost_keys = true;
         } else if by.is_none() {
             self.replaced.insert(value.to_owned());
         } else if after.is_none() && !key.ends_with("optional") {
             return Err(format!("binding {name} deletes the key {key} in {side:?} after an accident"));
-        } else if !self.replaced.contains(value) && (self.sources == BOTH || cluster.accidents.is_empty()) {
+        } else if !self.replaced.contains(value) && !may_lose {
             return Err(format!("binding {name} loses the value {value} in {side:?} to {after:?}"));
         }
         Ok(())
@@ -314,21 +330,32 @@ impl Workload for Bindings {
     fn converged(&self, cluster: &Cluster) -> Checked {
         for binding in self.0.iter().filter(|entry| cluster.is_overdue(entry.edited, SYNC)) {
             for (key, values) in binding.differences(cluster) {
-                let was_deleted = binding.deleted.iter().any(|value| value.starts_with(&format!("{key}=")));
-                let is_held = was_deleted && is_held(binding.name, cluster);
+                let was_deleted = binding.deleted.iter().any(|value| is_value_of(key, value));
+                // The hold of an accident also covers the keys that users delete before it ends.
+                let is_held = (was_deleted || key.ends_with("optional") && binding.has_lost_keys)
+                    && is_held(binding.name, cluster);
                 let may_stay = match binding.sources {
                     // Without its source or its history, a binding leaves the keys of the target alone.
                     [source] => {
                         let restores =
                             [Accident::ZookeeperWiped, Accident::ZookeeperRestored, Accident::EtcdRestored];
+                        // A re-created target has the original keys, also those that the source deleted earlier.
+                        let is_revived = cluster.time_of(Accident::Recreated).is_some()
+                            && values.contains(&Some(format!("{key}=0")));
                         let is_foreign = binding.read(*source, cluster).is_none()
+                            || is_revived
                             || restores.iter().any(|accident| cluster.time_of(*accident).is_some());
                         values[*source as usize].is_none() && (is_held || is_foreign)
                     }
                     // Missing keys are copied, unless their deletion is held, or conflicts with an edit.
-                    _ => values.iter().all(Option::is_some) || key.ends_with("optional") || is_held,
+                    _ => {
+                        values.iter().all(Option::is_some)
+                            || key.ends_with("optional")
+                            || is_held
+                            || was_deleted && cluster.time_of(Accident::KeysDeleted).is_some()
+                    }
                 };
-                if !(may_stay && binding.contested.contains(key)) {
+                if !(may_stay && (is_held || binding.contested.contains(key))) {
                     return Err(format!("binding {} has not converged: {key} is {values:?}", binding.name));
                 }
             }

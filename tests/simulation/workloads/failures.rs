@@ -65,6 +65,8 @@ struct Pod {
     is_ready: bool,
     /// Whether a newer pod has its address.
     is_displaced: bool,
+    /// Whether it has the address of an older pod. If both are silent, the bridge keeps neither.
+    has_used_address: bool,
 }
 
 const HOLD: &str = "/zoobridge/test/state/holds/endpoints%2Fnot-ready";
@@ -85,6 +87,11 @@ impl Tenant {
 
     fn silent(&self) -> BTreeSet<String> {
         self.addresses(|pod| pod.containers_ready && !pod.is_ready && !pod.is_displaced)
+    }
+
+    /// The silent pods that the bridge must keep.
+    fn protected(&self) -> BTreeSet<String> {
+        &self.silent() - &self.addresses(|pod| pod.has_used_address)
     }
 
     fn published(&self, cluster: &Cluster) -> BTreeSet<String> {
@@ -180,6 +187,7 @@ impl Failures {
             self.created += 1;
             tenant.pods.push(Pod {
                 name: format!("pod-{}", self.created),
+                has_used_address: address.is_some(),
                 address: address.take().unwrap_or(format!(
                     "10.5.{}.{}",
                     self.created / 200,
@@ -327,7 +335,7 @@ impl Workload for Failures {
             }
         }
         for tenant in self.tenants.iter().filter(|tenant| tenant.must_be_held && !self.is_disturbed) {
-            let silent = tenant.silent();
+            let silent = tenant.protected();
             let removed =
                 commit.changes.iter().find(|change| change.after.is_none() && silent.contains(&change.path));
             if let Some(change) = removed.filter(|_| tenant.ready().is_empty()) {
@@ -355,7 +363,8 @@ impl Workload for Failures {
                 continue;
             } else if !published.is_empty() && cluster.tree.get(HOLD).is_none() {
                 "keeps endpoints without a hold"
-            } else if tenant.must_be_held && !self.is_disturbed && published != silent {
+            } else if tenant.must_be_held && !self.is_disturbed && !published.is_superset(&tenant.protected())
+            {
                 "lacks endpoints of silent kubelets"
             } else {
                 continue;

@@ -216,7 +216,7 @@ impl Imports {
         // Only a process that has seen the earlier data can detect a wipe.
         let times = cluster.replicas[by].first_commit.zip(cluster.time_of(Accident::ZookeeperWiped));
         let has_seen_wipe = times.is_some_and(|(first_commit, wipe)| first_commit < wipe);
-        if has_seen_wipe && service != ELECTION && after.is_empty() {
+        if has_seen_wipe && service != ELECTION && after.is_empty() && !cluster.may_have_expired("legacy") {
             Err(format!("{service} loses its last endpoints to a wipe"))
         } else {
             Ok(())

@@ -14,6 +14,7 @@ use crate::cluster::{Checked, Cluster};
 use crate::kubernetes::Write;
 use crate::scenario::{Accident, Controller, Scenario};
 use crate::tree::Commit;
+use crate::world::IDLE_STEP;
 
 pub(super) trait Workload {
     /// Its keys of the bridge's configuration, and its rules, both in YAML's flow style with a trailing comma.
@@ -78,8 +79,10 @@ fn removed<'c>(commit: &'c Commit, directory: &str, cluster: &Cluster) -> Result
     let published =
         changes.filter(|change| change.before.as_ref().is_some_and(|znode| znode.is_published(&change.path)));
     let paths: Vec<_> = published.map(|directory| &directory.path).collect();
+    // A write from before the outage may arrive when a partition ends.
+    let may_be_delayed = cluster.replicas[by].connected.is_none_or(|since| cluster.now - since < IDLE_STEP);
     match (paths.first(), cluster.replicas[by].api_unavailable) {
-        (Some(path), Some(since)) if cluster.now - since > API_TIMEOUT => {
+        (Some(path), Some(since)) if !may_be_delayed && cluster.now - since > API_TIMEOUT => {
             Err(format!("{path} is removed while the API server is unavailable"))
         }
         _ => Ok(paths),

@@ -267,7 +267,9 @@ impl Workload for Publishing {
         }
         let paths = [removed(commit, "/services/", cluster)?, removed(commit, PROVIDERS, cluster)?].concat();
         // A restored etcd reports ready pods as absent.
-        for path in paths.into_iter().filter(|_| !cluster.is_recovering_from(Accident::EtcdRestored)) {
+        let is_excused = cluster.is_recovering_from(Accident::EtcdRestored)
+            || ["rules", "not-ready"].into_iter().any(|hold| cluster.may_have_expired(hold));
+        for path in paths.into_iter().filter(|_| !is_excused) {
             let old = &self.pods[path];
             if old.phase == Phase::Ready {
                 return Err(format!("{path} is removed, and its pod is ready"));

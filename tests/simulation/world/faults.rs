@@ -155,7 +155,7 @@ impl World {
             Fault::Lose(loss) => cluster.zookeeper.losses = all.map(|replica| (replica, loss)).collect(),
             Fault::Hang => cluster.zookeeper.hang(replica, cluster.random.usize(..64)),
             Fault::Reset => cluster.zookeeper.reset(replica),
-            Fault::ClockStep => cluster.skew_ms += cluster.random.i64(-10_000_000..10_000_000),
+            Fault::ClockStep => cluster.step_clock(),
             Fault::DeleteZnode => {
                 let published = cluster.tree.below("").filter(|(path, znode)| znode.is_published(path));
                 let paths: Vec<_> = published.map(|(path, _)| path.clone()).collect();
