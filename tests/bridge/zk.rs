@@ -101,16 +101,13 @@ async fn a_watch_reports_each_change_including_those_while_disconnected() {
 
     let mut command = Command::new(env!("CARGO_BIN_EXE_zoobridge"));
     command.args(["zk", "watch", "/services", "--output", "json", "--server", &at.to_string()]);
-    let mut watching = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // One pipe keeps the order between the lines of stdout and stderr.
+    let (reader, writer) = std::io::pipe().unwrap();
+    let mut watching = command.stdout(writer.try_clone().unwrap()).stderr(writer).spawn().unwrap();
     let (sender, mut lines) = mpsc::unbounded_channel();
-    let out = watching.stdout.take().unwrap();
-    let errors = watching.stderr.take().unwrap();
-    for from in [Box::new(out) as Box<dyn std::io::Read + Send>, Box::new(errors)] {
-        let sender = sender.clone();
-        std::thread::spawn(move || {
-            BufReader::new(from).lines().try_for_each(|line| sender.send(line.unwrap()))
-        });
-    }
+    std::thread::spawn(move || {
+        BufReader::new(reader).lines().try_for_each(|line| sender.send(line.unwrap()))
+    });
     let mut next = async || {
         let line = within(lines.recv()).await.unwrap();
         match serde_json::from_str::<Value>(&line) {

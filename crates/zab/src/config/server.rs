@@ -376,7 +376,7 @@ mod tests {
             ),
             ("dataDir=/x\nserver.1=a:1:2\nserver.2=b:1:2", "/x/myid: cannot read the id of this server"),
             ("dataDir=/x\nserver.1=a:1", "zoo.cfg:2: server.1=a:1 is not valid: it must be host:port:port"),
-            ("dataDir=/x\nserver.1=a:1:2:observer", "it needs a participant"),
+            ("dataDir=/x\nserver.1=a:1:2:observer", "one must be a participant"),
             ("dataDir=/x\nclientPort=1\nserver.1=a:1:2;3", "clientPort is 1, and server.1 says 3"),
             (
                 "dataDir=/x\nminSessionTimeout=9\nmaxSessionTimeout=8",
