@@ -193,11 +193,13 @@ impl Binding {
         if by.is_none() && !self.is_damaged && before.is_none() && after.is_some() {
             self.replaced.extend(self.deleted.iter().filter(|value| is_value_of(key, value)).cloned());
         }
-        // A restored ZooKeeper is updated from the ConfigMap, even if that was re-created since the backup.
-        let accidents =
-            cluster.time_of(Accident::Recreated).zip(cluster.time_of(Accident::ZookeeperRestored));
-        let is_reverted =
-            side == Side::Zookeeper && accidents.is_some_and(|(recreated, restored)| recreated < restored);
+        // A restored ZooKeeper is updated from the ConfigMap, even if that was re-created or restored since the backup.
+        let is_before_restore = |accident| {
+            let times = cluster.time_of(accident).zip(cluster.time_of(Accident::ZookeeperRestored));
+            times.is_some_and(|(reverted, restored)| reverted < restored)
+        };
+        let is_reverted = side == Side::Zookeeper
+            && (is_before_restore(Accident::Recreated) || is_before_restore(Accident::EtcdRestored));
         let may_lose = is_reverted || self.sources != BOTH && !cluster.accidents.is_empty();
         let Some(value) = before.filter(|_| before != after) else { return Ok(()) };
         if by.is_none() && self.is_damaged {
@@ -254,6 +256,11 @@ impl Workload for Bindings {
         for binding in self.0.iter_mut().filter(|entry| !entry.is_damaged && !entry.contested.is_empty()) {
             if let Some(side) = binding.emptied(cluster) {
                 binding.replaced.extend(binding.deleted.drain(..));
+                // If the bridge has not seen the restore yet, this is an edit of the values that the backup lacks.
+                if side == Side::Kubernetes && cluster.is_recovering_from(Accident::EtcdRestored) {
+                    let copies = binding.read(Side::Zookeeper, cluster).unwrap_or_default();
+                    binding.replaced.extend(copies.into_values());
+                }
                 let values: Values =
                     KEYS.iter().map(|key| (key.to_string(), binding.new_value(key))).collect();
                 binding.write(side, binding.read(side, cluster).as_ref(), Some(&values), cluster);

@@ -18,6 +18,8 @@ pub(super) struct Faults {
     /// When the next random fault is drawn, and the time after which none is.
     next_draw: Duration,
     draws_end: Duration,
+    /// When the last restore of etcd ends.
+    etcd_returns: Duration,
     /// The number of transactions in the oldest backup of ZooKeeper.
     backup: usize,
     pub(super) count: usize,
@@ -68,6 +70,12 @@ impl World {
         } else if (self.faults.next_draw..self.faults.draws_end).contains(&now) {
             self.faults.next_draw = now + self.cluster.seconds(0.1..25.0);
             self.draw_fault();
+        }
+        // No other fault shortens the outage of a restore.
+        if now < self.faults.etcd_returns {
+            for replica in 0..self.processes.len() {
+                self.cluster.kubernetes.set_access(replica, Access::Refused);
+            }
         }
     }
 
@@ -208,6 +216,7 @@ impl World {
             }
             Accident::EtcdRestored => {
                 cluster.kubernetes.restore();
+                self.faults.etcd_returns = cluster.now + outage;
                 self.inject(Fault::ApiForAll(Access::Refused), 0, outage);
             }
             Accident::RuleTypo => self.reload(true),
