@@ -72,6 +72,9 @@ struct Leader {
     self_registered: HashMap<Owner, usize>,
     /// The number of reads in flight.
     reads: usize,
+    /// Whether the sessions' ephemeral znodes are being listed. Lists must not overlap: the ledger would take an older
+    /// one for the answer to its last request.
+    is_listing: bool,
     /// The number of lists of pods in flight.
     pod_lists: usize,
     /// The relist that a mass deletion waits for.
@@ -153,6 +156,7 @@ impl<O> WatchingLeader<O> {
             writes: HashMap::new(),
             self_registered: HashMap::new(),
             reads: 0,
+            is_listing: false,
             pod_lists: 0,
             relisting: None,
             is_settled: false,
@@ -185,6 +189,7 @@ impl Leader {
             }
             Event::Listed(lists) => {
                 self.reads -= 1;
+                self.is_listing = false;
                 self.planner.listed(lists, now);
             }
             Event::Pods(check, list) => {
@@ -347,8 +352,9 @@ impl Leader {
                 Event::Read(pending_reads.into_iter().zip(results).collect())
             });
         }
-        if self.planner.ledger.take_wants_lists() {
+        if !self.is_listing && self.planner.ledger.take_wants_lists() {
             let pool = self.pool.clone();
+            self.is_listing = true;
             self.reads += 1;
             self.spawn_until_stopped(driver, async move { Event::Listed(pool.leaves().await.ok()) });
         }
