@@ -154,6 +154,12 @@ impl Session {
     /// # Errors
     /// The connection was lost. It is then unknown whether the session has ended; if not, it expires.
     pub async fn close(self) -> Result<(), RequestError> {
+        self.close_shared().await
+    }
+
+    /// Like [`Self::close`], for a session that other tasks still use. Their later requests fail.
+    #[doc(hidden)]
+    pub async fn close_shared(&self) -> Result<(), RequestError> {
         self.send_request(&Request::CloseSession).await.map(|_| ())
     }
 

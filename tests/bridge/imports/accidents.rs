@@ -176,3 +176,23 @@ async fn a_read_that_fails_with_a_transient_or_unknown_code_removes_no_endpoint(
     after.retain(|name, _| !name.starts_with("orders"));
     assert_eq!(after, before);
 }
+
+#[tokio::test]
+async fn a_shutdown_closes_the_election_session_while_an_import_reads_the_fence() {
+    const LEADER: &str = "/zoobridge/test/fence/leader";
+    let throttled = |count| Refusal { text: "/fence/2-", code: -127, count };
+    let world = Imports::new(config(ROOT, "")).await;
+    let wire = Wire::that_can_lose_watches(world.local.zookeeper()).await;
+    let connect = wire.address.to_string().parse().unwrap();
+    let world = world.succeeded_with(|config| config.zookeeper.connect = connect).await;
+    world.register("carts", "10.1.0.1:80").await;
+    world.until("carts", Some(&["10.1.0.1:80"])).await;
+    assert!(world.eye.exists(LEADER).await.unwrap().is_some());
+
+    within(wire.refuse(throttled(4), world.register("carts", "10.1.0.2:80"))).await;
+    tokio::select! {
+        () = wire.refuse(throttled(usize::MAX), async {}) => unreachable!(),
+        stopped = world.local.bridge.stop() => stopped.unwrap(),
+    }
+    assert_eq!(world.eye.exists(LEADER).await.unwrap(), None);
+}

@@ -449,10 +449,12 @@ impl BindingState {
         metadata: Option<&Metadata>,
         mark: Option<&str>,
     ) -> Result<(), KubernetesError> {
-        // The fence does not protect Kubernetes, so first make sure that we lead.
-        self.shared.pool.wait_for_fence().await;
-        let client = &self.shared.binder.client;
         let is_dry_run = mark.is_none();
+        if !is_dry_run {
+            // The fence does not protect Kubernetes, so first make sure that we lead.
+            self.shared.pool.wait_for_fence().await;
+        }
+        let client = &self.shared.binder.client;
         kubernetes::write(client, &self.spec.binding, current, write, metadata, mark, is_dry_run).await
     }
 

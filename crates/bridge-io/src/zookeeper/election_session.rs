@@ -189,8 +189,8 @@ impl ElectionSession {
 
     /// Closes the session. That deletes `leader`, so other replicas need not wait for the session to expire.
     pub(super) async fn close(self) {
-        if let Some(session) = self.session.send_replace(None).and_then(Arc::into_inner) {
-            let _ = timeout(CLOSE_TIMEOUT, session.close()).await;
+        if let Some(session) = self.session.send_replace(None) {
+            let _ = timeout(CLOSE_TIMEOUT, session.close_shared()).await;
         }
     }
 
