@@ -12,6 +12,8 @@ from framework.programs import apache_classpath, need, need_java, zoobridge
 HERE = pathlib.Path(__file__).parent
 # These need Kerberos, another library, or kazoo's source tree, or change the servers of a client.
 KAZOO_EXCLUDED = "test_build or test_gevent_handler or test_eventlet_handler or test_read_only or test_update_host_list"
+# This expects `start` to wake up before the server has rejected the password. It also fails with Apache's server.
+KAZOO_EXCLUDED += " or (TestSASLDigestAuthentication and test_invalid_sasl_auth)"
 LONG = pytest.mark.long(name="suites")
 
 
