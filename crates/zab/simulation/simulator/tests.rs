@@ -75,6 +75,7 @@ const FAILED_ONCE: &[(u64, &str)] = &[
     (3_641, "no quorum formed while a voter had a log that could not be truncated"),
     (4_000_112, "a member kept uncommitted data, because a leader without data sent no snapshot"),
     (4_006_744, "the simulator expected transactions of a later epoch at a leader that was late"),
+    (299_400_892, "an abandoned connection took a local session back while newer writes were forwarded"),
     (466_901_288, "a write that followed the close of a local session upgraded the session"),
     (466_901_729, "a member missed a change of the voters, and asked only the former ones"),
     (700_016_771, "a new ensemble had no leader after only a voter with weight 0 had entered an epoch"),

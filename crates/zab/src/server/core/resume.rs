@@ -132,7 +132,9 @@ impl Core {
     pub(super) fn attach(&mut self, now: Now, id: ConnectionId, wanted: Resumption) {
         let Resumption { session, timeout_ms, .. } = wanted;
         // The client may have abandoned this connection, with requests after its proof, and written elsewhere since.
-        if wanted.answered_at.is_some_and(|answered_at| self.sessions.last_write(session) > answered_at) {
+        if let Some(answered_at) = wanted.answered_at
+            && (self.sessions.last_write(session) > answered_at || self.has_forwarded_after(session, id))
+        {
             return self.close(id);
         }
         // Its requests would reach the leader after the `REVALIDATE` of another connection. That can take the session
