@@ -327,6 +327,8 @@ def test_no_call_fails_during_rollouts_and_pod_losses(cluster, processes, server
 def test_consumers_notice_a_bridge_that_deletes_first(cluster, processes, server):
     consumers = Consumers(processes, server, "dubbo2")
     consumers.command, consumers.expect_faults = ["env", "ZOOBRIDGE_FAILPOINT=recreates-all", debug_zoobridge()], True
+    # Once dubbo2.js has listed no provider, it may never find one again.
+    consumers.calling = tuple(name for name in CALLING if name != "dubbo2.js")
     consumers.start()
     consumers.scale(8)
     consumers.scale(3)
