@@ -5,6 +5,7 @@ import shlex
 import subprocess
 
 import pytest
+from kazoo.exceptions import ConnectionLoss
 
 from framework.membership import THREE, Members, started
 from framework.process import TIMEOUT, attempt, eventually, run
@@ -162,3 +163,16 @@ def test_only_server_runs_without_locks(server):
     server.start(*strace("flock", "error=ENOLCK", "-D", "-P", server.data / "version-2/zab.lock"))
     assert "make sure that no other server uses this directory" in server.log()
     assert connect(server.address).get("/data")[0] == b"data"
+
+
+def test_server_is_restarted_after_a_failed_sync(processes, server):
+    client = connect(server.address)
+    process = processes.running[server.name]
+    processes.start("strace", *strace("fdatasync", "error=EIO", "-p", process.pid))
+    eventually("strace is attached", lambda: "attached" in processes.log("strace"))
+    with pytest.raises(ConnectionLoss):
+        client.create("/unsynced")
+    assert process.wait(TIMEOUT) != 0
+    assert "Input/output error" in server.log()
+    processes.end(server.name)
+    assert connect(server.start().address).get("/data")[0] == b"data"

@@ -454,6 +454,38 @@ def test_another_backup_is_restored(processes, tmp_path):
     assert read(server.start(), "/late") == b"late"
 
 
+def change_a_value(data):
+    rewrite(data, b"/last", lambda entry: entry.replace(b"\x04last", b"\x04lost"))
+
+
+def cut_the_logs_of_a_fuzzy_snapshot(data):
+    """Apache's server names a snapshot after its first transaction, and includes later ones."""
+    snapshot = files(data, "snapshot")[-1]
+    for path in (*files(data, "log"), *files(data, "snapshot")[:-1], data / "version-2/zab.lock"):
+        path.unlink()
+    snapshot.rename(snapshot.with_suffix(f".{int(snapshot.suffix[1:], 16) - 1:x}"))
+    (data / "version-2").rename(data / "copied")
+    return data / "copied"
+
+
+@pytest.mark.parametrize(
+    ("damage", "cause"),
+    [(change_a_value, "digests do not match"), (cut_the_logs_of_a_fuzzy_snapshot, "the snapshot is complete only with")],
+)
+def test_another_member_is_backed_up(processes, tmp_path, damage, cause):
+    members = filled_member(processes)
+    members.tool("backup", "--dir", members[3].data, "--to", tmp_path / "earlier")
+    damaged = damage(members[3].data) or members[3].data
+    advice = members.tool_refusal("backup", "--dir", damaged, "--to", tmp_path / "damaged")
+    assert cause in advice and "use another backup, or back up another member" in advice
+    members.serve(1)
+    members.tool("backup", "--dir", members[1].data, "--to", tmp_path / "other")
+    for name in ("earlier", "other"):
+        restored = Server(processes, name=f"from-{name}")
+        members.tool("restore", "--from", tmp_path / name, "--dir", restored.data)
+        assert read(restored.start(), "/last") == b"last"
+
+
 def test_session_key_is_readable_by_others(processes):
     server = Server(processes, "ours", "session.passwords=keyed").start()
     create(server, "/data", b"data")

@@ -80,11 +80,12 @@ pub enum BackupError {
     #[error("{} has changed since the backup: restore another backup", .0.display())]
     Altered(PathBuf),
     /// The digests in the backup do not match its tree.
-    #[error("{0} digests do not match the tree: restore another backup")]
+    #[error("{0} digests do not match the tree: use another backup, or back up another member")]
     Mismatches(u64),
     /// A fuzzy snapshot without all of the transactions whose effects it holds.
     #[error(
-        "the logs end with {last}, but the snapshot is complete only with {needed}: restore another backup"
+        "the logs end with {last}, but the snapshot is complete only with {needed}: use another backup, \
+         or back up another member"
     )]
     Incomplete {
         /// The last transaction present.
