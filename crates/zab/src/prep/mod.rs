@@ -124,6 +124,11 @@ impl Prep {
             Request::Multi(ops) => self.multi(tree, context, ops),
             _ => self.single(tree, context, request),
         };
+        self.finish(context, txn)
+    }
+
+    /// The transaction to log. If it has failed or is too long, its changes are rolled back.
+    fn finish(&mut self, context: RequestContext<'_>, txn: Result<Txn, ErrorCode>) -> LoggedTxn {
         let logged = txn.map(|txn| self.logged(context, txn)).and_then(|logged| self.that_fits(logged));
         logged.unwrap_or_else(|code| {
             self.changes.roll_back(context.zxid);
@@ -138,10 +143,8 @@ impl Prep {
         context: RequestContext<'_>,
         members: Result<String, ErrorCode>,
     ) -> LoggedTxn {
-        match self.members_txn(tree, context, members) {
-            Ok(txn) => self.logged(context, txn),
-            Err(code) => failed(context, code),
-        }
+        let txn = self.members_txn(tree, context, members);
+        self.finish(context, txn)
     }
 
     fn members_txn(

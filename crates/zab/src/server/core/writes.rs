@@ -56,9 +56,8 @@ impl Write {
 }
 
 /// A session whose ephemeral paths have more bytes than this is closed in steps: a single transaction with all of them
-/// could exceed `jute.maxbuffer` and stop an ensemble (ZOOKEEPER-4306).
+/// could exceed `jute.maxbuffer` and stop an ensemble (ZOOKEEPER-4306). A lower `jute.maxbuffer` lowers this limit.
 const CLOSE_AT_ONCE_BYTES: usize = 512 * 1024;
-const CLOSE_STEP_BYTES: usize = 256 * 1024;
 
 impl Core {
     /// Turns a write into a transaction and proposes it. Each call uses one zxid. A learner forwards it to its leader.
@@ -184,16 +183,20 @@ impl Core {
     }
 
     fn close_steps(&self, session: SessionId) -> Vec<Vec<WriteOp>> {
+        let longest = extended_limit(self.config.max_buffer).min(self.quorum.longest());
+        let at_once = CLOSE_AT_ONCE_BYTES.min(longest / 2);
+        // The delete of a short path takes more than twice the bytes that are counted here.
+        let per_step = at_once / 2;
         let paths = self.prep.ephemerals(&self.tree, session);
         let mut left: usize = paths.iter().map(|path| path.len() + 4).sum();
         let mut steps: Vec<Vec<WriteOp>> = Vec::new();
-        let mut step_bytes = CLOSE_STEP_BYTES;
+        let mut step_bytes = per_step;
         for path in paths {
-            if left <= CLOSE_AT_ONCE_BYTES {
+            if left <= at_once {
                 break;
             }
             let bytes = path.len() + 4;
-            if step_bytes + bytes > CLOSE_STEP_BYTES {
+            if step_bytes + bytes > per_step {
                 steps.push(Vec::new());
                 step_bytes = 0;
             }
