@@ -38,6 +38,8 @@ struct Session {
     required: Vec<Id>,
     /// The last proposal of its client, if the configuration asks for identities.
     last_write: Zxid,
+    /// The newest connection that has claimed the session here, even if it is closed.
+    claimed_by: Option<ConnectionId>,
 }
 
 /// The server whose client used the session last, as far as the leader knows. Writes from other servers are stale.
@@ -101,6 +103,7 @@ impl Sessions {
                 is_local,
                 required,
                 last_write: Zxid::ZERO,
+                claimed_by: None,
             });
         }
     }
@@ -197,6 +200,18 @@ impl Sessions {
     #[must_use]
     pub fn last_write(&self, id: SessionId) -> Zxid {
         self.live.get(&id).map_or(Zxid::ZERO, |session| session.last_write)
+    }
+
+    /// Records that a connection may resume the session.
+    pub(crate) fn claim(&mut self, id: SessionId, connection: ConnectionId) {
+        if let Some(session) = self.live.get_mut(&id) {
+            session.claimed_by = session.claimed_by.max(Some(connection));
+        }
+    }
+
+    /// Whether a connection that was opened after this one has claimed the session.
+    pub(crate) fn has_newer_claim(&self, id: SessionId, connection: ConnectionId) -> bool {
+        self.live.get(&id).is_some_and(|session| session.claimed_by > Some(connection))
     }
 
     /// Gives the session its full timeout again. Returns false if it has ended or is closing.

@@ -258,12 +258,6 @@ impl Core {
         self.quorum.forward(Forwarded { session, cxid, op, body, auth }, &mut self.commands);
     }
 
-    /// Whether a connection that was opened after this one has forwarded a write that is not proposed yet.
-    pub(super) fn has_forwarded_after(&self, session: SessionId, id: ConnectionId) -> bool {
-        let mut requests = self.pending.forwarded.get(&session).into_iter().flatten();
-        requests.any(|request| request.connection.is_some_and(|other| other.0 > id.0))
-    }
-
     /// Binds a proposal to the forwarded request that caused it, so that its client gets the reply.
     pub(super) fn bind(&mut self, txn: &LoggedTxn) {
         let header = &txn.header;

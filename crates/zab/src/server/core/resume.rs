@@ -95,8 +95,19 @@ impl Core {
         }
     }
 
+    /// Whether the client has moved on since this connection was answered. The requests that follow its late proof must
+    /// not be applied after what the client has done elsewhere.
+    fn is_abandoned(&self, id: ConnectionId, wanted: Resumption) -> bool {
+        let Resumption { session, answered_at: Some(answered_at), .. } = wanted else { return false };
+        self.sessions.last_write(session) > answered_at || self.sessions.has_newer_claim(session, id)
+    }
+
     /// Gives the session to this client, if it is alive.
     fn claim(&mut self, now: Now, id: ConnectionId, wanted: Resumption) {
+        if self.is_abandoned(id, wanted) {
+            return self.close(id);
+        }
+        self.sessions.claim(wanted.session, id);
         if !self.needs_leader(wanted.session) {
             return self.attach(now, id, wanted);
         }
@@ -131,10 +142,7 @@ impl Core {
     /// Moves the session to this connection, and closes the one that had it.
     pub(super) fn attach(&mut self, now: Now, id: ConnectionId, wanted: Resumption) {
         let Resumption { session, timeout_ms, .. } = wanted;
-        // The client may have abandoned this connection, with requests after its proof, and written elsewhere since.
-        if let Some(answered_at) = wanted.answered_at
-            && (self.sessions.last_write(session) > answered_at || self.has_forwarded_after(session, id))
-        {
+        if self.is_abandoned(id, wanted) {
             return self.close(id);
         }
         // Its requests would reach the leader after the `REVALIDATE` of another connection. That can take the session

@@ -102,6 +102,20 @@ pub(super) async fn only_the_owner_resumes_a_session(ensemble: &Ensemble, member
         owner.is_served().await;
     }
     for other_member in &ensemble.members {
+        // Nor after a newer connection to the same member has only read.
+        let (mut abandoned, _) = owner.resume(other_member.address).await;
+        owner = owner.resume(other_member.address).await.0;
+        for user in ["one:pw", "two:pw"] {
+            owner.call(auth("digest", user)).await.unwrap();
+        }
+        owner.is_served().await;
+        for user in ["one:pw", "two:pw"] {
+            abandoned.call(auth("digest", user)).await.unwrap();
+        }
+        abandoned.is_closed().await;
+        owner.is_served().await;
+    }
+    for other_member in &ensemble.members {
         // Real clients send all of this without waiting.
         let mut next = Client::dial(other_member.address).await;
         next.send_frame(&connect_request(60_000, owner.session, owner.password.clone()).to_bytes()).await;
