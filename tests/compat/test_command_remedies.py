@@ -176,3 +176,14 @@ def test_server_is_restarted_after_a_failed_sync(processes, server):
     assert "Input/output error" in server.log()
     processes.end(server.name)
     assert connect(server.start().address).get("/data")[0] == b"data"
+
+
+def test_server_is_restarted_after_an_interrupted_recovery(processes, tmp_path):
+    server = Server(processes, "ours", f"dataLogDir={tmp_path}/logs").start()
+    connect(server.address).create("/data", b"data")
+    server.stop()
+    # Rust's standard library panics if it cannot close a directory. The earlier calls precede the recovery.
+    failing = strace("close", "error=EIO:when=2+", "-P", tmp_path / "logs/version-2")
+    done = attempt(*failing, zoobridge(), "server", "--config", server.config, timeout=TIMEOUT)
+    assert "recovery was interrupted; restart the server" in done.stderr
+    assert connect(server.start().address).get("/data")[0] == b"data"
