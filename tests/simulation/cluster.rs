@@ -46,6 +46,8 @@ pub(super) struct Health {
     pub(super) first_commit: Option<Duration>,
     /// Since when it has been running and able to reach ZooKeeper.
     pub(super) connected: Option<Duration>,
+    /// When one of its connections to ZooKeeper last began to hang.
+    pub(super) hung: Option<Duration>,
     /// Since when the API server has been unavailable to it.
     pub(super) api_unavailable: Option<Duration>,
     /// The last time at which its watches lagged.

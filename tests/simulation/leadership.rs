@@ -2,7 +2,7 @@
 //!
 //! - Only the replica with the fence writes to ZooKeeper, and no other one takes its sessions.
 //! - Foreign znodes are not changed, except those of bindings.
-//! - No session with published znodes ends while a replica can keep it, unless a new leader has failed too.
+//! - No session with published znodes ends while a replica can keep it, unless two faults follow each other.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,6 +24,8 @@ pub(super) struct Leadership {
     pub(super) expiries: usize,
 }
 
+/// The server rounds the expiry of a session up to its next tick.
+const EXPIRY_TICK: Duration = Duration::from_secs(2);
 const FENCES: &str = "/zoobridge/test/fence/";
 
 fn creates_fence(commit: &Commit) -> bool {
@@ -117,8 +119,17 @@ impl Leadership {
             cluster.now - time < session_timeout
                 && cluster.replicas[leader].connected.is_none_or(|since| since > time)
         });
+        // A hung connection has used up part of the timeout if its leader fails before it notices.
+        let has_failed_while_hung = self.takeovers.iter().any(|&(leader, _)| {
+            let Health { hung, connected, .. } = cluster.replicas[leader];
+            hung.is_some_and(|time| {
+                cluster.now - time < session_timeout + EXPIRY_TICK
+                    && connected.is_none_or(|since| since > time)
+            })
+        });
+        let is_double_fault = has_failed_again || has_failed_while_hung;
         match cluster.replicas.iter().position(could_keep) {
-            Some(replica) if !has_failed_again && !self.restored.contains(&session) => {
+            Some(replica) if !is_double_fault && !self.restored.contains(&session) => {
                 Err(format!("session {session} expires, and replica {replica} could have kept it"))
             }
             _ => Ok(()),

@@ -61,6 +61,12 @@ const REGRESSIONS: &[u64] = &[
     4_981_757,
     // A Lease changes hands just before the sessions reach a restored ensemble.
     7_153_116,
+    // The leader is partitioned while the connection of one session hangs.
+    299_611_321_967,
+    // A re-created path loses its few keys while the bridge fills it.
+    890_583_680_278,
+    // The leader is killed before its first write to a re-created ConfigMap, which is then edited.
+    919_885_911_749,
 ];
 /// The name of the scenario without accidents.
 const ORDINARY: &str = "ordinary";

@@ -32,8 +32,13 @@ struct Binding {
     deleted: Vec<String>,
     /// Whether an accident has ever deleted a value.
     has_lost_keys: bool,
+    /// The keys of an accident that deleted too few for the deletion guard.
+    unguarded: Values,
     /// Keys that may have a conflict, because both sides were edited or there was an accident.
     contested: BTreeSet<&'static str>,
+    /// The keys that a re-created ConfigMap lacked when it was edited. A new leader cannot tell whether the edit has
+    /// removed them, and reports conflicts.
+    unconfirmed: BTreeSet<&'static str>,
     edits: usize,
     edited: Duration,
     /// Whether an accident is in progress. Its changes are not edits, and users make none.
@@ -207,6 +212,8 @@ impl Binding {
             self.has_lost_keys = true;
         } else if by.is_none() {
             self.replaced.insert(value.to_owned());
+        } else if after.is_none() && self.unguarded.remove(key).is_some_and(|deleted| deleted == value) {
+            self.replaced.insert(value.to_owned());
         } else if after.is_none() && !key.ends_with("optional") {
             return Err(format!("binding {name} deletes the key {key} in {side:?} after an accident"));
         } else if !self.replaced.contains(value) && !may_lose {
@@ -246,6 +253,10 @@ impl Workload for Bindings {
         }
         if binding.editors(key) == BOTH && !cluster.is_overdue(binding.edited, SYNC) {
             binding.contested.insert(key);
+        }
+        if side == Side::Kubernetes && cluster.is_recovering_from(Accident::Recreated) {
+            let values = binding.read(side, cluster).unwrap_or_default();
+            binding.unconfirmed.extend(KEYS.iter().filter(|key| !values.contains_key(**key)));
         }
         let value = (!key.ends_with("optional") || cluster.one_in(2)).then(|| binding.new_value(key));
         binding.edit(side, key, value.as_ref(), cluster);
@@ -296,6 +307,10 @@ impl Workload for Bindings {
             else {
                 continue;
             };
+            // The bridge has not yet filled a side that was re-created.
+            if accident == KeysDeleted && from.len() <= KEYS.len() / 2 {
+                binding.unguarded = from.clone();
+            }
             binding.write(side, Some(&from), (accident == KeysDeleted).then(Values::new).as_ref(), cluster);
             if accident == Recreated {
                 binding.write(side, None, Some(&binding.manifest(side)), cluster);
@@ -359,6 +374,7 @@ impl Workload for Bindings {
                         values.iter().all(Option::is_some)
                             || key.ends_with("optional")
                             || is_held
+                            || binding.unconfirmed.contains(key)
                             || was_deleted && cluster.time_of(Accident::KeysDeleted).is_some()
                     }
                 };

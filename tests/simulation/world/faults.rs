@@ -161,7 +161,10 @@ impl World {
             Fault::WrongList => cluster.kubernetes.falsify_next_list(replica),
             Fault::ZookeeperDown => cluster.zookeeper.stop(),
             Fault::Lose(loss) => cluster.zookeeper.losses = all.map(|replica| (replica, loss)).collect(),
-            Fault::Hang => cluster.zookeeper.hang(replica, cluster.random.usize(..64)),
+            Fault::Hang => {
+                cluster.zookeeper.hang(replica, cluster.random.usize(..64));
+                cluster.replicas[replica].hung = Some(cluster.now);
+            }
             Fault::Reset => cluster.zookeeper.reset(replica),
             Fault::ClockStep => cluster.step_clock(),
             Fault::DeleteZnode => {
