@@ -210,9 +210,9 @@ impl Binding {
         if by.is_none() && self.is_damaged {
             self.deleted.push(value.to_owned());
             self.has_lost_keys = true;
-        } else if by.is_none() {
-            self.replaced.insert(value.to_owned());
-        } else if after.is_none() && self.unguarded.remove(key).is_some_and(|deleted| deleted == value) {
+        } else if by.is_none()
+            || after.is_none() && self.unguarded.remove(key).is_some_and(|deleted| deleted == value)
+        {
             self.replaced.insert(value.to_owned());
         } else if after.is_none() && !key.ends_with("optional") {
             return Err(format!("binding {name} deletes the key {key} in {side:?} after an accident"));
