@@ -79,6 +79,7 @@ def session_priority():
 def test_rolling_updates_of_250_pods(cluster, processes, session_priority):
     fleet = Fleet(processes, Server(processes).start(*HIGH_PRIORITY), "dubbo3")
     fleet.command[:0] = HIGH_PRIORITY
+    # On two CPUs, four times these rates starve the control plane. `direct` calls each pod every second.
     fleet.rates = {"dubbo3": 100, "dubbo2": 100, "direct": fleet.count}
     fleet.start()
     fleet.roll(fleet.provider(2))
