@@ -151,8 +151,8 @@ fn invariants_hold_through_faults() {
 fn safeguards_do_no_harm_in_ordinary_failures() {
     let fresh =
         (0..number("ZOOBRIDGE_SIMULATIONS").unwrap_or_default() / 4).map(|_| fastrand::u64(1_000..1 << 40));
-    // Each size of the cluster, and the largest one with a slow API server.
-    for seed in (0..9).chain([17]).chain(fresh) {
+    // Each size of the cluster; the largest one with a slow API server; a reused address that is free again.
+    for seed in (0..9).chain([17, 202_155_331_202]).chain(fresh) {
         if let Err(violation) = run_in_child(seed, &[("ZOOBRIDGE_SCENARIO", ORDINARY)]) {
             panic!("{violation}\nTo reproduce: ZOOBRIDGE_SCENARIO={ORDINARY} ZOOBRIDGE_SEED={seed}");
         }

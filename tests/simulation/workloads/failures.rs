@@ -71,6 +71,12 @@ struct Pod {
 
 const HOLD: &str = "/zoobridge/test/state/holds/endpoints%2Fnot-ready";
 
+impl Pod {
+    fn is_silent(&self) -> bool {
+        self.containers_ready && !self.is_ready
+    }
+}
+
 impl Tenant {
     fn directory(&self) -> String {
         format!("/tenants/{}", self.name)
@@ -86,7 +92,7 @@ impl Tenant {
     }
 
     fn silent(&self) -> BTreeSet<String> {
-        self.addresses(|pod| pod.containers_ready && !pod.is_ready && !pod.is_displaced)
+        self.addresses(|pod| pod.is_silent() && !pod.is_displaced)
     }
 
     /// The silent pods that the bridge must keep.
@@ -216,6 +222,15 @@ impl Failures {
         let address = pod.address.clone();
         self.tenants[other].changed = cluster.now;
         self.scale_up(index, Some(address), cluster);
+    }
+
+    /// The endpoints that a hold may keep. Once the newer pod is gone, the API no longer shows that an address was reused.
+    fn holdable(&self, tenant: &Tenant) -> BTreeSet<String> {
+        let is_sole_owner = |pod: &Pod| {
+            let mut pods = self.tenants.iter().flat_map(|tenant| &tenant.pods);
+            pods.all(|other| other.name == pod.name || other.address != pod.address)
+        };
+        tenant.addresses(|pod| pod.is_silent() && (!pod.is_displaced || is_sole_owner(pod)))
     }
 
     fn change_tenant(&mut self, index: usize, cluster: &mut Cluster) {
@@ -350,7 +365,7 @@ impl Workload for Failures {
             let Tenant { name, .. } = tenant;
             let published = tenant.published(cluster);
             let ready = tenant.ready();
-            let silent = tenant.silent();
+            let silent = self.holdable(tenant);
             let violation = if published.is_empty() && ready.is_empty() && !tenant.must_be_held {
                 continue;
             } else if tenant.is_revoked && !published.is_empty() {
