@@ -75,7 +75,7 @@ impl Cluster {
     }
 
     /// Writes the pods and the slice of a Service. A pod is ready (`r`), has failed its probe (`f`), has a silent kubelet
-    /// (`s`), or is terminating (`t`). Its number selects its address and its node.
+    /// (`s`), is terminating (`t`), or is terminating and still serves (`d`). Its number selects its address and its node.
     async fn pods(&self, service: &str, pods: &str) {
         let api: Api<Pod> = Api::default_namespaced(self.sides.client.clone());
         let mut endpoints = Vec::new();
@@ -88,14 +88,16 @@ impl Cluster {
             if api.get_opt(&name).await.unwrap().is_none() {
                 api.create(&PostParams::default(), &from_value(pod).unwrap()).await.unwrap();
             }
-            let conditions = [("ContainersReady", state != "f"), ("Ready", state == "r")].map(
+            let is_serving = matches!(state, "r" | "d");
+            let is_terminating = matches!(state, "t" | "d");
+            let conditions = [("ContainersReady", state != "f"), ("Ready", is_serving)].map(
                 |(kind, is_true)| json!({"type": kind, "status": if is_true { "True" } else { "False" }}),
             );
             let patch = Patch::Merge(json!({"status": {"conditions": conditions}}));
             let pod = api.patch_status(&name, &PatchParams::default(), &patch).await.unwrap();
             endpoints.push(json!({
                 "addresses": [format!("10.0.0.{number}")], "nodeName": format!("node-{number}"),
-                "conditions": {"ready": state == "r", "serving": state == "r", "terminating": state == "t"},
+                "conditions": {"ready": state == "r", "serving": is_serving, "terminating": is_terminating},
                 "targetRef": {"kind": "Pod", "name": name, "uid": pod.metadata.uid},
             }));
         }
@@ -249,6 +251,9 @@ async fn an_address_that_another_pod_has_is_not_kept() {
     cluster.holds(&[HOLD]).await;
     cluster.pods("carts", "r2 r4 r5").await;
     cluster.until("orders", &[1, 3]).await;
+    // Address 2 does not return. A terminating pod may be the former owner of its address, unless it still serves.
+    cluster.pods("carts", "t1 d3 r4 r5").await;
+    cluster.until("orders", &[1]).await;
 }
 
 #[tokio::test]

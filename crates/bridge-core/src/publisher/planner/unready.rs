@@ -230,7 +230,9 @@ fn displaced_pods(store: &impl StoreView) -> HashSet<PodId> {
     }
     let mut displaced = HashSet::new();
     for (_, endpoint, pod) in store.services().flat_map(|service| endpoints(store, &service.key)) {
-        if let Some(pod) = pod.filter(|_| !endpoint.conditions.terminating) {
+        // A pod on a lost node stays terminating after its address has been reused.
+        let has_address = endpoint.conditions.serving || !endpoint.conditions.terminating;
+        if let Some(pod) = pod.filter(|_| has_address) {
             displaced.extend(unready.get(&endpoint.ip).into_iter().flatten().filter(|other| **other != pod));
         }
     }
