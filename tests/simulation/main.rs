@@ -67,6 +67,8 @@ const REGRESSIONS: &[u64] = &[
     890_583_680_278,
     // The leader is killed before its first write to a re-created ConfigMap, which is then edited.
     919_885_911_749,
+    // A restore brings back an expired session with the Lease's earlier holder.
+    803_593_392_741,
 ];
 /// The name of the scenario without accidents.
 const ORDINARY: &str = "ordinary";

@@ -5,10 +5,11 @@
 //! - Nothing is removed while the API server is unavailable.
 //! - Exactly the live members are published in the end, and the data of each node say whether it is ready.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::json;
+use zk_wire::ids::SessionId;
 
 use super::{Workload, removed};
 use crate::cluster::{Checked, Cluster, PROMPT};
@@ -24,6 +25,8 @@ pub(super) struct Groups {
     holder: String,
     renewed: Duration,
     kubelets_report: bool,
+    /// A restore can bring these sessions back with an earlier holder, which stays until they expire again.
+    expired: BTreeSet<SessionId>,
 }
 
 struct Member {
@@ -57,6 +60,7 @@ impl Groups {
             holder: String::new(),
             renewed: cluster.now,
             kubelets_report: true,
+            expired: BTreeSet::new(),
         };
         for directory in [NODES, NODES, NODES, HOLDERS] {
             groups.join(directory, cluster);
@@ -216,8 +220,10 @@ impl Workload for Groups {
     }
 
     fn committed(&mut self, commit: &Commit, cluster: &Cluster) -> Checked {
+        self.expired.extend(commit.closed);
         let Some(by) = commit.by else { return Ok(()) };
-        let holders = cluster.tree.below(HOLDERS).count();
+        let sessions = cluster.tree.below(HOLDERS).filter_map(|(_, znode)| znode.owner);
+        let holders = sessions.filter(|session| !self.expired.contains(session)).count();
         if holders > 1 && commit.changes.iter().any(|change| change.path.starts_with(HOLDERS)) {
             return Err("the Lease's group has two holders".to_owned());
         }
