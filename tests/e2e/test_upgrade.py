@@ -29,6 +29,17 @@ def wait_for_rollout():
     kubectl("rollout", "status", "statefulset/zookeeper", f"--timeout={TIMEOUT}s", namespace=NAMESPACE)
 
 
+def delete_all_servers():
+    """kubectl's own wait can hang on a new pod with the same name (kubernetes/kubernetes#135562)."""
+
+    def uids():
+        return {pod["metadata"]["uid"] for pod in items("pods", NAMESPACE, "app=zookeeper")}
+
+    deleted = uids()
+    kubectl("delete", "pod", "-l", "app=zookeeper", "--wait=false", namespace=NAMESPACE)
+    eventually("the deleted pods are gone", lambda: deleted.isdisjoint(uids()))
+
+
 @pytest.mark.long(name="upgrade")
 def test_upgrade_from_0_1_and_scaling_lose_no_write(zoobridge, cluster, page, tmp_path):
     guide = page(pages.KUSTOMIZE)
@@ -70,7 +81,7 @@ def test_upgrade_from_0_1_and_scaling_lose_no_write(zoobridge, cluster, page, tm
     verify(writer, 3)
     guide.run("Replace a lost volume")
     writer.progresses("the loss of a volume")
-    kubectl("delete", "pod", "-l", "app=zookeeper", namespace=NAMESPACE)
+    delete_all_servers()
     writer.progresses("the loss of all pods")
     writer.stop()
     verify(writer, 3)
