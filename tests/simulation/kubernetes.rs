@@ -264,6 +264,10 @@ impl Route {
     ) -> Result<Response<Body>, BoxError> {
         let is_watch = request.uri().query().is_some_and(|query| query.contains("watch=true"));
         let is_of_slices = is_of_all_slices(request.uri());
+        // The bridge trusts the relist that verifies a mass deletion, so such a relist cancels the fault.
+        if !is_watch && request.uri().path() == "/api/v1/services" {
+            self.is_stage_due(1);
+        }
         // Lists arrive one after the other, and not at once.
         tokio::time::sleep(self.conditions.latency() + Duration::from_millis(fastrand::u64(1..60))).await;
         self.pass(|access| access != Access::Timeout).await?;

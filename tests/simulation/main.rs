@@ -69,6 +69,8 @@ const REGRESSIONS: &[u64] = &[
     919_885_911_749,
     // A restore brings back an expired session with the Lease's earlier holder.
     803_593_392_741,
+    // The breaker trips while a wrong list is in flight.
+    659_906_043_318,
 ];
 /// The name of the scenario without accidents.
 const ORDINARY: &str = "ordinary";
