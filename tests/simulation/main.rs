@@ -71,6 +71,8 @@ const REGRESSIONS: &[u64] = &[
     803_593_392_741,
     // The breaker trips while a wrong list is in flight.
     659_906_043_318,
+    // A team rolls back to a ConfigMap whose values are still in its former path.
+    49_956_977_965,
 ];
 /// The name of the scenario without accidents.
 const ORDINARY: &str = "ordinary";

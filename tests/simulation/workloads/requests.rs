@@ -45,6 +45,8 @@ struct Team {
     /// When that must be bound at the latest, if the bridge is healthy.
     changed: Duration,
     delay: Duration,
+    /// Whether its last rollback returned to a path that still had those values. The znodes do not show when that ends.
+    is_rollback_invisible: bool,
     /// The remaining steps of a restore, the last one first.
     steps: Vec<Step>,
     /// Whether an accident may have left its ConfigMaps ambiguous. It then releases again.
@@ -214,8 +216,9 @@ impl Workload for Requests {
         let team = &self.teams[index];
         let wanted = cluster.kubernetes.get("ConfigMap", &team.wanted).cloned();
         let is_synced = wanted.as_ref().is_some_and(|object| team.is_synced(object, cluster));
+        let is_bound = is_synced && !team.is_rollback_invisible;
         let is_rolling_back =
-            team.delay == ROLLBACK && !is_synced && !cluster.is_overdue(team.changed, ROLLBACK);
+            team.delay == ROLLBACK && !is_bound && !cluster.is_overdue(team.changed, ROLLBACK);
         if !team.steps.is_empty() || is_rolling_back {
             return;
         }
@@ -250,6 +253,7 @@ impl Workload for Requests {
             5 if is_synced && objects.len() > 1 => {
                 let former = objects.iter().find(|object| name(object) != team.wanted).unwrap();
                 team.wanted = name(former).to_owned();
+                team.is_rollback_invisible = team.is_synced(former, cluster);
                 team.prune(cluster);
                 cluster.note(&format!("request {}: rolled back to", team.wanted));
                 self.rollbacks.insert(value(former).to_owned());
