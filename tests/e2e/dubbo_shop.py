@@ -6,6 +6,7 @@ on the loopback interface of its network namespace, and each process binds only 
 
 import contextlib
 import dataclasses
+import http.client
 import json
 import os
 import re
@@ -16,7 +17,7 @@ import time
 from e2e.applications import NAMESPACE, NO_DNS, ZOOKEEPER, Calls
 from framework.kubernetes import items, kubectl
 from framework.network import ip
-from framework.process import cleanup
+from framework.process import TIMEOUT, cleanup
 from framework.programs import JAVA, TESTS, build, need_java
 
 DUBBO_2 = "2.7.23"
@@ -103,12 +104,21 @@ def start(processes, name, command, address, **variables):
     return processes.start(name, command[0], *own, *command[1:], env=environment)
 
 
+def qos(address, command):
+    # Dubbo accepts these commands only from the loopback address.
+    connection = http.client.HTTPConnection(address, 22222, TIMEOUT, source_address=("127.0.0.1", 0))
+    connection.request("GET", f"/{command}")
+    assert connection.getresponse().read() == b"OK"
+
+
 class Containers:
     """Starts the container of each pod, and sends it SIGTERM after its preStop hook."""
 
     def __init__(self, processes):
         self.processes = processes
         self.deadlines = {}
+        # The address of each pod that registers itself.
+        self.self_registered = {}
         self.stopped = threading.Event()
         thread = threading.Thread(target=self.follow)
         thread.start()
@@ -126,12 +136,23 @@ class Containers:
                     self.deadlines.setdefault(name, time.monotonic() + int(seconds))
             for name, deadline in self.deadlines.items():
                 if deadline < time.monotonic():
-                    self.processes.running[name].terminate()
-                    self.deadlines[name] = float("inf")
+                    self.stop(name)
+
+    def stop(self, name):
+        """On SIGTERM, Dubbo 2.7 interrupts the calls in progress. So a pod that registers itself goes offline first."""
+        if address := self.self_registered.pop(name, None):
+            qos(address, "offline")
+            self.deadlines[name] = time.monotonic() + 5
+        else:
+            self.processes.running[name].terminate()
+            self.deadlines[name] = float("inf")
 
     def run(self, name, spec, status):
         (container,) = spec["containers"]
         variables = {variable["name"]: variable["value"] for variable in container.get("env", [])}
+        # Only the patch of `adopt` sets variables.
+        if not variables:
+            self.self_registered[name] = status["podIP"]
         if not spec.get("hostNetwork") and (port := container["ports"][0].get("hostPort")):
             variables |= {"DUBBO_IP_TO_REGISTRY": status["hostIP"], "DUBBO_PORT_TO_REGISTRY": str(port)}
             ip(f"address replace {status['hostIP']}/32 dev lo")

@@ -1,14 +1,13 @@
 """Moves real Dubbo applications with `adopt`, and compares what consumers list and call before and after."""
 
 import dataclasses
-import http.client
 import json
 
 import pytest
 import yaml
 
 from e2e.applications import NAMESPACE, start_zookeeper
-from e2e.dubbo_shop import ADDRESS, DEFAULT_REGISTRY, DUBBO_2, DUBBO_3, PORT, Application, Containers, Log, start
+from e2e.dubbo_shop import ADDRESS, DEFAULT_REGISTRY, DUBBO_2, DUBBO_3, PORT, Application, Containers, Log, qos, start
 from framework.installation import Installation
 from framework.process import TIMEOUT, eventually, run
 from framework.programs import zoobridge
@@ -18,6 +17,8 @@ pytestmark = pytest.mark.long(name="exports")
 
 NAMED = (f"dubbo.registries.main.address={ADDRESS}",)
 ONLY_APPLICATIONS = "dubbo.registry.parameters.registry-type=service"
+# The Spring Boot starter of Dubbo 2.7 disables it.
+QOS = "dubbo.application.qos-enable=true"
 BY_INTERFACE = ("interface",)
 BY_APPLICATION = ("application",)
 
@@ -38,7 +39,7 @@ TEN = [
     Application(
         "old-properties", DUBBO_2, "properties", (DEFAULT_REGISTRY, f"dubbo.config-center.address={ADDRESS}"), found_by=BY_INTERFACE
     ),
-    Application("old-named", DUBBO_2, "boot", NAMED, registry="main", found_by=BY_INTERFACE),
+    Application("old-named", DUBBO_2, "boot", (*NAMED, QOS), registry="main", found_by=BY_INTERFACE),
     Application("old-xml", DUBBO_2, "xml", (), registry="org.apache.dubbo.config.RegistryConfig", found_by=BY_INTERFACE),
 ]
 # They provide Stock to the pods, and call the pods in the same way as they register.
@@ -237,16 +238,10 @@ def test_an_application_with_a_registry_group_moves_and_goes_offline(cluster, ne
     shop.move()
     assert_equal(self_registered, shop.lists())
 
-    def command(path):
-        # Dubbo accepts these commands only from the loopback address.
-        connection = http.client.HTTPConnection(application.address(), 22222, TIMEOUT, source_address=("127.0.0.1", 0))
-        connection.request("GET", f"/{path}")
-        assert connection.getresponse().read() == b"OK"
-
-    command("offline?service=.*Wide")
+    qos(application.address(), "offline?service=.*Wide")
     eventually("the interface is withdrawn", lambda: not shop.znodes("Wide"))
     assert shop.znodes("Orders")
-    command("offline")
+    qos(application.address(), "offline")
     eventually("the probe withdraws the pod", lambda: not shop.are_of_bridge())
-    command("online")
+    qos(application.address(), "online")
     eventually("the pod returns", lambda: shop.znodes("Wide") and shop.znodes("Orders"))
