@@ -52,7 +52,11 @@ proptest! {
         )).unwrap();
         for target in targets(format, &name, &format!("p={}", parameter.replace('&', "")), &label).into_iter().flatten() {
             let leaf = leaf(&*target, host);
-            let path = target.directory(&ZnodePath::new("/x").unwrap()).unwrap().child(&leaf.name).unwrap();
+            let directory = target.directory(&ZnodePath::new("/x").unwrap());
+            // A pair of quotes is an empty name, which is refused.
+            prop_assert_eq!(directory.is_err(), target.name().is_empty());
+            let Ok(directory) = directory else { continue };
+            let path = directory.child(&leaf.name).unwrap();
             let components: Vec<_> = path.as_str().split('/').collect();
             prop_assert_eq!(components.len(), 6);
             prop_assert_eq!((&decode(components[2]), components[3]), (&label, target.name()));
