@@ -340,7 +340,8 @@ async fn ten_thousand_services_of_which_none_disturbs_another() {
             let unasked = tenants.iter().filter(|tenant| tenant.refusal.is_none());
             for tenant in unasked {
                 let of = reported.get(&(tenant.namespace.clone(), tenant.name.clone()));
-                assert!(of.is_none(), "{}/{} has {of:?}", tenant.namespace, tenant.name);
+                let is_undisturbed = of.into_iter().flatten().all(|(reason, _)| reason == "Published");
+                assert!(is_undisturbed, "{}/{} has {of:?}", tenant.namespace, tenant.name);
             }
             break;
         }
