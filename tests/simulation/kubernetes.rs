@@ -266,7 +266,7 @@ impl Route {
         let is_of_slices = is_of_all_slices(request.uri());
         // The bridge trusts the relist that verifies a mass deletion, so such a relist cancels the fault.
         if !is_watch && request.uri().path() == "/api/v1/services" {
-            self.is_stage_due(1);
+            self.take_stage(1);
         }
         // Lists arrive one after the other, and not at once.
         tokio::time::sleep(self.conditions.latency() + Duration::from_millis(fastrand::u64(1..60))).await;
@@ -281,7 +281,7 @@ impl Route {
             let mut list: Value = serde_json::from_slice(&body)?;
             let mut slices = list["items"].as_array_mut().into_iter().flatten();
             if let Some(slice) = slices.find(|slice| slice["metadata"]["name"] == "fleet-1")
-                && self.is_stage_due(1)
+                && self.take_stage(1)
                 && self.conditions.relists_in_time()
             {
                 slice["endpoints"] = json!([]);
@@ -322,7 +322,7 @@ impl Route {
     }
 
     /// Whether this stage of the wrong-list fault is due. Each stage fires once.
-    fn is_stage_due(&self, stage: u8) -> bool {
+    fn take_stage(&self, stage: u8) -> bool {
         let mut routes = self.routes.lock().unwrap_or_else(PoisonError::into_inner);
         let state = routes.entry(self.replica).or_default();
         let is_due = state.wrong_list == stage;
@@ -335,7 +335,7 @@ impl Route {
         if !may_end {
             std::future::pending::<()>().await;
         }
-        while !self.is_stage_due(2) {
+        while !self.take_stage(2) {
             tokio::time::sleep(RETRY * 10).await;
         }
     }
