@@ -1,4 +1,4 @@
-# The zoobridge image. Required. It can also be one string, such as `registry.example/zoobridge:0.4.0`.
+# The zoobridge image. Required. It can also be one string, such as `registry.example/zoobridge:0.5.0-dev`.
 image:
   # The registry. `global.imageRegistry` overrides it.
   registry: ""

@@ -54,7 +54,7 @@ def bind_claims():
 
 @pytest.mark.long(name="restore")
 def test_backup_restore_and_volume_expansion(zoobridge, cluster, page):
-    image = chart_image(cluster, zoobridge, "0.4.0")
+    image = chart_image(cluster, zoobridge, "0.5.0-dev")
     kubectl("create", "-f", "-", stdin=json.dumps(STORAGE_CLASS))
     create_restricted_namespace()
     helm("install", RELEASE, CHART, "--wait", "--values", CHART / "values-secure.yaml", values={"image": image})

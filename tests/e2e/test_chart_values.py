@@ -10,7 +10,7 @@ from e2e.chart import CHART, RELEASE, RELEASE_0_2, chart_at, files, helm, pod_te
 from e2e.workloads import NAMESPACE
 from framework.process import attempt
 
-PLAIN = {"image": "zoobridge:0.4.0"}
+PLAIN = {"image": "zoobridge:0.5.0-dev"}
 MONITORED = {key: {"enabled": True} for key in ("podMonitor", "alerts", "dashboards")}
 ALL_OBJECTS = {**PLAIN, **MONITORED, "admission": True, "passwords": {"enabled": True}, "server": {"observers": {"enabled": True}}}
 EXTERNAL = {"cluster": "shop", "zookeeper": {"connect": "zookeeper:2181"}}

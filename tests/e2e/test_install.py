@@ -25,7 +25,7 @@ def test_installation_guide(zoobridge, cluster, page, processes, tmp_path):
     run(ROOT / "deploy/image/build", zoobridge)
     run("umoci", "unpack", "--image", f"{ROOT}/target/image:latest", tmp_path / "bundle")
     for container in ("server", "zoobridge", "passwords"):
-        shutil.copytree(tmp_path / "bundle/rootfs", cluster / f"images/{container}/registry.example/zoobridge:0.4.0", symlinks=True)
+        shutil.copytree(tmp_path / "bundle/rootfs", cluster / f"images/{container}/registry.example/zoobridge:0.5.0-dev", symlinks=True)
     page(pages.INSTALL).run()
     kazoo = connect(Service(NAMESPACE, "zookeeper", "client").address)
 
@@ -54,7 +54,7 @@ def test_installation_beside_apache_until_uninstall(zoobridge, cluster, network,
     # The stand-in kubelet resolves names only in a namespace that has an EndpointSlice.
     kubectl("create", "namespace", NAMESPACE)
     kubectl("create", "service", "clusterip", "unrelated", "--tcp=80", namespace=NAMESPACE)
-    chart_image(cluster, zoobridge, "0.4.0")
+    chart_image(cluster, zoobridge, "0.5.0-dev")
     kazoo = connect(server.address)
     kazoo.create("/services/billing/vm", b'{"name":"billing","address":"10.0.0.7","port":80}', ephemeral=True, makepath=True)
 
@@ -91,7 +91,7 @@ def test_installation_beside_apache_until_uninstall(zoobridge, cluster, network,
 
 @pytest.mark.long(name="first-steps")
 def test_release_with_one_server_grows_to_three_and_gets_observers(zoobridge, cluster, page):
-    values = {"image": chart_image(cluster, zoobridge, "0.4.0"), "server": {"members": 1}}
+    values = {"image": chart_image(cluster, zoobridge, "0.5.0-dev"), "server": {"members": 1}}
     helm("install", RELEASE, CHART, "--create-namespace", "--wait", "--values", CHART / "values-secure.yaml", values=values)
     writer = Writer(Service(NAMESPACE, "zookeeper", "client").address)
     writer.progresses("the installation")

@@ -27,7 +27,7 @@ spec:
         - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: zoobridge}}}
       containers:
         - name: zoobridge
-          image: zoobridge:0.4.0
+          image: zoobridge:0.5.0-dev
           terminationMessagePolicy: FallbackToLogsOnError
           args: [run, --config, /etc/zoobridge/zoobridge.yaml, --log-format, json]
           env:

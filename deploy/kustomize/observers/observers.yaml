@@ -37,7 +37,7 @@ spec:
         - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: zookeeper-observer}}}
       containers:
         - name: server
-          image: zoobridge:0.4.0
+          image: zoobridge:0.5.0-dev
           terminationMessagePolicy: FallbackToLogsOnError
           # It joins these members. The first pod is server.101, so that no member has the id of another one.
           args:
