@@ -14,14 +14,5 @@ jobs:
       - uses: actions/checkout@v4
         # The tests build earlier releases.
         with: {fetch-depth: 0, persist-credentials: false}
-      - uses: actions/setup-go@v5
-        with: {go-version-file: tests/controlplane/go.mod, cache: false}
-      - uses: mamba-org/setup-micromamba@v2
-      - uses: actions/cache@v4
-        with:
-          path: ~/.cache/zoobridge
-          key: ci-${{ hashFiles('Cargo.lock', 'tests/requirements.txt', 'tests/controlplane/*') }}
-          restore-keys: ci-
-      - run: apt-get update && apt-get install -y python3-venv iproute2
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/setup
       - run: .ci/run

@@ -73,7 +73,7 @@ async fn a_service_spans_sessions_and_each_can_be_lost_and_resumed() {
 /// Each znode of the deleted Service needs a new holder. A search among all others for each of them would block this
 /// test's only thread until the sessions expire.
 #[tokio::test]
-#[ignore = "needs an unoptimized build and an idle CPU; .ci/long bridge"]
+#[ignore = "needs an unoptimized build and an idle CPU; .ci/long stress"]
 async fn a_restart_removes_a_large_service_that_was_deleted_meanwhile() {
     const LEGACY: &str = "/dubbo/com.acme.LegacyService/providers";
     let world = World::new().await;

@@ -29,7 +29,7 @@ spec: {selector: {app: users}, ports: [{port: 9000}]}
 
 
 @pytest.mark.load_sensitive
-@pytest.mark.parametrize("duration", ["20s", pytest.param("120s", marks=pytest.mark.long(name="bridge"))])
+@pytest.mark.parametrize("duration", ["20s", pytest.param("120s", marks=pytest.mark.long(name="stress"))])
 def test_demo_passes_its_own_check(zoobridge, duration):
     run(zoobridge, "demo", "--for", duration)
 

@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# Sourced by quick, run and long, so that they share one build cache.
+
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/zoobridge
+export CARGO_BUILD_BUILD_DIR=$cache/cargo CARGO_TERM_PROGRESS_WHEN=never
+# With the commit in it, the release program would be compiled again after each commit.
+export ZOOBRIDGE_REVISION=checked
+[[ -z ${CI:-} ]] || export CARGO_INCREMENTAL=0
+
+# Cargo compares modification times, which say nothing about a build from another checkout.
+mkdir -p "$cache"
+if [[ $(cat "$cache/checkout" 2> /dev/null) != "$PWD" ]]; then
+  git ls-files -z '*.rs' | xargs -0 touch -c
+  echo "$PWD" > "$cache/checkout"
+fi

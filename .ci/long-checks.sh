@@ -1,0 +1,96 @@
+#!/usr/bin/env bash
+# The checks that `long` runs. The comment on the first line of each has its group and its description.
+
+# The program is built alone, as it is shipped. Together with the examples it would get the features of the tests.
+build() {
+  cargo build --release --locked || exit
+  cargo test --workspace --locked --no-run || exit
+}
+
+# Runs Rust tests optimized, with assertions.
+optimized() { cargo test --workspace --locked --profile checked --no-fail-fast "$@"; }
+
+# Runs the tests that are marked with the name of the current check.
+marked() {
+  build
+  tests/run tests -v -m "long(name='${name:?}')" "$@"
+}
+
+check_api() { # bridge: programs written against the Rust API of 0.1 and 0.2 still compile
+  tests/releases/check-api
+}
+
+check_properties() { # bridge: random histories, many more of them
+  # This overrides the count of every test. The slow crash points have their own count in `crashes`.
+  export PROPTEST_CASES=10000 PROPTEST_MAX_GLOBAL_REJECTS=1000000
+  optimized --lib -- --skip crash_points
+}
+
+check_crashes() { # server: writes to the disk are interrupted everywhere
+  ZAB_CRASH_HISTORIES=500 optimized --lib crash_points
+  for _ in $(seq 20); do cargo test --workspace --locked --test server durability::; done
+  marked
+}
+
+check_simulated-bridges() { # bridge: 2,000 fresh seeds, and the whole model of leadership
+  ZOOBRIDGE_SIMULATIONS=2000 optimized --test simulation -- --include-ignored
+  tests/run tests/robustness/model -m long
+}
+
+check_simulated-ensembles() { # server: 5,000 fresh seeds, more than ten million steps, and the whole model of voters
+  local from=$((RANDOM * 100000))
+  cargo build --workspace --locked --profile checked --example sim || exit
+  for start in $(seq "$from" 250 $((from + 4999))); do echo "$start..$((start + 250))"; done \
+    | xargs -n 1 -P "$(nproc)" target/checked/examples/sim --seeds
+  optimized --test voters_model -- --ignored
+}
+
+check_fuzz() { # bridge: ten minutes for each reader
+  fuzz/run 600
+}
+
+check_stress() { # bridge: races show in repetition; then 10,000 Services of which half are wrong
+  # These tests mostly wait, so many run at once.
+  for _ in $(seq 15); do optimized --test bridge -- --test-threads $((4 * $(nproc))); done
+  cargo test --workspace --locked --test bridge -- --ignored a_restart_removes_a_large_service
+  optimized --test bridge -- --ignored ten_thousand
+  marked
+}
+
+check_stories() { # bridge: in five incidents, status, doctor, the log and the runbook agree
+  marked -n 5
+}
+
+check_leadership() { # bridge: two replicas lose one server after the other, in every way
+  marked -n 8
+}
+
+# These checks have only marked tests.
+check_differential() { marked; } # server: the same random requests and operations, on Apache's server and on ours
+check_consumers() { marked; } # bridge: legacy consumers call pods, also with a bridge that deletes first
+check_members() { marked; } # server: ensembles with members of Apache 3.9 and 3.8
+check_partitions() { marked; } # server: faults of five real members, judged by Porcupine
+check_accidents() { marked; } # bridge: typos, restores and mass failures, while a Dubbo consumer calls
+check_first-steps() { marked; } # installation: from the image, by the chart, to a consumer and the dashboards
+check_tutorials() { marked; } # installation: the tutorials for Dubbo, Spring Cloud and VMs end in real calls
+check_exports() { marked; } # bridge: Dubbo, Spring and Curator use exports from pod annotations and staged registrations
+check_imports() { marked; } # bridge: two minutes without writes, and calls through a real kube-proxy
+check_bindings() { marked; } # bridge: Dubbo, Spring and kazoo read ConfigMaps, while leaders are killed; teams bind their own
+check_nodes() { marked; } # installation: on real nodes, a Dubbo consumer calls through rollouts, upgrades, drains and power cuts
+check_upgrade() { marked; } # installation: an installation of release 0.1 becomes an ensemble of three
+check_chart() { marked; } # installation: upgrades from 0.2 and 0.3, their accidents, and restores, under a consumer; rendered manifests
+check_kubernetes() { marked; } # installation: an Apache ensemble moves into Kubernetes and back; nodes and observers come and go
+check_restore() { marked; } # installation: the chart's backups are restored into a second namespace and in place; a volume grows
+check_old-ensembles() { marked; } # bridge: the bridge with older releases of Apache's server
+check_clients() { marked; } # server: clients and programs of others, against both servers
+check_suites() { marked -rP; } # server: the test suites of Apache ZooKeeper, Curator and kazoo
+check_formats() { marked; } # bridge: consumers of every format, before both servers
+check_busy-api-server() { marked -s; } # bridge: a failover with 4,000 Services and an import, in five seats that reject
+check_large-cluster() { marked -s; } # bridge: the time and memory of status, explain and doctor at 10,000 Services
+
+check_old-kubernetes() { # installation: publishing, imports, bindings and installations on the oldest supported release of conda-forge
+  build
+  export KUBERNETES_VERSION=1.29.4
+  tests/run -v tests/e2e/test_{publish,import,readiness_gates,groups,kustomize}.py
+  tests/run -v -m '' tests/e2e/test_failures.py tests/e2e/test_apache_releases.py -k 'safeguards or 3.6.4'
+}

@@ -1,0 +1,18 @@
+name: Set up the checks
+description: Installs the tools that the scripts in .ci expect, and restores their build cache.
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-go@v5
+      with: {go-version-file: tests/controlplane/go.mod, cache: false}
+    - uses: mamba-org/setup-micromamba@v2
+    - uses: actions/cache@v4
+      with:
+        path: ~/.cache/zoobridge
+        key: ci-${{ hashFiles('Cargo.lock', 'tests/requirements.txt', 'tests/controlplane/*') }}
+        restore-keys: ci-
+    - shell: bash
+      run: |
+        apt-get update
+        apt-get install -y python3-venv iproute2
+        git config --global --add safe.directory "$GITHUB_WORKSPACE"

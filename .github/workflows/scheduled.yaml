@@ -1,0 +1,42 @@
+name: Scheduled checks
+on:
+  schedule: [{cron: "17 2 * * 0"}]
+  workflow_dispatch:
+permissions: {contents: read}
+jobs:
+  advisories:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - uses: mamba-org/setup-micromamba@v2
+      - run: rustup show active-toolchain || rustup toolchain install
+      - run: .ci/tool cargo-deny --locked check --config .ci/deny.toml advisories
+  list:
+    runs-on: ubuntu-24.04
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - id: list
+        run: echo "names=$(grep -oP '^check_\K[^(]+' .ci/long-checks.sh | jq -Rnc '[inputs]')" >> "$GITHUB_OUTPUT"
+  # One job for each check, because a group can exceed the time limit of a job.
+  long:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        name: ${{ fromJSON(needs.list.outputs.names) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container: {image: "rust:1.95.0-bookworm", options: --privileged --init}
+    steps:
+      - uses: actions/checkout@v4
+        # The tests build earlier releases.
+        with: {fetch-depth: 0, persist-credentials: false}
+      - uses: ./.github/actions/setup
+      # Fresh seeds and new packages can fail a check on unchanged inputs.
+      - run: .ci/long --force "$NAME"
+        env:
+          NAME: ${{ matrix.name }}
