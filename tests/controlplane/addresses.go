@@ -7,11 +7,10 @@ import (
 )
 
 // addresses hands out pod addresses from 10.244.0.0/16: never loopback or link-local, which Kubernetes
-// refuses in EndpointSlices. A freed address comes back only after all others, unless reuse is on.
+// refuses in EndpointSlices. A freed address is reused only after all others.
 type addresses struct {
-	used  map[string]bool
-	next  uint32
-	reuse bool
+	used map[string]bool
+	next uint32
 }
 
 const (
@@ -21,15 +20,12 @@ const (
 
 var errNoAddress = errors.New("all pod addresses are in use: delete pods first")
 
-func newAddresses(reuse bool) *addresses {
-	return &addresses{used: map[string]bool{}, reuse: reuse}
+func newAddresses() *addresses {
+	return &addresses{used: map[string]bool{}}
 }
 
 // take returns an address that no pod has.
 func (a *addresses) take() (string, error) {
-	if a.reuse {
-		a.next = 0
-	}
 	for range addressCount {
 		candidate := make(net.IP, 4)
 		binary.BigEndian.PutUint32(candidate, firstAddress+a.next)

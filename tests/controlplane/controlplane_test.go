@@ -6,24 +6,18 @@ import (
 	core "k8s.io/api/core/v1"
 )
 
-func TestAddressesCycleUnlessReuseIsOn(t *testing.T) {
-	for _, c := range []struct {
-		reuse bool
-		again string
-	}{{false, "10.244.1.2"}, {true, "10.244.1.0"}} {
-		pool := newAddresses(c.reuse)
-		first, _ := pool.take()
-		second, _ := pool.take()
-		pool.free(first)
-		third, err := pool.take()
-		if first != "10.244.1.0" || second != "10.244.1.1" || third != c.again || err != nil {
-			t.Errorf("reuse=%t: %s, %s, %s, %v", c.reuse, first, second, third, err)
-		}
+func TestAddressesCycle(t *testing.T) {
+	pool := newAddresses()
+	first, _ := pool.take()
+	pool.free(first)
+	second, err := pool.take()
+	if first != "10.244.1.0" || second != "10.244.1.1" || err != nil {
+		t.Errorf("%s, %s, %v", first, second, err)
 	}
 }
 
 func TestAddressesRunOut(t *testing.T) {
-	pool := newAddresses(false)
+	pool := newAddresses()
 	for range addressCount {
 		if _, err := pool.take(); err != nil {
 			t.Fatal(err)

@@ -21,7 +21,7 @@ type plane struct {
 	etcdPort, peerPort, apiPort int
 	managerPort                 int
 	nodes                       int
-	reuseAddresses              bool
+	realNodes                   bool
 }
 
 const (
@@ -38,7 +38,7 @@ func runUp(args []string) error {
 	flags := flag.NewFlagSet("up", flag.ExitOnError)
 	flags.StringVar(&p.dir, "dir", defaultDir(), "state of this control plane")
 	flags.IntVar(&p.nodes, "nodes", 3, "nodes of the kubelet stand-in")
-	flags.BoolVar(&p.reuseAddresses, "reuse-addresses", false, "give a freed pod address to the next pod")
+	flags.BoolVar(&p.realNodes, "real-nodes", false, "serve real nodes at "+podGateway+", and start a scheduler instead of the stand-in")
 	flags.Parse(args)
 	started := time.Now()
 	if err := p.up(); err != nil {
@@ -89,7 +89,11 @@ func (p *plane) up() error {
 	if err := p.issueCertificates(); err != nil {
 		return err
 	}
-	steps := []func() error{p.startEtcd, p.startAPIServer, p.startControllerManager, p.waitForDefaults, p.startKubelets}
+	last := p.startKubelets
+	if p.realNodes {
+		last = p.startScheduler
+	}
+	steps := []func() error{p.startEtcd, p.startAPIServer, p.startControllerManager, p.waitForDefaults, last}
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return err
@@ -143,15 +147,19 @@ func (p *plane) startEtcd() error {
 
 func (p *plane) startAPIServer() error {
 	server := process{"kube-apiserver", p.dir}
-	err := server.start(
+	// The endpoint of the `kubernetes` Service may not be loopback; the stand-in does not use it.
+	network := []string{"--bind-address", "127.0.0.1", "--advertise-address", "127.0.0.1", "--endpoint-reconciler-type", "none",
+		"--kubelet-certificate-authority", p.pki("ca.crt")}
+	if p.realNodes {
+		// Real kubelets sign their own certificates.
+		network = []string{"--advertise-address", podGateway, "--kubelet-preferred-address-types", "InternalIP"}
+	}
+	err := server.start(append(network,
 		"--etcd-servers", fmt.Sprintf("http://127.0.0.1:%d", p.etcdPort),
-		"--bind-address", "127.0.0.1", "--advertise-address", "127.0.0.1", "--secure-port", fmt.Sprint(p.apiPort),
-		// The endpoint of the `kubernetes` Service may not be loopback; nothing here uses it.
-		"--endpoint-reconciler-type", "none",
+		"--secure-port", fmt.Sprint(p.apiPort),
 		"--service-cluster-ip-range", serviceCIDR, "--authorization-mode", "Node,RBAC",
 		"--client-ca-file", p.pki("ca.crt"),
 		"--tls-cert-file", p.pki("kube-apiserver.crt"), "--tls-private-key-file", p.pki("kube-apiserver.key"),
-		"--kubelet-certificate-authority", p.pki("ca.crt"),
 		"--kubelet-client-certificate", p.pki("kubelet-client.crt"), "--kubelet-client-key", p.pki("kubelet-client.key"),
 		"--service-account-issuer", "https://kubernetes.default.svc",
 		"--service-account-key-file", p.pki("sa.key"), "--service-account-signing-key-file", p.pki("sa.key"),
@@ -160,7 +168,7 @@ func (p *plane) startAPIServer() error {
 		"--requestheader-username-headers", "X-Remote-User", "--requestheader-group-headers", "X-Remote-Group",
 		"--requestheader-extra-headers-prefix", "X-Remote-Extra-",
 		"--proxy-client-cert-file", p.pki("front-proxy.crt"), "--proxy-client-key-file", p.pki("front-proxy.key"),
-		"--allow-privileged", "--max-requests-inflight", "1000")
+		"--allow-privileged", "--max-requests-inflight", "1000")...)
 	if err != nil {
 		return err
 	}
@@ -189,10 +197,13 @@ func (p *plane) waitForDefaults() error {
 	})
 }
 
+func (p *plane) startScheduler() error {
+	return process{"kube-scheduler", p.dir}.start("--kubeconfig", p.kubeconfig("admin"), "--secure-port", "0", "--leader-elect=false")
+}
+
 func (p *plane) startKubelets() error {
 	kubelets := process{standIn, p.dir}
-	err := kubelets.start(standIn, "--kubeconfig", p.kubeconfig("kubelet-stand-in"),
-		"--nodes", fmt.Sprint(p.nodes), fmt.Sprintf("--reuse-addresses=%t", p.reuseAddresses))
+	err := kubelets.start(standIn, "--kubeconfig", p.kubeconfig("kubelet-stand-in"), "--nodes", fmt.Sprint(p.nodes))
 	if err != nil {
 		return err
 	}

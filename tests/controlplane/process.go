@@ -22,7 +22,7 @@ type process struct {
 const standIn = "kubelet-stand-in"
 
 // order is how programs start; they stop in reverse.
-var order = []string{"etcd", "kube-apiserver", "kube-controller-manager", standIn}
+var order = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", standIn}
 
 // program is the path of what runs: this binary, or one that `run build` put beside it.
 func (p process) program() (string, error) {

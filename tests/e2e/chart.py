@@ -13,6 +13,7 @@ CHART = ROOT / "deploy/chart"
 RELEASE = "zoobridge"
 RELEASE_0_2 = "9ae7ad1"
 RELEASE_0_3 = "de5a6436"
+RELEASE_0_4 = "ad2c2e5a"
 CONTAINERS = ["zoobridge", "check", "passwords", "test", "backup", "maintenance"]
 
 

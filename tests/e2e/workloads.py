@@ -1,11 +1,10 @@
 """For tests whose pods run the program under test."""
 
-import re
 import shutil
 
+from framework.images import zoobridge_root
 from framework.kubernetes import items, ready_set
-from framework.process import attempt, eventually, run
-from framework.programs import ROOT
+from framework.process import eventually
 
 NAMESPACE = "zoobridge"
 # The manual restores a backup into this namespace.
@@ -16,8 +15,7 @@ def make_image(cluster, program, tag="0.5.0-dev", container="server"):
     """Makes containers of this name and tag run the program."""
     image = cluster / f"images/{container}/registry.example/zoobridge:{tag}"
     shutil.rmtree(image, ignore_errors=True)
-    run(ROOT / "deploy/image/root", program, image)
-    run("cp", "--parents", "--dereference", *re.findall(r"/lib\S+", attempt("ldd", program).stdout), image)
+    zoobridge_root(program, image)
 
 
 def members():

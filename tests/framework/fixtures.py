@@ -11,6 +11,7 @@ import pytest
 from framework import programs
 from framework.kubernetes import StandInApi, items
 from framework.network import Network
+from framework.nodes import Nodes
 from framework.pages import Page
 from framework.process import Processes, cleanup, eventually, run
 from framework.zookeeper import Ensemble, Server
@@ -77,6 +78,14 @@ def cluster(network: Network, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
     # A node is registered before it has a status.
     eventually("all nodes are ready", lambda: all(node["status"].get("conditions") for node in items("nodes")))
     return directory
+
+
+@pytest.fixture
+def nodes(network: Network, processes: Processes, monkeypatch: pytest.MonkeyPatch) -> Nodes:
+    """A new cluster with three real nodes and CoreDNS in the private network. Sets KUBECONFIG."""
+    nodes = Nodes(network, processes)
+    monkeypatch.setenv("KUBECONFIG", str(nodes.kubeconfig))
+    return nodes.start()
 
 
 @pytest.fixture
