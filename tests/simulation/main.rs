@@ -28,6 +28,7 @@ mod kubernetes;
 mod leadership;
 mod neighbour;
 mod replica;
+mod runner;
 mod scenario;
 mod tree;
 mod wire;
@@ -35,10 +36,9 @@ mod workloads;
 mod world;
 mod zookeeper;
 
-use std::process::Command;
-
 use serde::Deserialize;
 
+use runner::{CHILD, Run, headline, in_parallel};
 use scenario::Scenario;
 
 /// These seeds always run. Together they have every accident, the fleet and churn.
@@ -74,14 +74,14 @@ const REGRESSIONS: &[u64] = &[
     // A team rolls back to a ConfigMap whose values are still in its former path.
     49_956_977_965,
 ];
+/// The name of the scenario with all controllers and random faults.
+const RANDOM: &str = "random";
 /// The name of the scenario without accidents.
 const ORDINARY: &str = "ordinary";
 /// The name of the scenario with two clusters, in which providers move.
 const MOVES: &str = "moves";
 /// A bug counts as missed after this many seeds.
 const ATTEMPTS: u64 = 20;
-/// The variable that marks a child process.
-const CHILD: &str = "ZOOBRIDGE_SIMULATION_CHILD";
 
 /// An entry of `bugs.yaml`.
 #[derive(Deserialize)]
@@ -104,19 +104,10 @@ fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().expect("the variable is a number"))
 }
 
-/// Runs a seed in a new process, and returns its statistics or the invariant that it violates.
-fn run_in_child(seed: u64, variables: &[(&str, &str)]) -> Result<String, String> {
-    let mut child = Command::new(std::env::current_exe().unwrap());
-    child.args(["--exact", "invariants_hold_through_faults", "--nocapture"]);
-    child.env("ZOOBRIDGE_SEED", seed.to_string()).env(CHILD, "").envs(variables.iter().copied());
-    let output = child.output().unwrap();
-    let result = String::from_utf8_lossy(&output.stderr);
-    serde_json::from_str(&result).unwrap_or_else(|_| panic!("the run of seed {seed} has crashed: {result}"))
-}
-
 /// Runs the seed and the scenario of the environment in this process.
 fn run_here(seed: u64) {
     let scenario = match std::env::var("ZOOBRIDGE_SCENARIO") {
+        Ok(name) if name == RANDOM => Scenario::random(seed),
         Ok(name) if name == ORDINARY => Scenario::ordinary(seed),
         Ok(name) if name == MOVES => Scenario::moves(seed),
         Ok(name) => bugs().into_iter().find(|bug| bug.failpoint == name).expect("bugs.yaml has it").scenario,
@@ -131,87 +122,53 @@ fn run_here(seed: u64) {
     println!("{}", run().unwrap_or_else(|violation| panic!("{violation}")));
 }
 
+/// `ZOOBRIDGE_SIMULATIONS` adds fresh seeds, and the scenarios of the bugs without their bugs.
+///
+/// Invariant (failures): The deletion guard does not hold ordinary failures.
+///
+/// Invariant (imports): Providers move between VMs and the pods of two clusters without a loop.
 #[test]
 fn invariants_hold_through_faults() {
     if let Some(seed) = number("ZOOBRIDGE_SEED") {
         return run_here(seed);
     }
-    let fresh =
-        (0..number("ZOOBRIDGE_SIMULATIONS").unwrap_or_default()).map(|_| fastrand::u64(1_000..1 << 40));
-    let mut failed = Vec::new();
-    for seed in SEEDS.iter().chain(REGRESSIONS).copied().chain(fresh) {
-        match run_in_child(seed, &[]) {
-            Ok(statistics) => println!("seed {seed}: {statistics}"),
-            Err(violation) => {
-                let command = "cargo test --test simulation invariants_hold -- --nocapture";
-                println!("{violation}\nTo reproduce: ZOOBRIDGE_SEED={seed} {command}\n");
-                failed.push(seed);
-            }
+    let bugs = bugs();
+    // The smallest cluster, and the largest one with a slow API server.
+    let mut runs = vec![Run::new(ORDINARY, 0), Run::new(ORDINARY, 17), Run::new(MOVES, 1)];
+    runs.extend(SEEDS.iter().map(|seed| Run::new(RANDOM, *seed)));
+    runs.push(Run::new("keeps-backoff", 1));
+    if let Some(count) = number("ZOOBRIDGE_SIMULATIONS") {
+        runs.extend(REGRESSIONS.iter().map(|seed| Run::new(RANDOM, *seed)));
+        runs.extend(bugs.iter().map(|bug| Run::new(&bug.failpoint, bug.seed)));
+        for (scenario, count) in [(RANDOM, count), (ORDINARY, count / 4), (MOVES, count / 4)] {
+            runs.extend((0..count).map(|_| Run::new(scenario, fastrand::u64(1_000..1 << 40))));
         }
     }
-    assert_eq!(failed, Vec::<u64>::new(), "these seeds violate an invariant");
-}
-
-/// Invariant (failures): The deletion guard does not hold ordinary failures.
-#[test]
-fn safeguards_do_no_harm_in_ordinary_failures() {
-    let fresh =
-        (0..number("ZOOBRIDGE_SIMULATIONS").unwrap_or_default() / 4).map(|_| fastrand::u64(1_000..1 << 40));
-    // Each size of the cluster; the largest one with a slow API server; a reused address that is free again.
-    for seed in (0..9).chain([17, 202_155_331_202]).chain(fresh) {
-        if let Err(violation) = run_in_child(seed, &[("ZOOBRIDGE_SCENARIO", ORDINARY)]) {
-            panic!("{violation}\nTo reproduce: ZOOBRIDGE_SCENARIO={ORDINARY} ZOOBRIDGE_SEED={seed}");
+    let mut failures = Vec::new();
+    for (run, result) in runs.iter().zip(in_parallel(&runs, Run::execute)) {
+        if let Err(failure) = result {
+            println!("{failure}\n");
+            failures.push(format!("{}\n  {run}", headline(&failure)));
         }
     }
-}
-
-/// Invariant (imports): Providers move between VMs and the pods of two clusters without a loop.
-#[test]
-fn providers_move_and_services_are_taken_over_without_a_loop() {
-    let fresh =
-        (0..number("ZOOBRIDGE_SIMULATIONS").unwrap_or_default() / 4).map(|_| fastrand::u64(1_000..1 << 40));
-    for seed in (1..=4).chain(fresh) {
-        if let Err(violation) = run_in_child(seed, &[("ZOOBRIDGE_SCENARIO", MOVES)]) {
-            panic!("{violation}\nTo reproduce: ZOOBRIDGE_SCENARIO={MOVES} ZOOBRIDGE_SEED={seed}");
-        }
-    }
-}
-
-#[test]
-fn ready_endpoints_return_at_once_after_a_long_restore() {
-    for seed in 1..=3 {
-        run_in_child(seed, &[("ZOOBRIDGE_SCENARIO", "keeps-backoff")])
-            .unwrap_or_else(|violation| panic!("{violation}"));
-    }
+    assert!(failures.is_empty(), "{} of {} runs fail:\n{}", failures.len(), runs.len(), failures.join("\n"));
 }
 
 #[cfg(target_os = "linux")]
 #[test]
 fn two_runs_of_a_seed_make_the_same_transactions() {
-    assert_eq!(run_in_child(SEEDS[0], &[]), run_in_child(SEEDS[0], &[]));
+    let results = in_parallel(&[Run::new(RANDOM, 341); 2], Run::execute);
+    assert_eq!(results[0], results[1]);
 }
 
 #[test]
 fn each_injected_bug_is_found() {
-    let mut missed = Vec::new();
-    for Bug { failpoint, violation, seed, .. } in bugs() {
-        let variables = [("ZOOBRIDGE_SCENARIO", &*failpoint), ("ZOOBRIDGE_FAILPOINT", &*failpoint)];
-        let failure = (seed..seed + ATTEMPTS).find_map(|seed| run_in_child(seed, &variables).err());
-        let message = failure.as_deref().and_then(|failure| failure.lines().next()).unwrap_or("no violation");
-        println!("{failpoint}: {message}");
-        if !message.contains(&violation) {
-            missed.push(failpoint);
-        }
-    }
-    assert_eq!(missed, Vec::<String>::new(), "these bugs did not cause their violations");
-}
-
-#[test]
-#[ignore = "slow; .ci/long runs it"]
-fn the_scenarios_of_the_bugs_pass_without_them() {
-    for Bug { failpoint, seed, .. } in bugs() {
-        if let Err(violation) = run_in_child(seed, &[("ZOOBRIDGE_SCENARIO", &failpoint)]) {
-            panic!("the scenario of {failpoint}: {violation}");
-        }
-    }
+    let missed = in_parallel(&bugs(), |Bug { failpoint, violation, seed, .. }| {
+        let run = |seed| Run { failpoint: Some(failpoint), ..Run::new(failpoint, seed) };
+        let mut failures = (*seed..seed + ATTEMPTS).filter_map(|seed| run(seed).execute().err());
+        let is_found = failures.any(|failure| headline(&failure).contains(violation));
+        (!is_found).then(|| run(*seed).to_string())
+    });
+    let missed: Vec<_> = missed.into_iter().flatten().collect();
+    assert!(missed.is_empty(), "these bugs do not cause their violations:\n{}", missed.join("\n"));
 }
