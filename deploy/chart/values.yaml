@@ -76,7 +76,7 @@ tolerations: []
 affinity: {}
 # Replaces `podSpec.priorityClassName`.
 priorityClassName: ""
-# Replaces the default, which spreads the pods over nodes and zones with `ScheduleAnyway`.
+# Replaces the default, which prefers different nodes and, if nodes have zone labels, different zones.
 topologySpreadConstraints: []
 
 # ZooKeeper-compatible servers, at `zookeeper:2181`; see docs/server/kubernetes.md.
@@ -91,6 +91,9 @@ server:
   members: 3
   # The number of pods, if there are more than `members`. Additional pods do not vote until they are added as members.
   # replicas: 5
+  # The pause between the members of a rolling update, for cached DNS answers to expire. By default, 30; with more than
+  # five pods, the pauses add up to 120. Kubernetes ignores it before 1.34.
+  # minReadySeconds: 60
   # The size of each member's volume. An upgrade cannot change it, or the next three values.
   storage: 10Gi
   # The StorageClass of the volumes. By default, the cluster's default class; `-` is none.
@@ -183,7 +186,7 @@ server:
   affinity: {}
   # Replaces `podSpec.priorityClassName`.
   priorityClassName: ""
-  # Replaces the default, which spreads the pods over nodes and zones with `ScheduleAnyway`.
+  # Replaces the default, which prefers different nodes and, if nodes have zone labels, different zones.
   topologySpreadConstraints: []
 
 # Additional fields for all pods: `imagePullSecrets`, `nodeSelector`, `tolerations`, `affinity`, `priorityClassName`,

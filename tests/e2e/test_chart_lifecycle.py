@@ -17,7 +17,7 @@ from e2e.service import Service
 from e2e.workloads import DRILL, NAMESPACE, members, pod_ids
 from framework.kubernetes import items, kubectl, ready_set
 from framework.pages import Page
-from framework.process import TIMEOUT, eventually
+from framework.process import eventually
 from framework.programs import ROOT, TESTS, build
 from framework.zookeeper import connect
 
@@ -65,7 +65,8 @@ def test_upgrade_from_0_2_then_tls_and_passwords_then_restore(zoobridge, cluster
     helm("install", RELEASE, chart_at(RELEASE_0_2, tmp_path), "--wait", values={"image": old})
     consumer = Consumer(publish_orders())
     upgrade = ("upgrade", RELEASE, CHART, "--reuse-values", "--wait")
-    helm(*upgrade, values={"image": new})
+    # The stand-in caches no names, so the many restarts need no pauses.
+    helm(*upgrade, values={"image": new, "server": {"minReadySeconds": 0}})
     assert {pod["spec"]["containers"][0]["image"] for pod in items("pods", NAMESPACE, "app=zookeeper")} == {new}
     consumer.is_undisturbed("the upgrade")
 
@@ -138,7 +139,7 @@ def test_rendered_manifests_with_an_arbitrary_user(zoobridge, cluster, page, pro
 
     apply()
     for workload in ("statefulset/zookeeper", "deployment/zoobridge"):
-        kubectl("rollout", "status", workload, f"--timeout={TIMEOUT}s", namespace=NAMESPACE)
+        kubectl("rollout", "status", workload, "--timeout=5m", namespace=NAMESPACE)
     consumer = Consumer(publish_orders())
     assert_own_znodes_are_protected(consumer.client)
     assert [path.stat().st_uid for path in cluster.glob("volumes/*/superuser")] == [user] * 3
@@ -170,5 +171,5 @@ def test_rendered_manifests_with_an_arbitrary_user(zoobridge, cluster, page, pro
 
     apply()
     for workload in ("statefulset/zookeeper", "deployment/zoobridge"):
-        kubectl("rollout", "status", workload, f"--timeout={TIMEOUT}s", namespace=NAMESPACE)
+        kubectl("rollout", "status", workload, "--timeout=5m", namespace=NAMESPACE)
     consumer.is_undisturbed("its correction")

@@ -178,6 +178,22 @@ def test_rendered_manifests_warn_about_ignored_global_values():
     assert "`global` are ignored" in helm("template", RELEASE, CHART, values={**PLAIN, "global": {"storageClass": "fast"}})
 
 
+def test_default_spreading_adds_to_the_affinity_and_yields_to_constraints() -> None:
+    preferred = "preferredDuringSchedulingIgnoredDuringExecution"
+    affinity = {"nodeAffinity": {"who": "user"}, "podAntiAffinity": {preferred: [{"weight": 1}]}}
+    found = pods(rendered({**PLAIN, "podSpec": {"affinity": affinity}, "topologySpreadConstraints": [{"maxSkew": 2}]}))
+    assert found["zoobridge"]["spec"]["affinity"] == affinity
+    merged = found["zookeeper"]["spec"]["affinity"]
+    assert merged["podAntiAffinity"][preferred].pop()["podAffinityTerm"]["topologyKey"] == "topology.kubernetes.io/zone"
+    assert merged == affinity
+
+
+def test_pauses_between_members_fit_into_the_default_timeout_of_helm() -> None:
+    for server, seconds in [({"members": 1}, 30), ({"members": 5}, 30), ({"replicas": 7}, 20), ({"minReadySeconds": 0}, 0)]:
+        [members] = [one for one in rendered({**PLAIN, "server": server}) if one["kind"] == "StatefulSet"]
+        assert members["spec"]["minReadySeconds"] == seconds
+
+
 def test_spread_constraint_without_a_selector_counts_the_pods_of_its_workload() -> None:
     found = pods(rendered({**PLAIN, "server": {"topologySpreadConstraints": [{"maxSkew": 1}], "observers": {"enabled": True}}}))
     for app in ("zookeeper", "zookeeper-observer"):

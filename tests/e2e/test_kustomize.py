@@ -16,6 +16,7 @@ GRANTS = {
     "readiness": "zoobridge patch pods --subresource=status",
     "operator": "zoobridge-operator delete leases.coordination.k8s.io/zoobridge",
 }
+NO_PAUSE = "{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: zookeeper}, spec: {minReadySeconds: 0}}"
 
 
 def test_components_install_upgrade_and_grant_their_permissions(cluster, tmp_path):
@@ -31,6 +32,7 @@ def test_components_install_upgrade_and_grant_their_permissions(cluster, tmp_pat
                 "components": [f"zoobridge/deploy/kustomize/{name}" for name in ("members", *components)],
                 "configMapGenerator": [{"name": "zoobridge-config", "behavior": "replace", "files": ["zoobridge.yaml"]}],
                 "images": [{"name": "zoobridge", "newTag": tag}],
+                "patches": [{"patch": NO_PAUSE}],
             }
             (tmp_path / "kustomization.yaml").write_text(json.dumps(kustomization))
             with open(tmp_path / "zoobridge.yaml", "a") as config:

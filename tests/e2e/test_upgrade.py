@@ -6,7 +6,7 @@ from e2e import pages
 from e2e.service import Service
 from e2e.workloads import NAMESPACE, make_image, verify
 from framework.kubernetes import items, kubectl
-from framework.process import TIMEOUT, attempt, eventually, run
+from framework.process import attempt, eventually, run
 from framework.programs import ROOT, TESTS, build, kubernetes_program
 from framework.zookeeper import Writer
 
@@ -26,7 +26,7 @@ def votes(pod):
 
 
 def wait_for_rollout():
-    kubectl("rollout", "status", "statefulset/zookeeper", f"--timeout={TIMEOUT}s", namespace=NAMESPACE)
+    kubectl("rollout", "status", "statefulset/zookeeper", "--timeout=5m", namespace=NAMESPACE)
 
 
 def delete_all_servers():

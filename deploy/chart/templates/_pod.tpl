@@ -53,18 +53,23 @@ Files are annotations of the pod, not a ConfigMap. Each revision thus keeps its 
 {{- with (kindIs "map" $all.image | ternary $all.image dict).pullPolicy }}{{ $_ := set $container "imagePullPolicy" . }}{{ end }}
 
 {{- $selector := dict "matchLabels" (dict "app" .app) }}
-{{- if not $spec.restartPolicy }}
-{{- $spread := list }}
-{{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-{{- $spread = append $spread (dict "maxSkew" 1 "topologyKey" . "whenUnsatisfiable" "ScheduleAnyway" "labelSelector" $selector) }}
-{{- end }}
-{{- $_ := set $spec "topologySpreadConstraints" $spread }}
-{{- end }}
 {{- $placement := pick $values "nodeSelector" "tolerations" "affinity" "priorityClassName" "topologySpreadConstraints" "hostAliases" "dnsConfig" | deepCopy }}
 {{- /* A constraint without a selector would count no pods, and so have no effect. */}}
 {{- range $placement.topologySpreadConstraints }}{{ $_ := set . "labelSelector" (.labelSelector | default $selector) }}{{ end }}
 {{- range list $all.podSpec $placement }}
 {{- range $key, $value := . }}{{ if $value }}{{ $_ := set $spec $key $value }}{{ end }}{{ end }}
+{{- end }}
+{{- if not (or $spec.restartPolicy $spec.topologySpreadConstraints) }}
+{{- /* The scheduler ignores all constraints on a node that lacks the label of one, so zones get an anti-affinity instead. */}}
+{{- $nodes := dict "maxSkew" 1 "topologyKey" "kubernetes.io/hostname" "whenUnsatisfiable" "ScheduleAnyway" "labelSelector" $selector }}
+{{- /* The old pods of a Deployment must not count, or an update can leave all new ones on one node. */}}
+{{- if not .hasData }}{{ $_ := set $nodes "matchLabelKeys" (list "pod-template-hash") }}{{ end }}
+{{- $_ := set $spec "topologySpreadConstraints" (list $nodes) }}
+{{- $zones := dict "weight" 50 "podAffinityTerm" (dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $selector) }}
+{{- $affinity := deepCopy ($spec.affinity | default dict) }}
+{{- $apart := $affinity.podAntiAffinity | default dict }}
+{{- $_ := set $apart "preferredDuringSchedulingIgnoredDuringExecution" (append ($apart.preferredDuringSchedulingIgnoredDuringExecution | default list) $zones) }}
+{{- $_ := set $spec "affinity" (set $affinity "podAntiAffinity" $apart) }}
 {{- end }}
 {{- $_ := set $spec "securityContext" (mergeOverwrite $security (deepCopy (($all.podSpec).securityContext | default dict)) ($values.podSecurityContext | default dict)) }}
 {{- range concat ($all.imagePullSecrets | default list) (($all.global).imagePullSecrets | default list) }}

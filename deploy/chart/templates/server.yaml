@@ -45,6 +45,10 @@ spec:
   # All start at once: the first one alone is no quorum, so it would never be ready, and the second would wait for it.
   # An update still goes member by member, but starts even if one is down; see docs/operations/upgrade.md.
   podManagementPolicy: Parallel
+  # Name servers cache a member's old address for 30 s. The others must know its new one before the next member stops.
+  {{- /* Kubernetes may wait twice as long, and all pauses together must fit into Helm's default timeout of five minutes. */}}
+  {{- $pause := sub ($server.replicas | default $server.members) 1 | max 4 | div 120 }}
+  minReadySeconds: {{ kindIs "invalid" $server.minReadySeconds | ternary $pause $server.minReadySeconds }}
   serviceName: {{ $name }}-headless
   {{- with $server.persistentVolumeClaimRetentionPolicy }}
   persistentVolumeClaimRetentionPolicy: {{ toJson . }}
