@@ -328,3 +328,45 @@ async fn the_history_of_an_ended_binding_is_deleted_after_a_week() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn an_edit_that_leaves_out_something_new_is_held_until_it_is_confirmed() {
+    const TEST: &str = "---\nspring.config.activate.on-profile: test\nmock: true";
+    let file = |rest: &str| json!({"data": {"application.yml": format!("limit: 2\n{rest}\n")}});
+    let below = |condition: &str| file(&format!("---\nspring.config.activate.{condition}\ndb.url: u"));
+    let renamed = |name: &str| json!({"data": {"application.yml": null, name: "limit: 2\ndb.url: u"}});
+    let bound = Bound::by_label().await;
+    for (name, edit, cause) in [
+        ("profile", below("on-profile: prod"), "would delete db.url"),
+        ("platform", below("on-cloud-platform: kubernetes"), "would delete db.url"),
+        ("known-profile", file(&format!("{TEST}\ndb.url: u")), "would delete db.url"),
+        ("renamed", renamed("orders.yml"), "would delete db.url"),
+        ("typo", renamed("application.ym"), "would delete db.url"),
+        ("profile-file", renamed("application-prod.yml"), "would delete db.url"),
+        (
+            "unexpanded",
+            json!({"metadata": {"annotations": {"zoobridge.io/expand": null}}}),
+            "would delete db.url",
+        ),
+        ("slash", file("db.url: u\ncors: {'[/**]': a}"), "without the property cors[/**]"),
+    ] {
+        let path = format!("/config/{name}");
+        let limit = format!("{path}/limit");
+        let asks = [("path", path.as_str()), ("form", "properties"), ("expand", "true")];
+        let first = format!("limit: 0\nmock: false\ndb.url: u\n{TEST}");
+        bound.create_labelled(name, &asks, json!({"application.yml": first})).await;
+        bound.until_value(&limit, "0").await;
+        // An omission of the first sync holds nothing, even if the edit deletes a property that it has too.
+        bound.merge(name, json!({"data": {"application.yml": format!("limit: 1\ndb.url: u\n{TEST}")}})).await;
+        bound.until_value(&limit, "1").await;
+
+        bound.merge(name, edit).await;
+        let note = bound.event_note(name, "DeletionsHeld", cause).await;
+        assert_eq!(bound.value(&limit).await.as_deref(), Some("1"), "{name}");
+        assert_eq!(bound.value(&format!("{path}/db.url")).await.as_deref(), Some("u"), "{name}");
+        bound.annotate_as_told(name, &note).await;
+        eventually(async || bound.value(&limit).await.as_deref() != Some("1")).await;
+    }
+    bound.merge("slash", file("db.url: v\ncors: {'[/**]': a}")).await;
+    bound.until_value("/config/slash/db.url", "v").await;
+}

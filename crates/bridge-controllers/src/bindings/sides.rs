@@ -9,8 +9,8 @@ use zk_wire::acl::Acl;
 use zk_wire::codes::ErrorCode;
 use zoobridge_core::bindings::{
     Agreed, Binding, BindingPlan, BindingReason, Hasher, Last, LeftOut, Memory, Object, ObjectWrite,
-    Observed, ProblemCause, Readers, RefusedWrites, Spec, Subject, Terms, Wins, Written, Znodes, plan,
-    reconcile, values,
+    Observed, Omissions, ProblemCause, Readers, RefusedWrites, Spec, Subject, Terms, Wins, Written, Znodes,
+    plan, reconcile, values,
 };
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::rules::{Direction, Policy};
@@ -29,6 +29,7 @@ pub struct Sides {
     spec: Spec,
     pub(super) terms: Terms,
     left_out: LeftOut,
+    omissions: Omissions,
     /// Whether a labelled ConfigMap no longer asks for this binding.
     pub(super) is_outdated: bool,
     pub(super) object: Option<Object>,
@@ -137,10 +138,10 @@ impl Sides {
             .is_some_and(|request| found.as_ref().and_then(|found| found.request.as_ref()) != Some(request));
         let confirmation = found.as_ref().and_then(|found| found.confirmation.clone());
         let (mut object, ownership) = found.map(|found| (found.object, found.ownership)).unzip();
-        let mut left_out = match &mut object {
+        let (mut left_out, omissions) = match &mut object {
             Some(object) if bytes_of(object) > max_bytes => return Err(Unread::Large),
             Some(object) => blocking(|| spec.project_within(object, max_bytes)).ok_or(Unread::Large)?,
-            None => LeftOut::new(),
+            None => (LeftOut::new(), Omissions::default()),
         };
         let mut restricted = BTreeSet::new();
         if let (Some(ensemble), Some(tree), Some(object), Some(_)) = (ensemble, &tree, &object, &spec.request)
@@ -160,6 +161,7 @@ impl Sides {
             spec: spec.clone(),
             terms,
             left_out,
+            omissions,
             is_outdated,
             object,
             znodes,
@@ -227,6 +229,7 @@ impl Sides {
             terms: &self.terms,
             spec: &self.spec,
             left_out: &self.left_out,
+            omissions: &self.omissions,
             object: self.object.as_ref(),
             znodes: self.znodes.as_ref(),
             path_czxid: self.path_czxid,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::guard::Removal;
+use super::omission::AcceptedOmissions;
 use super::revision::{Revision, Written};
 use super::spec::Spec;
 use super::undo::RecentEdit;
@@ -41,6 +42,9 @@ pub struct Checkpoint {
     /// With both directions: the last changes of the most recently changed keys.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub edits: Vec<RecentEdit>,
+    /// What the expansion of its files leaves out. Release 0.4 stores none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub omissions: Option<AcceptedOmissions>,
 }
 
 /// The labels and annotations of a ConfigMap.

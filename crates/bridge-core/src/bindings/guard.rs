@@ -62,6 +62,8 @@ pub struct HeldDeletions {
     pub(crate) side: Side,
     /// Identifies the deletions, so that a confirmation covers no others.
     pub(crate) fingerprint: String,
+    /// What an edit leaves out, if that is the reason for the hold.
+    omission: Option<String>,
 }
 
 /// Whether pending deletions may be applied.
@@ -150,7 +152,30 @@ impl Pending {
             return DeletionVerdict::Confirmed;
         }
         let side = if self.count(Side::Zookeeper) * 2 > keys { Side::Zookeeper } else { Side::Kubernetes };
-        DeletionVerdict::Hold(HeldDeletions { keys, gone, of: of.max(keys + gone), side, fingerprint })
+        DeletionVerdict::Hold(HeldDeletions {
+            keys,
+            gone,
+            of: of.max(keys + gone),
+            side,
+            fingerprint,
+            omission: None,
+        })
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = &String> {
+        self.keys.keys()
+    }
+
+    /// Holds an edit of the object with this omission, however few keys it deletes.
+    pub(super) fn hold_for(&self, omission: String, agreed: usize, fingerprint: String) -> DeletionVerdict {
+        DeletionVerdict::Hold(HeldDeletions {
+            keys: self.keys.len(),
+            gone: 0,
+            of: agreed,
+            side: Side::Kubernetes,
+            fingerprint,
+            omission: Some(omission),
+        })
     }
 
     /// The state to store after a plan that applies `deleted` of these deletions.
@@ -207,7 +232,7 @@ impl Debounce {
 impl HeldDeletions {
     /// The hold for these deletions. It never expires.
     pub fn hold(&self, binding: &Binding) -> Hold {
-        let HeldDeletions { keys, gone, of, side, fingerprint } = self;
+        let HeldDeletions { keys, gone, of, side, fingerprint, omission } = self;
         let name = &binding.name;
         let count = keys + gone;
         let from = match side {
@@ -219,7 +244,10 @@ impl HeldDeletions {
             subject: name.clone(),
             held: *keys,
             total: *of,
-            cause: format!("{count} of {of} keys of binding {name} have disappeared from {from}"),
+            cause: match omission {
+                Some(omission) => format!("the edit of {from} {omission}"),
+                None => format!("{count} of {of} keys of binding {name} have disappeared from {from}"),
+            },
             fingerprint: fingerprint.clone(),
             expires_ms: None,
         }
@@ -230,7 +258,7 @@ impl HeldDeletions {
     pub(super) fn describe(&self, binding: &Binding, revision: Option<u64>, token: &str) -> String {
         let Binding { name, namespace, .. } = binding;
         let undo = match (self.gone, revision) {
-            _ if binding.is_secret() => String::new(),
+            _ if binding.is_secret() || self.omission.is_some() => String::new(),
             (0, None) => String::new(),
             (0, Some(revision)) => {
                 format!(", or restore the keys with `zoobridge config rollback {name} {revision} --yes`")
@@ -240,10 +268,11 @@ impl HeldDeletions {
             }
         };
         let hold = self.hold(binding);
+        let remedy = if self.omission.is_some() { "correct it" } else { "restore the keys" };
         let what = if binding.direction == Direction::ToZookeeper { "all changes" } else { "deletions" };
         let object = format!("{} {}", binding.kind().to_lowercase(), binding.object_name());
         format!(
-            "{what} are held because {}: restore the keys, or confirm with `kubectl -n {namespace} annotate --overwrite \
+            "{what} are held because {}: {remedy}, or confirm with `kubectl -n {namespace} annotate --overwrite \
              {object} {CONFIRM}={token}`; an administrator can also run `zoobridge confirm {}`{undo}",
             hold.cause,
             hold.id()

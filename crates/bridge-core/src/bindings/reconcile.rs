@@ -8,6 +8,7 @@ use super::checkpoint::{Checkpoint, Last, Target};
 use super::contention::Contention;
 use super::digest::Digest;
 use super::guard::{Debounce, DeletionVerdict, Pending, Removal};
+use super::omission::Omissions;
 use super::planner::{PlanRestrictions, has_too_many_keys, plan_within};
 use super::problem::{BindingReason, ProblemCause, Subject};
 use super::revision::{Agreed, Change, Revision};
@@ -28,6 +29,8 @@ pub struct Observed<'a> {
     pub spec: &'a Spec,
     /// What the binding leaves out of the two sides.
     pub left_out: &'a LeftOut,
+    /// What the expansion of the object's files leaves out.
+    pub omissions: &'a Omissions,
     /// The ConfigMap or Secret; `None` if it does not exist.
     pub object: Option<&'a Object>,
     /// The znodes; `None` if their root does not exist.
@@ -207,7 +210,12 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
         .map(|(object, znodes)| Pending::find(terms, &agreed, object, &terms.binding.form.keys(znodes)))
         .unwrap_or_default();
     let wait = memory.debounce.as_mut().and_then(|debounce| debounce.wait(&pending, now_ms));
-    let deletions = pending.fingerprint();
+    let accepted = observed.last_in_scope().and(stored.omissions.as_ref());
+    let omission = observed.omissions.first_new(accepted, pending.keys()).filter(|_| observed.is_source());
+    let deletions = match omission {
+        Some(_) => fingerprint(observed.omissions.parts.iter().chain([&pending.fingerprint()])),
+        None => pending.fingerprint(),
+    };
     let token = fingerprint([
         deletions.as_str(),
         object.map_or("", |object| &object.uid),
@@ -221,6 +229,12 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
         (held @ DeletionVerdict::Hold(_), _) if pending.differing > 0 => held,
         (_, Some(wait)) => DeletionVerdict::Wait(wait),
         (verdict, None) => verdict,
+    };
+    let has_new_omission = omission.is_some();
+    let verdict = match omission {
+        Some(_) if confirmed == Some(&deletions) => DeletionVerdict::Confirmed,
+        Some(omission) => pending.hold_for(omission, agreed.len(), deletions),
+        None => verdict,
     };
     memory.contention.expire(now_ms);
     let limits = PlanRestrictions {
@@ -267,7 +281,8 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
             former: observed.spec.request.as_ref().map(|_| observed.spec.former.clone()),
             // Until a revision has the inherited keys, they must be looked up again.
             target: if is_held_whole { stored.target } else { Target::of(observed.spec) },
-            confirmations: stored.confirmations + u32::from(is_confirmed_on_object && deleted > 0),
+            confirmations: stored.confirmations
+                + u32::from(is_confirmed_on_object && (deleted > 0 || has_new_omission && !is_held_whole)),
             uid: object.map(|object| object.uid.clone()),
             version: object.map(|object| match stored.version {
                 Some(version) if plan.revision.is_none() => version,
@@ -287,6 +302,12 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
             unreported: stored.unreported,
             metadata: observed.last_in_scope().and(stored.metadata),
             edits: observed.last_in_scope().map_or_else(Vec::new, |_| stored.edits),
+            omissions: if is_held_whole || object.is_none() {
+                stored.omissions
+            } else {
+                let has_files = observed.spec.expands || !observed.omissions.properties.is_empty();
+                (has_files && observed.is_source()).then(|| observed.omissions.accepted())
+            },
         }
     } else {
         stored

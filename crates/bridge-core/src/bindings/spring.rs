@@ -16,6 +16,7 @@ use bytes::Bytes;
 use super::MAX_KEYS;
 use super::form::new_znode;
 use super::key::{key_of, name_of};
+use super::omission::Omissions;
 use crate::format::printable;
 
 /// The values of a ConfigMap, with its files replaced by their properties.
@@ -26,6 +27,7 @@ pub struct Expanded {
     pub values: BTreeMap<String, Bytes>,
     /// What was left out and why, by the key of its file.
     pub left_out: BTreeMap<String, String>,
+    pub(super) omissions: Omissions,
 }
 
 /// A file that cannot be expanded. The message contains none of its values.
@@ -76,7 +78,9 @@ pub(super) fn expand_at(
     let profile = path.rsplit_once(',').map(|(_, profile)| profile).filter(|profile| !profile.contains('/'));
     let mut plain = BTreeMap::new();
     let mut left_out = BTreeMap::new();
+    let mut omissions = Omissions::default();
     for (key, value) in values.iter().filter(|(key, _)| !is_file(key)) {
+        omissions.properties.extend(property_names(key, value));
         match profile_of_file(key) {
             None => drop(plain.insert(key.clone(), value.clone())),
             Some(other) if profile.is_none() => {
@@ -84,6 +88,7 @@ pub(super) fn expand_at(
                     "it is the file of a profile; move it to a ConfigMap that is bound to {path},{other}"
                 );
                 left_out.insert(key.clone(), why);
+                omissions.parts.insert(format!("the file {key}"));
             }
             Some(_) => {}
         }
@@ -106,11 +111,17 @@ pub(super) fn expand_at(
         {
             let (conditions, properties): (Vec<_>, Vec<_>) =
                 document.iter().partition(|property| is_condition(property));
-            if let Some(Property { line, .. }) = conditions.first() {
+            if let Some(Property { line, value: condition, .. }) = conditions.first() {
+                let omitted = properties.iter().map(|property| canonical(&property.name));
                 match (profiles(&conditions), profile) {
                     (Some(names), Some(profile)) if names.contains(&profile) => {}
-                    (Some(_), Some(_)) => continue,
+                    (Some(_), Some(_)) => {
+                        omissions.properties.extend(omitted);
+                        continue;
+                    }
                     (names, _) => {
+                        omissions.properties.extend(omitted);
+                        omissions.parts.insert(format!("the document for {condition:.80}"));
                         notes
                             .conditional
                             .push((*line, names.map(|names| format!("{path},{:.80}", names[0]))));
@@ -130,9 +141,23 @@ pub(super) fn expand_at(
                 return Err(invalid((last.line, format!("a binding has at most {MAX_KEYS} properties"))));
             }
         }
+        omissions.parts.extend(notes.nameless.iter().map(|(_, name)| format!("the property {name}")));
         left_out.extend(notes.describe().map(|why| (key.clone(), why)));
     }
-    Ok(Expanded { values: sources.values, left_out })
+    Ok(Expanded { values: sources.values, left_out, omissions })
+}
+
+/// The canonical names of the properties in a value that is not expanded; none if it is not a valid file.
+pub(super) fn property_names(key: &str, value: &[u8]) -> Vec<String> {
+    let read = match key.rsplit_once('.') {
+        Some((_, "properties")) => properties::read,
+        Some((_, "yml" | "yaml")) => yaml::read,
+        _ if value.contains(&b'\n') => yaml::read,
+        _ => return Vec::new(),
+    };
+    // A ConfigMap can have many such values, so the budget of each depends on its size.
+    let documents = read(value, ExpansionBudget(MAX_BYTES.min(64 * value.len()))).unwrap_or_default();
+    documents.iter().flatten().map(|property| canonical(&property.name)).collect()
 }
 
 impl Invalid {
@@ -182,7 +207,7 @@ fn prefixes<'n>(name: &'n str, pattern: &'static str) -> impl Iterator<Item = &'
 }
 
 /// The form in which relaxed binding compares names: case, `-` and `_` count only in brackets.
-fn canonical(name: &str) -> String {
+pub(super) fn canonical(name: &str) -> String {
     let mut is_bracketed = false;
     let character = |c: char| {
         is_bracketed = c == '[' || (is_bracketed && c != ']');

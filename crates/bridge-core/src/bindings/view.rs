@@ -7,6 +7,7 @@ use zk_wire::path::validate_component;
 use super::binding::Form;
 use super::form::{Znodes, new_znode};
 use super::key::name_of;
+use super::omission::Omissions;
 use super::problem::{BindingReason, ProblemCause, Subject};
 use super::spec::Spec;
 use super::spring;
@@ -30,11 +31,12 @@ impl Spec {
 
     /// Reduces an object to the values that are bound, and expands its files.
     pub fn project(&self, object: &mut Object) -> LeftOut {
-        self.project_within(object, spring::MAX_BYTES).unwrap_or_default()
+        self.project_within(object, spring::MAX_BYTES).unwrap_or_default().0
     }
 
     /// Like [`Spec::project`]; `None` if a file expands to more than `max_bytes`, and a higher limit may allow it.
-    pub fn project_within(&self, object: &mut Object, max_bytes: usize) -> Option<LeftOut> {
+    pub fn project_within(&self, object: &mut Object, max_bytes: usize) -> Option<(LeftOut, Omissions)> {
+        let mut omissions = Omissions::default();
         let mut left_out = LeftOut::new();
         let mut not_bound = |key: &str, why: &str| {
             left_out.insert(Subject::key(BindingReason::KeyNotBound, key), format!("key {key}: {why}"));
@@ -47,18 +49,22 @@ impl Spec {
                     let files = expanded.values.iter().filter(|(key, value)| looks_like_file(key, value));
                     files.for_each(|(key, _)| not_bound(key, why));
                     object.values = expanded.values;
+                    omissions = expanded.omissions;
                     expanded.left_out.iter().for_each(|(key, why)| not_bound(key, why));
                 }
                 Err(invalid) if invalid.is_too_large() && max_bytes < spring::MAX_BYTES => return None,
                 Err(invalid) => {
                     let why = format!("{invalid}; no znode is changed until you correct it");
-                    return Some([(Subject::all(BindingReason::KeyNotBound), why)].into());
+                    return Some(([(Subject::all(BindingReason::KeyNotBound), why)].into(), omissions));
                 }
             }
         } else if self.binding.form == Form::Properties && is_source {
             let why = "Spring does not read a whole file from a znode; set expand to true, with the direction \
                        to-zookeeper, or use one key for each property";
-            object.values.keys().filter(|key| spring::is_file(key)).for_each(|key| not_bound(key, why));
+            for (key, value) in object.values.iter().filter(|(key, _)| spring::is_file(key)) {
+                not_bound(key, why);
+                omissions.properties.extend(spring::property_names(key, value));
+            }
         }
         object.values.retain(|key, _| {
             let name = name_of(key).unwrap_or_else(|| key.clone());
@@ -68,7 +74,7 @@ impl Spec {
             }
             is_bound
         });
-        Some(left_out)
+        Some((left_out, omissions))
     }
 
     /// The problem of an object's key that the binding does not cover.

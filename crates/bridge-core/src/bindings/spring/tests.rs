@@ -23,7 +23,7 @@ fn files_expand_as_spring_reads_them() {
     for case in serde_saphyr::from_str::<Vec<Case>>(include_str!("cases.yaml")).unwrap() {
         let values = case.values.into_iter().map(|(key, text)| (key, Bytes::from(text))).collect();
         match (expand(&values).map_err(|error| error.to_string()), case.invalid) {
-            (Ok(Expanded { values, left_out }), None) => {
+            (Ok(Expanded { values, left_out, .. }), None) => {
                 let property = |(key, value): (String, Bytes)| {
                     (name_of(&key).unwrap(), String::from_utf8(value.to_vec()).unwrap())
                 };

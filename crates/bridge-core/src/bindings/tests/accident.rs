@@ -138,6 +138,7 @@ impl World {
             terms: &self.terms,
             spec: &Spec::from(self.terms.binding.clone()),
             left_out: &LeftOut::new(),
+            omissions: &Omissions::default(),
             object,
             znodes: znodes.as_ref(),
             path_czxid: self.zookeeper.path.as_ref().map(|(czxid, _)| *czxid),
