@@ -268,6 +268,7 @@ async fn no_label_has_a_user_supplied_value() {
                 "NotEphemeral",
                 "NotOurs",
                 "NotPermitted",
+                "OnlyTagged",
                 "PortNotAllowed",
                 "Rejected",
                 "Reverted",

@@ -149,6 +149,9 @@ imports:
       The ready instances of a Dubbo 3 application have different metadata revisions, so they may differ in interfaces,
       tags or weights.
     remedy: "Nothing during a rollout. Otherwise import the interfaces with `format: dubbo`."
+  - reason: OnlyTagged
+    meaning: Each available Dubbo provider has a tag. They stay ready, so that the Service is not empty.
+    remedy: Nothing if the tags name sites. Otherwise start a provider without a tag, or disable the tagged ones.
   - reason: HeadlessDiffers
     meaning: The import's `headless` was changed after the Service was created.
     remedy: Delete the Service. The bridge creates it again.

@@ -189,3 +189,19 @@ async fn rules_that_the_bridge_may_not_list_have_an_event() {
     world.until(&name, Some(&["10.1.0.1:80"])).await;
     event(&world.local.client, &name, "RuleNotEvaluated", "grant its identity READ").await;
 }
+
+#[tokio::test]
+async fn tagged_providers_are_ready_while_there_is_no_other() {
+    let world = Imports::new(config(ROOT, "")).await;
+    let name = zoobridge_core::import::service_name("a.B");
+    world.provide("dubbo", 1, "%26dubbo.tag%3Deast").await;
+    world.provide("dubbo", 2, "%26dubbo.tag%3Dwest%26disabled%3Dtrue").await;
+    world.until(&name, Some(&["10.1.0.1:80", "10.1.0.2:80 unready"])).await;
+    event(&world.local.client, &name, "OnlyTagged", "has a tag").await;
+    world.provide("dubbo", 3, "").await;
+    world.until(&name, Some(&["10.1.0.1:80 unready", "10.1.0.2:80 unready", "10.1.0.3:80"])).await;
+    world
+        .put("/dubbo/config/dubbo/orders.tag-router", "tags: [{name: north, addresses: ['10.1.0.3:80']}]")
+        .await;
+    world.until(&name, Some(&["10.1.0.1:80", "10.1.0.2:80 unready", "10.1.0.3:80"])).await;
+}

@@ -22,6 +22,8 @@ pub enum CaveatKind {
     InstancesDiffer,
     /// `headless` has changed, and the cluster IP of a Service cannot.
     HeadlessDiffers,
+    /// All available Dubbo providers have a tag, and are ready nevertheless.
+    OnlyTagged,
 }
 
 impl CaveatKind {
@@ -31,6 +33,7 @@ impl CaveatKind {
             CaveatKind::RuleNotEvaluated => "RuleNotEvaluated",
             CaveatKind::InstancesDiffer => "InstancesDiffer",
             CaveatKind::HeadlessDiffers => "HeadlessDiffers",
+            CaveatKind::OnlyTagged => "OnlyTagged",
         }
     }
 }

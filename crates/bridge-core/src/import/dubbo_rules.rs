@@ -65,13 +65,27 @@ pub(super) struct RuleTarget<'p> {
     pub(super) port: u16,
 }
 
-/// What the rules mean for a provider.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// What the rules mean for a provider, from the most preferred to the least.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Routing {
     Called,
     /// It is called only if no other one is: its weight is 0, or only some interfaces of its application are disabled.
     Avoided,
+    /// It is called only if all others have a tag too, as when tags name sites.
+    Tagged,
+    /// It has a tag, and is avoided among those.
+    TaggedAndAvoided,
     Excluded,
+}
+
+impl Routing {
+    pub(super) fn with_tag(self, has_tag: bool) -> Routing {
+        match self {
+            Routing::Called if has_tag => Routing::Tagged,
+            Routing::Avoided if has_tag => Routing::TaggedAndAvoided,
+            other => other,
+        }
+    }
 }
 
 impl DubboRules {
@@ -195,12 +209,12 @@ fn verdict<'s>(settings: impl IntoIterator<Item = &'s Setting>) -> Routing {
         all.has_weight = setting.has_weight.or(all.has_weight);
         all.has_tag |= setting.has_tag;
     }
-    if all.has_tag || all.is_disabled == Some(true) {
+    if all.is_disabled == Some(true) {
         Routing::Excluded
     } else if all.has_weight == Some(false) {
-        Routing::Avoided
+        Routing::Avoided.with_tag(all.has_tag)
     } else {
-        Routing::Called
+        Routing::Called.with_tag(all.has_tag)
     }
 }
 
@@ -335,7 +349,7 @@ fn flag(scalar: &Value) -> Option<bool> {
 
 #[cfg(test)]
 mod tests {
-    use super::Routing::{Avoided, Called, Excluded};
+    use super::Routing::{Avoided, Called, Excluded, Tagged};
     use super::*;
 
     /// The verdicts for 10.0.0.2:8080 of the application `orders`, by interface and by application, and whether each
@@ -408,7 +422,7 @@ mod tests {
         let tagged = |address| {
             judged("orders.tag-router", &format!("tags: [{{name: gray, addresses: ['{address}']}}]"))
         };
-        assert_eq!(tagged("10.0.0.2:8080"), [(Excluded, false); 2]);
+        assert_eq!(tagged("10.0.0.2:8080"), [(Tagged, false); 2]);
         assert_eq!(tagged("10.0.0.3:8080"), [(Called, false); 2]);
         assert_eq!(tagged("10.0.0.*"), [(Called, true); 2]);
     }

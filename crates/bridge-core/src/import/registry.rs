@@ -383,7 +383,7 @@ impl Registry {
         let ruled_out = self.ruled_out(path);
         let mut newest: BTreeMap<(&str, SocketAddr, &str), (Zxid, bool)> = BTreeMap::new();
         for (name, leaf, AdmittedInstance { registered, ports }) in instances {
-            let is_ready = self.is_offered(directory, registered, name) && !ruled_out.contains(name.as_str());
+            let is_ready = directory.overrides.ready(registered, name) && !ruled_out.contains(name.as_str());
             let now = (leaf.czxid, is_ready);
             for ip in self.addresses(&registered.host) {
                 for (port, protocol) in ports {

@@ -43,14 +43,21 @@ pub enum Obstacle {
 impl Label for Obstacle {
     const NAME: &'static str = ImportReason::NAME;
     const ALL: &'static [Self] = &{
-        let mut all = [Obstacle::WriteFailure(ProblemKind::Rejected); ImportReason::ALL.len() + 5];
-        all[1] = Obstacle::WriteFailure(ProblemKind::Reverted);
-        all[2] = Obstacle::Caveat(CaveatKind::RuleNotEvaluated);
-        all[3] = Obstacle::Caveat(CaveatKind::InstancesDiffer);
-        all[4] = Obstacle::Caveat(CaveatKind::HeadlessDiffers);
+        const OTHERS: &[Obstacle] = &[
+            Obstacle::WriteFailure(ProblemKind::Rejected),
+            Obstacle::WriteFailure(ProblemKind::Reverted),
+            Obstacle::Caveat(CaveatKind::RuleNotEvaluated),
+            Obstacle::Caveat(CaveatKind::InstancesDiffer),
+            Obstacle::Caveat(CaveatKind::HeadlessDiffers),
+            Obstacle::Caveat(CaveatKind::OnlyTagged),
+        ];
+        let mut all = [OTHERS[0]; OTHERS.len() + ImportReason::ALL.len()];
         let mut index = 0;
-        while index < ImportReason::ALL.len() {
-            all[index + 5] = Obstacle::Refusal(ImportReason::ALL[index]);
+        while index < all.len() {
+            all[index] = match index.checked_sub(OTHERS.len()) {
+                Some(reason) => Obstacle::Refusal(ImportReason::ALL[reason]),
+                None => OTHERS[index],
+            };
             index += 1;
         }
         all

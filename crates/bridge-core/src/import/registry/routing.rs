@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use zk_wire::ids::SessionId;
 
-use super::{Directory, Registry, Source};
+use super::{Registry, Source};
 use crate::format::dubbo_routing::{application, has_tag};
 use crate::format::{Format, Registered, shortened};
 use crate::import::caveat::{Caveat, CaveatKind};
@@ -54,20 +54,16 @@ impl Registry {
         }
     }
 
-    /// Whether an instance accepts ordinary calls by its own registration and the overrides of its directory.
-    pub(super) fn is_offered(&self, directory: &Directory, registered: &Registered, name: &str) -> bool {
-        directory.overrides.ready(registered, name) && !(self.import.format == Format::Dubbo && has_tag(name))
-    }
-
-    /// The names of the instances that rules keep consumers away from.
+    /// The names of the instances that tags and rules keep consumers away from.
     pub(super) fn ruled_out(&self, path: &ZnodePath) -> BTreeSet<&str> {
         let verdicts = self.verdicts(path);
-        let called = verdicts.iter().filter(|(_, _, verdict)| *verdict == Routing::Called);
-        let served: BTreeSet<_> = called.map(|(_, registered, _)| &registered.service).collect();
-        let is_out = |(_, registered, verdict): &&(&str, &Registered, Routing)| match verdict {
-            Routing::Called => false,
-            Routing::Avoided => served.contains(&registered.service),
-            Routing::Excluded => true,
+        let mut preferred: BTreeMap<&String, Routing> = BTreeMap::new();
+        for (_, registered, verdict) in &verdicts {
+            let best = preferred.entry(&registered.service).or_insert(*verdict);
+            *best = (*best).min(*verdict);
+        }
+        let is_out = |(_, registered, verdict): &&(&str, &Registered, Routing)| {
+            *verdict == Routing::Excluded || *verdict > preferred[&registered.service]
         };
         verdicts.iter().filter(is_out).map(|(name, ..)| *name).collect()
     }
@@ -86,7 +82,20 @@ impl Registry {
         rules
             .into_iter()
             .chain(revisions.map(|message| caveat(CaveatKind::InstancesDiffer, message)))
+            .chain(self.tag_problem(source).map(|message| caveat(CaveatKind::OnlyTagged, message)))
             .collect()
+    }
+
+    fn tag_problem(&self, source: &Source) -> Option<String> {
+        let verdicts = self.verdicts(&source.directory).into_iter();
+        let verdicts = verdicts.filter(|(_, registered, _)| registered.service == source.service);
+        let preferred = verdicts.map(|(.., verdict)| verdict).min()?;
+        matches!(preferred, Routing::Tagged | Routing::TaggedAndAvoided).then(|| {
+            format!(
+                "each available provider of {source} has a tag. They stay ready until a provider without a tag \
+                 registers; to exclude one, disable it"
+            )
+        })
     }
 
     fn rule_problem(&self, source: &Source) -> Option<String> {
@@ -154,17 +163,19 @@ impl Registry {
         ))
     }
 
-    /// The verdict of the rules for each instance that is offered, with its name. Empty without rules.
+    /// The verdict of the rules for each instance that is offered, with its name. Empty without rules and tags.
     fn verdicts(&self, path: &ZnodePath) -> Vec<(&str, &Registered, Routing)> {
-        let Some(directory) = self.directory(path).filter(|_| !self.rules.is_empty()) else {
+        let Some(directory) = self.directory(path) else { return Vec::new() };
+        let is_tagged = |name: &String| self.import.format == Format::Dubbo && has_tag(name);
+        if self.rules.is_empty() && !directory.leaves.keys().any(is_tagged) {
             return Vec::new();
-        };
+        }
         let mut verdicts = Vec::new();
         for (name, _, instance) in self.instances(path, |_, _| false) {
             let registered = &instance.registered;
-            if self.is_offered(directory, registered, name) {
+            if directory.overrides.ready(registered, name) {
                 let verdict = self.with_provider(name, registered, |provider| self.rules.verdict(provider));
-                verdicts.push((name.as_str(), registered, verdict));
+                verdicts.push((name.as_str(), registered, verdict.with_tag(is_tagged(name))));
             }
         }
         verdicts
