@@ -90,7 +90,9 @@ impl Imports {
         for slice in self.slices().list(&selected).await.unwrap() {
             let port = slice.ports.unwrap()[0].port.unwrap();
             for endpoint in slice.endpoints {
-                let ready = endpoint.conditions.unwrap().ready.unwrap();
+                let conditions = endpoint.conditions.unwrap();
+                let ready = conditions.ready.unwrap();
+                assert_eq!(conditions.serving.unwrap_or(true), ready, "some readers look only at `serving`");
                 let mark = if ready { "" } else { " unready" };
                 all.push(format!("{}:{port}{mark}", endpoint.addresses[0]));
             }

@@ -116,7 +116,10 @@ impl ImportOwner {
         let ports =
             slice.names.iter().map(|name| json!({"name": name, "port": slice.port, "protocol": "TCP"}));
         let members = slice.members.iter();
-        let endpoints = members.map(|(ip, ready)| json!({"addresses": [ip], "conditions": {"ready": ready}}));
+        let endpoints = members.map(|(ip, ready)| {
+            // A missing `serving` means true, and some readers ignore `ready`.
+            json!({"addresses": [ip], "conditions": {"ready": ready, "serving": ready, "terminating": false}})
+        });
         json!({
             "apiVersion": "discovery.k8s.io/v1",
             "kind": "EndpointSlice",
