@@ -43,7 +43,7 @@ impl Audited {
         }
         let wire = Wire::that_can_lose_watches(sides.zookeeper()).await;
         let mut config = Config::parse(&format!(
-            "{{cluster: test, zookeeper: {{connect: '{}', sessionTimeout: 4s}}, \
+            "{{cluster: test, zookeeper: {{connect: '{}', sessionTimeout: 30s}}, \
              rules: [{{formats: [curator], names: ['*'], addresses: [pod, custom]}}], imports: [\
              {{name: legacy, format: curator, root: /registry, namespace: default, addresses: [10.0.0.0/8]}}]}}",
             wire.address

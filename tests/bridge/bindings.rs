@@ -29,7 +29,7 @@ use crate::operators::Files;
 use crate::scrape::Scraper;
 use crate::sides::Sides;
 use crate::wire::Wire;
-use crate::world::{eventually, session, within};
+use crate::world::{TIMEOUT, eventually, session, within};
 
 const ROOT: &str = "/config/orders";
 const OBJECT: &str = "configmap/default/orders";
@@ -48,7 +48,7 @@ fn yaml(sides: &Sides, binding: &str) -> String {
         std::fs::write(&digest, "bridge:secret\n").unwrap();
     }
     format!(
-        "{{cluster: test, zookeeper: {{connect: '{}', sessionTimeout: 4s, digestFile: {}}}, http: {{address: '127.0.0.1:0'}}, \
+        "{{cluster: test, zookeeper: {{connect: '{}', sessionTimeout: 30s, digestFile: {}}}, http: {{address: '127.0.0.1:0'}}, \
          rules: [{{formats: [], bindings: {{paths: [/config]}}}}], \
          bindings: [{{name: orders, namespace: default, configMap: orders, path: {ROOT}, {binding}}}]}}",
         sides.zookeeper(),
@@ -147,7 +147,7 @@ impl Bound {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        let timed_out = tokio::time::timeout(Duration::from_secs(30), reached).await.is_err();
+        let timed_out = tokio::time::timeout(TIMEOUT, reached).await.is_err();
         assert!(!timed_out, "{last:?} instead of {expected:?}");
     }
 

@@ -14,7 +14,7 @@ use crate::world::{DIRECTORY, annotate, event, eventually, leaves, service, sess
 
 async fn start(sides: &Sides, store: &CredentialStore, keys: &str) -> RunningBridge {
     let yaml = format!(
-        "{{cluster: test, zookeeper: {{connect: '{}', sessionTimeout: 20s}}, {keys}, \
+        "{{cluster: test, zookeeper: {{connect: '{}', sessionTimeout: 30s}}, {keys}, \
          rules: [{{formats: [curator, dubbo], names: ['*'], addresses: [pod, custom]}}]}}",
         sides.zookeeper()
     );

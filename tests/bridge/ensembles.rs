@@ -95,12 +95,12 @@ impl Two {
     fn yaml(&self) -> String {
         let Two { legacy, more, .. } = self;
         format!(
-            "ensembles: [{{name: legacy, zookeeper: {{connect: '{legacy}', sessionTimeout: 4s{more}}}}}]\n{RULES}"
+            "ensembles: [{{name: legacy, zookeeper: {{connect: '{legacy}', sessionTimeout: 30s{more}}}}}]\n{RULES}"
         )
     }
 
     fn config(&self) -> Config {
-        let zookeeper = format!("{{connect: '{}', sessionTimeout: 4s}}", self.sides.zookeeper());
+        let zookeeper = format!("{{connect: '{}', sessionTimeout: 30s}}", self.sides.zookeeper());
         Config::parse(&format!(
             "cluster: test\nzookeeper: {zookeeper}\ndeletionGuard: {{holdFor: 0}}\n{}",
             self.yaml()
@@ -404,7 +404,7 @@ async fn a_take_over_of_one_ensemble_does_not_affect_the_other() {
     let before = stat(&two.eye, &format!("{DIRECTORY}/10.0.0.1:8080")).await;
     // It publishes a Service that our bridge does not publish there.
     let alone = format!(
-        "{{cluster: test, zookeeper: {{connect: '{}', sessionTimeout: 4s}}, \
+        "{{cluster: test, zookeeper: {{connect: '{}', sessionTimeout: 30s}}, \
          rules: [{{services: [first], formats: [curator], names: ['*'], addresses: [pod, custom]}}]}}",
         two.legacy
     );

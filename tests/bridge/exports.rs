@@ -21,7 +21,7 @@ use zoobridge_io::zookeeper::CredentialStore;
 
 use crate::operators::Files;
 use crate::sides::Sides;
-use crate::world::{event, eventually, leaves, session};
+use crate::world::{catch_up, event, eventually, leaves, session};
 
 const RULES: &str = "rules: [{formats: [dubbo], names: ['shop.*'], parameters: [token]}]";
 const STAGING: &str = "paths: {staging: /staging}";
@@ -58,7 +58,7 @@ impl Shop {
     }
 
     pub(crate) async fn bridge(&self, keys: &str) -> RunningBridge {
-        let zookeeper = format!("{{connect: '{}', sessionTimeout: 20s}}", self.sides.zookeeper());
+        let zookeeper = format!("{{connect: '{}', sessionTimeout: 30s}}", self.sides.zookeeper());
         let config = Config::parse(&format!("cluster: test\nzookeeper: {zookeeper}\n{keys}")).unwrap();
         RunningBridge::start(&config, self.client(), self.store.clone()).await.unwrap()
     }
@@ -221,8 +221,7 @@ async fn the_readiness_gate_waits_for_a_registration() {
     shop.deploy(json!({}), json!([{"conditionType": GATE}])).await;
     let is_up = |condition: &Value| condition["type"] == "ContainersReady" && condition["status"] == "True";
     shop.pod(|pod| pod["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(is_up))).await;
-    // Long enough for the bridge to open the gate by mistake.
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    catch_up(&shop.sides.client).await;
     let pod = shop.pod(|_| true).await;
     assert_eq!(gate(&pod), None);
     let _session = shop.register("/staging/dubbo", &pod, "shop.A", "timeout=5").await;

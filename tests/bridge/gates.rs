@@ -25,7 +25,7 @@ use crate::operators::Files;
 use crate::scrape::Scraper;
 use crate::sides::{Sides, server_at};
 use crate::webhook::behind_webhook;
-use crate::world::{DIRECTORY, event, eventually, leaves, session, until, within};
+use crate::world::{DIRECTORY, catch_up, event, eventually, leaves, session, until, within};
 
 const GATE: &str = "zoobridge.io/registered";
 const RULES: &str = "{services: [orders, carts], formats: [curator], names: ['*']}";
@@ -56,7 +56,7 @@ impl Cluster {
     }
 
     fn config(&self, more: &str) -> Config {
-        let zookeeper = format!("{{connect: '{}', sessionTimeout: 10s}}", self.address);
+        let zookeeper = format!("{{connect: '{}', sessionTimeout: 30s}}", self.address);
         Config::parse(&format!("{{zookeeper: {zookeeper}, rules: [{RULES}], {more}}}")).unwrap()
     }
 
@@ -294,7 +294,7 @@ async fn another_pod_of_the_same_name_is_another_pod() {
     let second = create().await;
     until(&eye, DIRECTORY, &[]).await;
     start().await;
-    tokio::time::sleep(A_WHILE).await;
+    catch_up(&cluster.client).await;
     assert_eq!(leaves(&eye, DIRECTORY).await, [""; 0], "the endpoint is still that of the first pod");
     assert_eq!(condition(&pods.get("orders-0").await.unwrap(), GATE), None);
     list(&second).await;
@@ -309,7 +309,7 @@ async fn a_pod_waits_for_each_ensemble_that_publishes_it_and_for_no_other() {
     let cluster = Cluster::new(true).await;
     let free = test_ports::reserve();
     let mut config = cluster.config(&format!(
-        "readinessGates: true, ensembles: [{{name: legacy, zookeeper: {{connect: '{free}', sessionTimeout: 10s}}}}]"
+        "readinessGates: true, ensembles: [{{name: legacy, zookeeper: {{connect: '{free}', sessionTimeout: 30s}}}}]"
     ));
     let rules =
         format!("[{RULES}, {{services: [carts], formats: [curator], names: ['*'], ensembles: [legacy]}}]");
@@ -323,7 +323,7 @@ async fn a_pod_waits_for_each_ensemble_that_publishes_it_and_for_no_other() {
     cluster.until_gate("orders", "True").await;
     let eye = session(cluster.address).await;
     eventually(async || !leaves(&eye, "/services/carts").await.is_empty()).await;
-    tokio::time::sleep(A_WHILE).await;
+    catch_up(&cluster.client).await;
     assert_eq!(condition(&cluster.pods("carts").await[0], GATE), None);
     let dir = tempfile::tempdir().unwrap();
     let legacy = server_at(free, dir.path()).await;

@@ -56,7 +56,7 @@ impl Place {
     fn config(&self, connect: &str, more: &str) -> Config {
         let more = more.replace("DIR", &self.sides.dir.path().display().to_string());
         Config::parse(&format!(
-            "{{cluster: test, zookeeper: {{connect: {connect}, sessionTimeout: 4s{more}}}, \
+            "{{cluster: test, zookeeper: {{connect: {connect}, sessionTimeout: 30s{more}}}, \
              rules: [{{formats: [curator, dubbo3], names: ['*'], addresses: [pod, custom]}}]}}"
         ))
         .unwrap()

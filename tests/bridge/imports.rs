@@ -25,7 +25,7 @@ use crate::operators::Files;
 use crate::scrape::Scraper;
 use crate::sides::server_at;
 use crate::wire::{Refusal, Wire};
-use crate::world::{event, eventually, session, until, within};
+use crate::world::{TIMEOUT, catch_up, event, eventually, session, until, within};
 
 const ROOT: &str = "/registry";
 
@@ -33,7 +33,7 @@ const ROOT: &str = "/registry";
 /// `root` is one of its own.
 fn config(root: &str, more: &str) -> Config {
     Config::parse(&format!(
-        "{{cluster: test, zookeeper: {{connect: replaced, sessionTimeout: 4s}}, \
+        "{{cluster: test, zookeeper: {{connect: replaced, sessionTimeout: 30s}}, \
          rules: [{{formats: [curator, dubbo], names: ['*'], addresses: [pod, custom]}}], imports: [\
          {{name: legacy, format: curator, root: {root}, namespace: default, addresses: [10.0.0.0/8], {more}}}, \
          {{name: dubbo, format: dubbo, root: /legacy-dubbo, namespace: default, addresses: [10.0.0.0/8]}}]}}"
@@ -114,7 +114,7 @@ impl Imports {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        let timed_out = tokio::time::timeout(Duration::from_secs(20), reached).await.is_err();
+        let timed_out = tokio::time::timeout(TIMEOUT, reached).await.is_err();
         let status = self.local.bridge.imports();
         assert!(!timed_out, "{name} has {last:?} instead of {expected:?}; {status:?}");
     }
@@ -252,7 +252,7 @@ async fn both_directions_at_one_root_converge_and_then_nothing_is_written() {
     let before = marker("/before").await;
     let expected = ["carts", "carts-ipv4-8080-0", "kubernetes", "orders", "orders-1"];
     assert_eq!(versions.keys().collect::<Vec<_>>(), expected);
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    catch_up(&world.local.client).await;
     assert_eq!(marker("/after").await.0, before.0 + 1);
     assert_eq!(world.versions().await, versions);
     assert!(world.eye.exists("/services/loop").await.unwrap().is_none());
@@ -577,7 +577,7 @@ async fn a_missing_namespace_has_an_event_a_metric_and_an_explanation() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(90), imported).await.unwrap();
+    tokio::time::timeout(TIMEOUT, imported).await.unwrap();
     eventually(async || counts().await == [0.0, 0.0]).await;
 }
 

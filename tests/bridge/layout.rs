@@ -74,7 +74,7 @@ async fn tree(eye: &Session) -> Tree {
 /// Starts a bridge that resumes the sessions of the previous one.
 async fn bridge(sides: &Sides, formats: &str) -> RunningBridge {
     let config = Config::parse(&format!(
-        "{{cluster: test, zookeeper: {{connect: '{}', sessionTimeout: 4s}}, \
+        "{{cluster: test, zookeeper: {{connect: '{}', sessionTimeout: 30s}}, \
          rules: [{{formats: [{formats}], names: ['*'], addresses: [pod, custom]}}]}}",
         sides.zookeeper()
     ));

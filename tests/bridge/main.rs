@@ -58,7 +58,9 @@ use zoobridge::dev::local::{Local, RunningBridge};
 use zoobridge_io::zookeeper::CredentialStore;
 
 use sides::{kubernetes, server_at};
-use world::{DIRECTORY, World, config, end_session, eventually, service, session, slice, until, within};
+use world::{
+    DIRECTORY, World, catch_up, config, end_session, eventually, service, session, slice, until, within,
+};
 
 #[tokio::test]
 async fn ready_endpoints_are_published_and_removed() {
@@ -240,7 +242,7 @@ async fn a_foreign_znode_is_left_alone_until_it_is_deleted() {
     world.slice("orders", &[1, 2, 3]).await;
     world.until(DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080", "10.0.0.3:8080"]).await;
     let before = world.marker("/before").await;
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    catch_up(&world.local.client).await;
     assert_eq!(world.marker("/after").await.0, before.0 + 1);
     world.eye.delete(&path, -1).await.unwrap();
     eventually(async || {
@@ -297,7 +299,7 @@ async fn the_steady_state_writes_nothing() {
     let services: Api<Service> = Api::default_namespaced(world.local.client.clone());
     services.patch("orders", &PatchParams::default(), &patch).await.unwrap();
     world.slice("orders", &[2, 1]).await;
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    catch_up(&world.local.client).await;
     assert_eq!(world.marker("/after").await.0, before.0 + 1);
     assert_eq!(secrets.get("zoobridge-sessions").await.unwrap().metadata.resource_version, secret);
 }

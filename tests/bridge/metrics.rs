@@ -20,7 +20,7 @@ use zoobridge_io::zookeeper::CredentialStore;
 use crate::scrape::{Scrape, Scraper};
 use crate::sides::{kubernetes, server_at};
 use crate::world::{
-    DIRECTORY, World, claim, config, end_session, eventually, service, session, slice, until,
+    DIRECTORY, TIMEOUT, World, claim, config, end_session, eventually, service, session, slice, until,
 };
 
 /// Scrapes until a condition is met. Checks that counters never decrease.
@@ -36,7 +36,7 @@ async fn until_scrape(scraper: &Scraper, reached: impl Fn(&Scrape) -> bool) -> S
             last = next;
         }
     };
-    let timed_out = tokio::time::timeout(Duration::from_secs(20), looking).await.is_err();
+    let timed_out = tokio::time::timeout(TIMEOUT, looking).await.is_err();
     assert!(!timed_out, "{last:?}");
     last
 }

@@ -43,7 +43,7 @@ impl Files {
     /// Files with these keys in the section `zookeeper`.
     pub(crate) fn of(kube: &KubeDev, zookeeper: &str, rest: &str) -> Files {
         let common = format!(
-            "cluster: test\nzookeeper: {{sessionTimeout: 4s, {zookeeper}}}\nhttp: {{address: '127.0.0.1:0'}}\n"
+            "cluster: test\nzookeeper: {{sessionTimeout: 30s, {zookeeper}}}\nhttp: {{address: '127.0.0.1:0'}}\n"
         );
         let files = Files { common, ..Files::whole(kube, "") };
         files.configure(rest);
@@ -57,6 +57,15 @@ impl Files {
         let files = Files { dir, common: String::new() };
         files.configure(config);
         files
+    }
+
+    /// For a test that waits until sessions expire.
+    pub(crate) fn with_short_sessions(mut self) -> Files {
+        let shorten = |config: &str| config.replace("sessionTimeout: 30s", "sessionTimeout: 4s");
+        let path = self.dir.path().join("zoobridge.yaml");
+        std::fs::write(&path, shorten(&std::fs::read_to_string(&path).unwrap())).unwrap();
+        self.common = shorten(&self.common);
+        self
     }
 
     fn configure(&self, rest: &str) {
@@ -293,7 +302,7 @@ async fn the_tools_show_shared_znodes_of_dubbo_3() {
 #[tokio::test]
 async fn status_reports_sessions_fence_and_counts() {
     let world = World::new().await;
-    let files = Files::new(&world.local.kube, world.local.zookeeper());
+    let files = Files::new(&world.local.kube, world.local.zookeeper()).with_short_sessions();
     world.service("orders", &[("curator", "")]).await;
     world.slice("orders", &[1, 2]).await;
     world.until(DIRECTORY, &["10.0.0.1:8080", "10.0.0.2:8080"]).await;

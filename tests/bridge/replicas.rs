@@ -152,12 +152,14 @@ async fn a_leader_without_the_lease_leads_until_its_fence_is_gone() {
     let before = cluster.eye.exists(&format!("{DIRECTORY}/10.0.0.1:8080")).await.unwrap();
     // The Lease now has a holder that does not exist.
     let leases: Api<Lease> = Api::default_namespaced(cluster.sides.client.clone());
-    let taken = json!({"spec": {"holderIdentity": "somebody else", "leaseDurationSeconds": 2}});
+    let taken = json!({"spec": {"holderIdentity": "somebody else", "leaseDurationSeconds": 3_600}});
     leases.patch("zoobridge", &PatchParams::default(), &Patch::Merge(taken)).await.unwrap();
     slice(&cluster.sides.client, "orders", &[1, 3]).await;
     until(&cluster.eye, DIRECTORY, &["10.0.0.1:8080", "10.0.0.3:8080"]).await;
     let holder = async || leases.get("zoobridge").await.unwrap().spec.unwrap().holder_identity.unwrap();
-    assert_eq!(holder().await, "somebody else", "it was not taken for long enough");
+    assert_eq!(holder().await, "somebody else");
+    let expiring = json!({"spec": {"leaseDurationSeconds": 1}});
+    leases.patch("zoobridge", &PatchParams::default(), &Patch::Merge(expiring)).await.unwrap();
     within(async { while holder().await != "first" {} }).await;
     // The next leader takes over the fence. Only the writer changes; the leaves stay.
     let second = cluster.replica("second", Duration::from_secs(1));

@@ -35,7 +35,7 @@ impl Cluster {
         service(&client, &format!("from-{number}"), &[]).await;
         slice(&client, &format!("from-{number}"), &[number]).await;
         let config = Config::parse(&format!(
-            "{{cluster: c{number}, zookeeper: {{connect: '{zookeeper}', sessionTimeout: 4s}}, paths: {{curator: {publishes}}}, \
+            "{{cluster: c{number}, zookeeper: {{connect: '{zookeeper}', sessionTimeout: 30s}}, paths: {{curator: {publishes}}}, \
              rules: [{{formats: [curator], names: ['*'], addresses: [pod, custom], annotations: {{curator: '{{name}}'}}}}], \
              imports: [{{name: ring, format: curator, root: {imports}, namespace: default, addresses: [10.0.0.0/8]}}]}}"
         ));

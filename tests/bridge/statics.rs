@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use zk_client::Session;
 use zk_wire::acl::Acl;
@@ -17,7 +16,9 @@ use zoobridge_io::zookeeper::CredentialStore;
 
 use crate::operators::Files;
 use crate::sides::Sides;
-use crate::world::{DIRECTORY, World, end_session, eventually, leaves, service, session, slice, until};
+use crate::world::{
+    DIRECTORY, World, catch_up, end_session, eventually, leaves, service, session, slice, until,
+};
 
 const BOTH: &[&str] = &["10.0.0.1:8080", "10.0.0.2:8080"];
 
@@ -157,7 +158,7 @@ async fn a_rule_that_changes_its_mode_hides_no_endpoint() {
     assert!(reader.await.unwrap() > 10);
     settled(&world.local.bridge).await;
     let before = world.marker("/before").await;
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    catch_up(&world.local.client).await;
     assert_eq!(world.marker("/after").await.0, before.0 + 1, "the steady state writes nothing");
     world.local.stop().await.unwrap();
 }

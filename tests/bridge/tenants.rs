@@ -20,7 +20,7 @@ async fn start(dir: &std::path::Path, rules: &str) -> Local {
     let options = kube_dev::Options { workloads: false, ..kube_dev::Options::default() };
     // These tests revoke everything at once.
     let yaml = format!(
-        "cluster: test\nzookeeper: {{connect: replaced, sessionTimeout: 10s}}\n\
+        "cluster: test\nzookeeper: {{connect: replaced, sessionTimeout: 30s}}\n\
          deletionGuard: {{holdFor: 0}}\nrules:\n{rules}"
     );
     Local::start(dir, options, Config::parse(&yaml).unwrap()).await.unwrap()

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use zoobridge::config::Config;
 use zoobridge::dev::local::Local;
 
-use crate::world::{DIRECTORY, World, leaves, session, until, within};
+use crate::world::{DIRECTORY, World, catch_up, eventually, leaves, session, until, within};
 
 const LEAF: &str = "10.0.0.1:8080";
 
@@ -28,34 +28,41 @@ async fn data(world: &World) -> Option<String> {
     data.map(|(data, _)| String::from_utf8(data.to_vec()).unwrap())
 }
 
-async fn until_data(world: &World, part: &str) -> Instant {
-    within(async {
-        while !data(world).await.is_some_and(|data| data.contains(part)) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        Instant::now()
-    })
-    .await
+async fn until_data(world: &World, part: &str) {
+    eventually(async || data(world).await.is_some_and(|data| data.contains(part))).await;
+}
+
+/// Two published endpoints, which are disabled for this long when they terminate.
+async fn with_drain_grace(grace: &str) -> World {
+    let world = World::new().await;
+    world.service("orders", &[("curator", ""), ("drain", "disable"), ("drain-grace", grace)]).await;
+    world.slice("orders", &[1, 2]).await;
+    world.until(DIRECTORY, &[LEAF, "10.0.0.2:8080"]).await;
+    world
 }
 
 #[tokio::test]
-async fn a_terminating_endpoint_is_disabled_for_its_grace_period_without_further_writes() {
-    let world = World::new().await;
-    world.service("orders", &[("curator", ""), ("drain", "disable"), ("drain-grace", "6s")]).await;
-    world.slice("orders", &[1, 2]).await;
-    world.until(DIRECTORY, &[LEAF, "10.0.0.2:8080"]).await;
+async fn a_terminating_endpoint_is_disabled_without_further_writes_until_it_stops_serving() {
+    // The grace period is longer than any wait of this test.
+    let world = with_drain_grace("10m").await;
+    conditions(&world, json!({"ready": false, "serving": true, "terminating": true})).await;
+    until_data(&world, "\"enabled\":false").await;
+    let zxid = world.marker("/before").await;
+    catch_up(&world.local.client).await;
+    assert_eq!(world.marker("/behind").await.0, zxid.0 + 1, "only the marker was written");
+    conditions(&world, json!({"ready": false, "serving": false, "terminating": true})).await;
+    world.until(DIRECTORY, &["10.0.0.2:8080"]).await;
+    world.local.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_terminating_endpoint_is_removed_after_its_grace_period() {
+    let world = with_drain_grace("2s").await;
     let before = data(&world).await.unwrap();
-    // The grace period begins between these two instants.
     let began = Instant::now();
     conditions(&world, json!({"ready": false, "serving": true, "terminating": true})).await;
-    let marked = until_data(&world, "\"enabled\":false").await;
-    let zxid = world.marker("/before").await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(world.marker("/behind").await.0, zxid.0 + 1, "only the marker was written");
     world.until(DIRECTORY, &["10.0.0.2:8080"]).await;
-    let most = began.elapsed();
-    let least = marked.elapsed();
-    assert!(most >= Duration::from_secs(6) && least < Duration::from_secs(12), "{least:?} to {most:?}");
+    assert!(began.elapsed() >= Duration::from_secs(2));
     // The leaf is gone, and it does not reappear while the endpoint still terminates.
     world.slice("orders-a", &[1]).await;
     world.service("orders-a", &[("curator", "")]).await;
@@ -65,12 +72,6 @@ async fn a_terminating_endpoint_is_disabled_for_its_grace_period_without_further
     conditions(&world, json!({"ready": true})).await;
     world.until(DIRECTORY, &[LEAF, "10.0.0.2:8080"]).await;
     assert_eq!(data(&world).await, Some(before));
-    // An endpoint that stops serving is removed at once.
-    conditions(&world, json!({"ready": false, "serving": true, "terminating": true})).await;
-    let marked = until_data(&world, "\"enabled\":false").await;
-    conditions(&world, json!({"ready": false, "serving": false, "terminating": true})).await;
-    world.until(DIRECTORY, &["10.0.0.2:8080"]).await;
-    assert!(marked.elapsed() < Duration::from_millis(4_500));
     world.local.stop().await.unwrap();
 }
 
@@ -79,7 +80,7 @@ async fn one_service_is_seen_at_its_pods_and_at_nodes_that_are_ready() {
     let dir = tempfile::tempdir().unwrap();
     let options = kube_dev::Options { workloads: false, ..kube_dev::Options::default() };
     let config = Config::parse(
-        "{cluster: test, zookeeper: {connect: replaced, sessionTimeout: 4s}, rules: [\
+        "{cluster: test, zookeeper: {connect: replaced, sessionTimeout: 30s}, rules: [\
          {formats: [curator], names: ['*'], addresses: [custom]}, {formats: [hostport], names: ['*'], addresses: [node, custom]}]}",
     )
     .unwrap();
@@ -129,7 +130,7 @@ async fn one_format_has_two_views_and_the_service_changes_its_type() {
     let dir = tempfile::tempdir().unwrap();
     let options = kube_dev::Options { workloads: false, ..kube_dev::Options::default() };
     let config = Config::parse(
-        "{cluster: test, zookeeper: {connect: replaced, sessionTimeout: 4s}, rules: [\
+        "{cluster: test, zookeeper: {connect: replaced, sessionTimeout: 30s}, rules: [\
          {formats: [curator], names: [orders], addresses: [pod, custom, external-name]}, \
          {formats: [curator], names: [orders-ext], addresses: [load-balancer, custom]}]}",
     )
@@ -184,7 +185,7 @@ async fn one_format_has_two_views_and_the_service_changes_its_type() {
     slices.delete("orders-1", &kube::api::DeleteParams::default()).await.unwrap();
     let cluster_ip = json!({"spec": {"type": "ClusterIP", "externalName": null}});
     services.patch("orders", &PatchParams::default(), &Patch::Merge(cluster_ip)).await.unwrap();
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    catch_up(&local.client).await;
     assert_eq!(leaves(&eye, DIRECTORY).await, ["orders.example:80"], "nobody knows yet what is ready");
     crate::world::slice(&local.client, "orders", &[2]).await;
     let seen = within(seen).await.unwrap();

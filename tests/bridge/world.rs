@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Event, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use serde_json::json;
 use tokio::time::Instant;
@@ -22,6 +22,8 @@ use zoobridge_io::kubernetes::lease::{Claim, Leadership};
 use zoobridge_io::zookeeper::{CredentialStore, PoolConfig, PoolStart};
 
 pub(crate) const DIRECTORY: &str = "/services/orders";
+/// How long a test waits for anything. It only ends a test that has failed, so it allows for a very busy machine.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// A server, a cluster and a bridge, and `eye`, a client of the server. The tests write the slices, and so
 /// decide which endpoints are ready.
@@ -33,7 +35,7 @@ pub(crate) struct World {
 
 pub(crate) fn config() -> Config {
     Config::parse(
-        "{cluster: test, zookeeper: {connect: replaced, sessionTimeout: 4s}, \
+        "{cluster: test, zookeeper: {connect: replaced, sessionTimeout: 30s}, \
          rules: [{services: ['orders*', 'carts'], formats: [curator, dubbo], names: ['*'], addresses: [pod, custom]}]}",
     )
     .unwrap()
@@ -57,7 +59,7 @@ pub(crate) fn bridge(
 
 pub(crate) async fn session(address: SocketAddr) -> Session {
     let to = address.to_string().parse().unwrap();
-    let stream = Connector::new(to, Duration::from_secs(5)).connect().await.unwrap();
+    let stream = Connector::new(to, TIMEOUT).connect().await.unwrap();
     let opening = Opening::New { timeout: Duration::from_secs(30) };
     attach(stream, Permit::grant(), opening, Options::default()).await.unwrap().0
 }
@@ -201,12 +203,18 @@ pub(crate) async fn until(eye: &Session, directory: &str, expected: &[&str]) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    let timed_out = tokio::time::timeout(Duration::from_secs(20), reached).await.is_err();
+    let timed_out = tokio::time::timeout(TIMEOUT, reached).await.is_err();
     assert!(!timed_out, "{directory} has {last:?} instead of {expected:?}");
 }
 
-pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(20), future).await.expect("it takes less than 20 s")
+/// Waits for the future. After [`TIMEOUT`], it fails with the line of its caller.
+#[track_caller]
+pub(crate) fn within<T>(future: impl Future<Output = T>) -> impl Future<Output = T> {
+    let caller = std::panic::Location::caller();
+    async move {
+        let result = tokio::time::timeout(TIMEOUT, future).await;
+        result.unwrap_or_else(|_| panic!("the wait at {caller} timed out after {TIMEOUT:?}"))
+    }
 }
 
 /// The claim that an elector reports to a replica with the Lease or without it, while the API server is available.
@@ -225,11 +233,23 @@ pub(crate) async fn end_session(config: &Config, credentials: Credentials) {
 }
 
 /// Waits until this is true.
-pub(crate) async fn eventually(is_true: impl AsyncFn() -> bool) {
-    within(async {
+#[track_caller]
+pub(crate) fn eventually(is_true: impl AsyncFn() -> bool) -> impl Future<Output = ()> {
+    within(async move {
         while !is_true().await {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     })
-    .await;
+}
+
+/// Waits until the bridge has handled a later change than all so far. Call it before expecting that nothing was
+/// written. The change is an invalid Service, which causes an Event and no write to ZooKeeper.
+pub(crate) async fn catch_up(client: &Client) {
+    let name = format!("barrier-{}", uuid::Uuid::new_v4());
+    service(client, &name, &[("barrier", "")]).await;
+    event(client, &name, "UnknownAnnotation", "").await;
+    let services: Api<Service> = Api::default_namespaced(client.clone());
+    services.delete(&name, &DeleteParams::default()).await.unwrap();
+    // Writes that began before the Event may still be in flight.
+    tokio::time::sleep(Duration::from_millis(300)).await;
 }

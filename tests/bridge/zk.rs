@@ -3,7 +3,6 @@
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -13,7 +12,7 @@ use zk_wire::codes::CreateMode;
 
 use crate::operators::Files;
 use crate::sides::{Sides, server_at};
-use crate::world::{eventually, service, session, slice, within};
+use crate::world::{TIMEOUT, eventually, service, session, slice, within};
 
 const PROVIDER: &str = "dubbo%3A%2F%2F10.1.2.3%3A20880%2Fa.B%3Fapplication%3Dshop%26version%3D1.0";
 const INSTANCE: &str = r#"{"name":"orders","id":"6ba7","address":"10.1.2.3","port":8080}"#;
@@ -143,7 +142,7 @@ async fn a_watch_reports_each_change_including_those_while_disconnected() {
 
     Command::new("kill").args(["-INT", &watching.id().to_string()]).status().unwrap();
     let ended = tokio::task::spawn_blocking(move || watching.wait().unwrap());
-    assert!(tokio::time::timeout(Duration::from_secs(10), ended).await.unwrap().unwrap().success());
+    assert!(tokio::time::timeout(TIMEOUT, ended).await.unwrap().unwrap().success());
     server.stop().await.unwrap();
 }
 
