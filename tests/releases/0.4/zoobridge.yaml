@@ -1,5 +1,5 @@
 cluster: recorded
-zookeeper: {connect: "127.0.0.1:30915", sessionTimeout: 30s, digestFile: digest}
+zookeeper: {connect: "127.0.0.1:21231", sessionTimeout: 30s, digestFile: digest}
 http: {address: "127.0.0.1:0"}
 rules:
   - {services: [orders], formats: [curator, spring, dubbo, dubbo3, serverset, nerve, hostport], names: ["*"]}
