@@ -279,5 +279,6 @@ async fn a_large_installation_gets_the_same_answers_without_being_read() {
     let leader = format!("/zoobridge/test/fence/{LEADER}");
     eye.create(&leader, "of-0.3", Acl::open(), CreateMode::Ephemeral).await.unwrap();
     is_compared().await;
-    assert_eq!(check(&files, "endpoints").await["verdict"], "problem");
+    let endpoints = check(&files, "endpoints").await;
+    assert_eq!(endpoints["verdict"], "problem", "{endpoints}");
 }

@@ -419,7 +419,7 @@ async fn the_operators_tools_authenticate_as_the_bridge_does() {
             "connect: '{address}{chroot}', {proofs}, acls: {{leaves: ['{acl}'], parents: ['{acl}'], own: ['{acl}']}}"
         );
         let rules = "rules: [{formats: [curator], names: ['*'], addresses: [pod, custom]}]";
-        let files = Files::of(&place.sides.kube, &zookeeper, rules);
+        let files = Files::of(&place.sides.kube, &zookeeper, rules).with_short_sessions();
         let run = async |args: &[&str]| {
             let (code, text) = files.run(args).await;
             assert_eq!(code, 0, "{chroot} {args:?}: {text}");

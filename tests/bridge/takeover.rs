@@ -47,7 +47,7 @@ async fn take_over_needs_the_old_bridge_gone_and_keeps_its_history() {
     }
     let reader = session(sides.zookeeper()).await;
     let identity = with_identity(&sides);
-    let old = Files::of(&sides.kube, &identity, RULES);
+    let old = Files::of(&sides.kube, &identity, RULES).with_short_sessions();
     let old_bridge = old.bridge();
     until(&reader, DIRECTORY, &["10.0.0.1:8080"]).await;
     let new = Files::of(&new_cluster, &identity, RULES);
