@@ -1,0 +1,37 @@
+"""Like test_model.py, for the protocol with a keeper."""
+
+import pytest
+
+from robustness.model.explore import explore
+from robustness.model.keeper import WithKeeper
+
+HOLDS = {
+    "crashes": {"kinds": "crash"},
+    "one-replica": {"homes": "A1"},
+    "another-cluster": {"homes": "A1 B1", "keeper": 2, "kinds": "crash"},
+    "from-0.1": {"old": [0], "faults": 1},
+}
+LONG = {"all-faults": {}, "crash-loop": {"kinds": "crash", "faults": 4}}
+# The rule that is omitted, the promise that then breaks, and the model.
+BREAKS = [
+    ("renew", "kept", "one-replica"),
+    ("leaderless", "rest", "one-replica"),
+    ("own", "cluster", "another-cluster"),
+    ("deployment", "stopped", "one-replica"),
+    ("limit", "bounded", "one-replica"),
+    ("record", "bounded", "one-replica"),
+    ("worked", "bounded", "one-replica"),
+]
+
+
+@pytest.mark.parametrize("name", [*HOLDS, *(pytest.param(name, marks=pytest.mark.long(name="simulated-bridges")) for name in LONG)])
+def test_invariants_hold_with_a_keeper(name):
+    model = WithKeeper(**(HOLDS | LONG)[name])
+    _, counterexample = explore(model, model.sort)
+    assert counterexample is None, "\n".join(counterexample)
+
+
+@pytest.mark.parametrize(("rule", "promise", "name"), BREAKS)
+def test_rule_of_the_keeper_is_necessary(rule, promise, name):
+    _, counterexample = explore(WithKeeper(**HOLDS[name], without=rule), bytes)
+    assert counterexample and counterexample[-1].startswith(f"BROKEN {promise}:"), counterexample
