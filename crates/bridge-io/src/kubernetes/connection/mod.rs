@@ -16,8 +16,8 @@ mod limiter;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::header::RETRY_AFTER;
-use axum::http::{Method, Request, Response, StatusCode};
+use axum::http::header::{CONNECTION, RETRY_AFTER};
+use axum::http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use kube::Client;
@@ -85,7 +85,12 @@ impl Connection {
     }
 
     async fn send(self, priority: Priority, request: Request<Body>) -> kube::Result<Response<ResponseBody>> {
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
+        // An API server that has lost etcd still serves watches, without events. Only a new connection lets a load
+        // balancer choose another one.
+        if head.uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "watch=true")) {
+            head.headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         let body = body.collect_bytes().await?;
         let mut retries = if failpoints::is_active("no-retry-after-429") { 0 } else { MAX_RETRIES };
         loop {
