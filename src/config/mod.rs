@@ -37,7 +37,7 @@ use zoobridge_core::model::{AddressKind, EnsembleName};
 use zoobridge_core::publish::{InvalidRuleAnnotation, Roots};
 use zoobridge_core::rules::{Policy, Rules};
 use zoobridge_io::kubernetes::Extra;
-use zoobridge_io::zookeeper::Own;
+use zoobridge_io::zookeeper::{MAX_TIMER_BASE, Own};
 
 use document::{Document, is_in};
 pub use ensembles::FurtherEnsemble;
@@ -279,11 +279,12 @@ impl Config {
         std::iter::once(self.zookeeper.session_timeout).chain(further)
     }
 
-    /// How long the Lease lasts without renewal. By default that is a third of the shortest session timeout.
+    /// How long the Lease lasts without renewal. By default that is a third of the shortest session timeout, and at most
+    /// 10 s.
     #[must_use]
     pub fn lease_duration(&self) -> Duration {
         let shortest = || self.session_timeouts().min().unwrap_or(self.zookeeper.session_timeout);
-        self.leader_election.lease_duration.unwrap_or_else(|| shortest() / 3)
+        self.leader_election.lease_duration.unwrap_or_else(|| shortest().min(MAX_TIMER_BASE) / 3)
     }
 
     /// The resources that the bridge must watch in addition to Services and EndpointSlices.

@@ -33,7 +33,7 @@ pub struct LeaderElection {
     /// The Lease's namespace. Defaults to the bridge's namespace.
     pub namespace: Option<String>,
     /// How long the Lease is valid without renewal before a standby may take over. Defaults to a third of the
-    /// shortest session timeout, so that the sessions survive a failover. At most 5/12 of that timeout.
+    /// shortest session timeout, or to `10s` if that is less. At most 5/12 of that timeout.
     #[serde(deserialize_with = "some_duration")]
     #[schemars(with = "String")]
     pub lease_duration: Option<Duration>,

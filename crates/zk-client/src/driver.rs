@@ -19,7 +19,6 @@ use zk_wire::reply::{ReplyHeader, Response, WatcherEvent};
 use zk_wire::request::{AUTH_XID, AuthPacket, NOTIFICATION_XID, PING_XID, Request, SET_WATCHES_XID};
 
 use crate::chroot::Chroot;
-use crate::credentials::Credentials;
 use crate::error::{Lost, RequestError};
 use crate::event::Event;
 use crate::frames::{broken, framed, io_lost, next_frame};
@@ -131,7 +130,7 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
         reader: ReadHalf<S>,
         writer: WriteHalf<S>,
         input: BytesMut,
-        credentials: &Credentials,
+        timer_base: Duration,
         options: &Options,
         chroot: Chroot,
         last_zxid: Arc<AtomicI64>,
@@ -149,8 +148,8 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
             max_frame: options.max_frame,
             max_in_flight: options.in_flight.max(1),
             chroot,
-            ping_after: credentials.timeout / 3,
-            silent_after: credentials.timeout * 2 / 3,
+            ping_after: timer_base / 3,
+            silent_after: timer_base * 2 / 3,
             last_zxid,
             submissions,
             detached,

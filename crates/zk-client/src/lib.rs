@@ -70,6 +70,8 @@ pub use event::{Event, Events};
 pub use options::{Auth, Opening, Options};
 pub use relay::relay;
 pub use sasl::SaslUser;
+#[doc(hidden)]
+pub use session::attach_with_timer_limit;
 pub use session::{Session, attach};
 pub use tls::{Certificate, Tls, TlsError};
 pub use watches::WatchSet;

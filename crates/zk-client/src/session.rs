@@ -62,6 +62,24 @@ pub async fn attach<S>(
 where
     S: AsyncRead + AsyncWrite + Send + 'static,
 {
+    attach_with_timer_limit(stream, permit, opening, options, Duration::MAX).await
+}
+
+/// Like [`attach`], but pings and detects a silent server as if the session timeout were at most `limit`.
+///
+/// # Errors
+/// See [`attach`].
+#[doc(hidden)]
+pub async fn attach_with_timer_limit<S>(
+    stream: S,
+    permit: Permit,
+    opening: Opening,
+    options: Options,
+    limit: Duration,
+) -> Result<(Session, Events), AttachError>
+where
+    S: AsyncRead + AsyncWrite + Send + 'static,
+{
     let Permit { .. } = permit;
     let (mut reader, mut writer) = tokio::io::split(stream);
     let (resumed, watches, seen) = match &opening {
@@ -89,7 +107,7 @@ where
         reader,
         writer,
         rest,
-        &credentials,
+        credentials.timeout.min(limit),
         &options,
         chroot.clone(),
         Arc::clone(&last_zxid),

@@ -92,8 +92,12 @@ groups:
           description: 'To see what answers: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge status'
           runbook: docs/runbook.md#zoobridgesessionsaway
           runbook_url: docs/runbook.md#zoobridgesessionsaway
+      # A new leader may find the sessions expired before its first scrape, which `increase` misses.
       - alert: ZoobridgeSessionExpired
-        expr: increase(zoobridge_session_expiries_total[10m]) > 0
+        expr: >-
+          increase(zoobridge_session_expiries_total[10m]) > 0
+          or (zoobridge_session_expiries_total > 0
+          and on (namespace, job, instance) time() - process_start_time_seconds < 600)
         labels: {severity: warning}
         annotations:
           summary: "A session expired. Consumers missed its endpoints until they were written again."

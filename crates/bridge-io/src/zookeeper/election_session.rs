@@ -3,8 +3,8 @@
 //!
 //! At each poll interval, and whenever the fence's directory changes, it lists that directory after a `sync`.
 //! `election.rs` decides what follows from the listing; `election_session/succession.rs` takes over. Its timeout is a
-//! third of that of the sessions with endpoints, so that other replicas detect a missing leader while those sessions
-//! are still alive.
+//! third of that of the sessions with endpoints, and at most 10 s, so that other replicas detect a missing leader while
+//! those sessions are still alive.
 
 mod succession;
 
@@ -25,7 +25,7 @@ use zk_wire::request::CreateRequest;
 use super::config::PoolConfig;
 use super::credentials::CredentialStore;
 use super::election::{Duty, FenceListing, LEADER, Owner, Whose};
-use super::ensemble::{AttemptError, Ensemble};
+use super::ensemble::{AttemptError, Ensemble, MAX_TIMER_BASE};
 use super::error::{PoolError, is_transient};
 use super::metrics::SessionMetrics;
 use super::own::Own;
@@ -106,7 +106,7 @@ impl ElectionSession {
         metrics: SessionMetrics,
     ) -> Self {
         let asked_for = config.ensemble.session_timeout;
-        let ensemble = Ensemble { session_timeout: asked_for / 3, ..config.ensemble.clone() };
+        let ensemble = Ensemble { session_timeout: config.ensemble.timer_base() / 3, ..config.ensemble.clone() };
         ElectionSession {
             connector: ensemble.connector(0),
             ensemble,
@@ -194,9 +194,9 @@ impl ElectionSession {
         }
     }
 
-    /// The poll interval: a fifteenth of the timeout of sessions with endpoints.
+    /// The poll interval: a fifteenth of the timeout of sessions with endpoints, and at most 2 s.
     fn poll_interval(&self) -> Duration {
-        self.granted / 15
+        self.granted.min(MAX_TIMER_BASE) / 15
     }
 
     /// Waits for the poll interval, or for an event that requires an immediate listing.
@@ -369,7 +369,7 @@ impl ElectionSession {
         }
         self.granted = granted;
         self.leadership.ensemble_granted(granted);
-        let own = granted / 3;
+        let own = granted.min(MAX_TIMER_BASE) / 3;
         if self.ensemble.session_timeout != own {
             self.ensemble.session_timeout = own;
             self.connector = self.ensemble.connector(0);

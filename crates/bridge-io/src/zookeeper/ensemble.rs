@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use zk_client::{
     AttachError, ConnectError, ConnectString, Connector, Events, Opening, Options, Permit, RequestError,
-    Session, attach, relay,
+    Session, attach_with_timer_limit, relay,
 };
 use zk_wire::acl::Acl;
 use zk_wire::codes::ErrorCode;
@@ -15,6 +15,10 @@ use zk_wire::codes::ErrorCode;
 use super::acls::{Acls, for_records};
 use super::error::PoolError;
 use super::identity::{Identity, IdentityError, IdentityFiles, Proofs};
+
+/// The timers that detect failures are fractions of the session timeout, up to this one. A longer timeout only makes
+/// endpoints last longer.
+pub const MAX_TIMER_BASE: Duration = Duration::from_secs(30);
 
 /// An ensemble and how to attach to it. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -58,9 +62,14 @@ impl Ensemble {
         Ensemble { connect, session_timeout, identity: Identity::new(files), acls, returned: Arc::default() }
     }
 
+    /// The duration of which the timers of a session are fractions.
+    pub(super) fn timer_base(&self) -> Duration {
+        self.session_timeout.min(MAX_TIMER_BASE)
+    }
+
     /// The timeout for each stage of one attempt. It is short enough that the session survives two failed attempts.
     pub(super) fn attempt(&self) -> Duration {
-        (self.session_timeout / 4).min(Duration::from_secs(10))
+        self.timer_base() / 4
     }
 
     /// Sessions start at different servers. A session that loses its server tries the next one.
@@ -100,12 +109,12 @@ impl Ensemble {
         };
         #[cfg(feature = "simulation")]
         if let Some(dialled) = crate::simulation::dial(self.attempt()).await {
-            let (session, events) = attach(dialled?, permit.await, opening, options).await?;
+            let (session, events) = attach_with_timer_limit(dialled?, permit.await, opening, options, MAX_TIMER_BASE).await?;
             return Ok((session.retrying_throttled_requests(), events));
         }
         connector.secure(proofs.tls);
         let stream = connector.connect().await?;
-        let (session, events) = attach(stream, permit.await, opening, options).await?;
+        let (session, events) = attach_with_timer_limit(stream, permit.await, opening, options, MAX_TIMER_BASE).await?;
         Ok((session.retrying_throttled_requests(), events))
     }
 

@@ -55,7 +55,7 @@ pub use election::LEADER;
 pub use election_session::Stage;
 pub use end::PoolEnd;
 pub use ensemble::AttemptError;
-pub use ensemble::Ensemble;
+pub use ensemble::{Ensemble, MAX_TIMER_BASE};
 pub use error::{PlaceError, PoolError, WriteError};
 pub use failures::{FailedWrite, ServerErrors, read_failures, stored_failures};
 pub use handover::Ownership;

@@ -155,7 +155,7 @@ impl Shared {
                 delay = match lost {
                     // Release 0.1 attaches to the sessions before it creates its fence. This delay gives it time to do
                     // both.
-                    Lost::Moved => self.config.ensemble.session_timeout / 12,
+                    Lost::Moved => self.config.ensemble.timer_base() / 12,
                     _ if lasted => MIN_DELAY,
                     _ => RECONNECT_BACKOFF.after(delay),
                 };
@@ -292,7 +292,7 @@ impl Shared {
     /// Reads each session's own znode periodically. The request renews the session, so that nearly its whole timeout is
     /// left if this process dies. If the znode was deleted, it is recreated.
     pub(super) async fn keep_alive(self: Arc<Self>) {
-        let turn = self.config.ensemble.session_timeout / 15;
+        let turn = self.config.ensemble.timer_base() / 15;
         let shared = &self;
         while self.sleep(turn).await.is_ok() {
             let attached = self.slots().into_iter().filter_map(|slot| slot.session.borrow().clone());

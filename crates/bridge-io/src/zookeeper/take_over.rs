@@ -42,7 +42,8 @@ impl Shared {
             let opening = Opening::Resume(credentials, WatchSet::default());
             let attached = self.attach(&mut connector, &opening).await?;
             if attached.is_none() {
-                tracing::info!(session = %id, "a session of the previous leader has expired");
+                self.metrics.expiries.inc();
+                tracing::warn!(session = %id, "a session of the previous leader has expired; publishing its endpoints again");
             }
             Ok::<_, PoolError>(attached.map(|(session, events)| (session, events, connector)))
         });
@@ -87,8 +88,9 @@ impl Shared {
         let load_timeout = match (unknown.is_empty(), kept.is_empty()) {
             // The API server is unavailable, and the Secret would hardly add anything.
             (true, _) if !self.leadership.sees_kubernetes() => Duration::ZERO,
-            (true, _) => granted / 30,
-            // The sessions with known passwords must not expire while we wait for the others.
+            (true, _) => self.config.ensemble.timer_base() / 30,
+            // A session that is not resumed keeps stale endpoints for its whole timeout, so these waits grow with it.
+            // The sessions with known passwords must not expire meanwhile.
             (false, false) => granted / 6,
             (false, true) => granted,
         };
