@@ -11,18 +11,20 @@ mod isolated;
 mod monitored;
 mod overview;
 mod preflight;
+mod restarting;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use kube::Client;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{Instrument, Span};
-use zoobridge_controllers::bindings::{Binder, BindingPanicked, Place};
-use zoobridge_controllers::import::{ImportError, ImportInstruments, Importer};
+use zoobridge_controllers::bindings::{Binder, Place};
+use zoobridge_controllers::import::{ImportInstruments, Importer};
 use zoobridge_controllers::publish::{Bridge, BridgeError, Instruments, Registered};
 use zoobridge_core::publish::Roots;
 use zoobridge_core::queue::Backoff;
@@ -35,6 +37,7 @@ use zoobridge_io::zookeeper::{CredentialStore, PoolConfig, PoolStart};
 use crate::config::{Config, ConfigError};
 use isolated::isolated;
 use overview::Bridged;
+use restarting::{BINDINGS, IMPORTS};
 
 pub use monitored::{Directions, MonitoredBridges};
 pub use overview::Overview;
@@ -59,15 +62,11 @@ struct Ensemble {
     span: Span,
 }
 
-/// Why an ensemble's bridge and importer ended.
+/// Why an ensemble's bridge ended.
 #[derive(Debug, thiserror::Error)]
 enum Ended {
     #[error(transparent)]
     Bridge(#[from] BridgeError),
-    #[error(transparent)]
-    Imports(#[from] ImportError),
-    #[error(transparent)]
-    Bindings(#[from] BindingPanicked),
     #[error("the bridge panicked")]
     Panicked,
 }
@@ -237,35 +236,14 @@ impl Ensembles {
 }
 
 impl Ensemble {
-    /// Runs the three controllers. If one ends, the others stop too, since a fresh start of all may fix what went
-    /// wrong.
+    /// Runs the three controllers until publishing ends.
     async fn bridge(self: Arc<Self>, leadership: Leadership, stop: CancellationToken) -> Result<(), Ended> {
         tracing::info!(zookeeper = %self.config.zookeeper.connect, "starting");
         let by = leadership.me().to_owned();
         let pool = PoolStart { config: self.pool.clone(), store: self.store.clone(), leadership };
         let client = self.client.clone();
         let instruments = self.instruments.clone();
-        let importer = Importer::new(
-            self.config.importing(&self.namespace),
-            self.pool.ensemble.clone(),
-            client.clone(),
-            instruments.events(client.clone()),
-            instruments.report.clone(),
-            self.imports.clone(),
-        );
-        let importer = zoobridge_controllers::import::holding_by(importer, self.rules.clone());
         let audit = self.config.zookeeper.audit_interval;
-        let binder = Binder {
-            bindings: self.config.bound().cloned().collect(),
-            ensemble: self.pool.ensemble.clone(),
-            client: client.clone(),
-            rules: self.rules.clone(),
-            policy: self.config.policy,
-            audit,
-            by,
-            events: instruments.events(client.clone()),
-            metrics: instruments.report.clone(),
-        };
         let bridge = Bridge::new(
             self.rules.clone(),
             self.roots.clone(),
@@ -280,20 +258,51 @@ impl Ensemble {
         if self.config.readiness_gates {
             bridge = bridge.opening_gates(self.registered.clone());
         }
-        let config = self.config.clone();
-        let place: Place = Box::new(move |binding| config.place(binding));
-        let place = self.config.rules.binds_by_label().then_some(place);
-        let binding = binder.run_in(self.config.ensemble.clone(), place, bridge.pool(), stop.clone());
-        let importing = importer.run(bridge.pool(), stop.clone());
+        let pool = bridge.pool();
+        let import = || self.importer().run(pool.clone(), stop.clone());
+        let bind = || self.binder(&by).run_in(self.config.ensemble.clone(), self.place(), pool.clone(), stop.clone());
         let extra = bridge.extra();
         let observe = move || observations_with(&client, &instruments.watches, &extra, &sources);
-        let publishing = bridge.run(observe, stop.clone());
-        let (publishing, importing, binding) = tokio::join!(
-            run_controller(publishing, &stop),
-            run_controller(importing, &stop),
-            run_controller(binding, &stop),
+        let publishing = isolated(bridge.run(observe, stop.clone())).inspect(|_| stop.cancel());
+        let (published, ..) = tokio::join!(
+            publishing,
+            IMPORTS.supervise(import, &pool, &stop),
+            BINDINGS.supervise(bind, &pool, &stop),
         );
-        publishing.and(importing).and(binding)
+        Ok(published.ok_or(Ended::Panicked)??)
+    }
+
+    fn importer(&self) -> Importer {
+        let importer = Importer::new(
+            self.config.importing(&self.namespace),
+            self.pool.ensemble.clone(),
+            self.client.clone(),
+            self.instruments.events(self.client.clone()),
+            self.instruments.report.clone(),
+            self.imports.clone(),
+        );
+        zoobridge_controllers::import::holding_by(importer, self.rules.clone())
+    }
+
+    fn binder(&self, replica: &str) -> Binder {
+        Binder {
+            bindings: self.config.bound().cloned().collect(),
+            ensemble: self.pool.ensemble.clone(),
+            client: self.client.clone(),
+            rules: self.rules.clone(),
+            policy: self.config.policy,
+            audit: self.config.zookeeper.audit_interval,
+            by: replica.to_owned(),
+            events: self.instruments.events(self.client.clone()),
+            metrics: self.instruments.report.clone(),
+        }
+    }
+
+    /// Places the bindings of labelled ConfigMaps, if those are enabled.
+    fn place(&self) -> Option<Place> {
+        let config = self.config.clone();
+        let place: Place = Box::new(move |binding| config.place(binding));
+        self.config.rules.binds_by_label().then_some(place)
     }
 
     async fn report_failure_until(&self, until: impl Future<Output = ()>) {
@@ -306,17 +315,4 @@ impl Ensemble {
             }
         }
     }
-}
-
-/// Runs a controller in isolation, and stops the others when it ends.
-async fn run_controller<E>(
-    controller: impl Future<Output = Result<(), E>> + Send + 'static,
-    stop: &CancellationToken,
-) -> Result<(), Ended>
-where
-    E: Into<Ended> + Send + 'static,
-{
-    let ended = isolated(controller).await;
-    stop.cancel();
-    ended.ok_or(Ended::Panicked)?.map_err(Into::into)
 }

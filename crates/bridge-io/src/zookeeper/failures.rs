@@ -97,6 +97,16 @@ impl Failures<'_> {
         }
     }
 
+    /// Replaces the failures of a controller that has ended with this one, which has no subject.
+    #[doc(hidden)]
+    pub fn replace_all(&self, kind: FailedWrite, error: String) {
+        self.set(kind, "", Some(error));
+        let keys: Vec<_> = lock(&self.0.failures.0).keys().cloned().collect();
+        for (_, subject) in keys.iter().filter(|(of, subject)| *of == kind && !subject.is_empty()) {
+            self.set(kind, subject, None);
+        }
+    }
+
     /// The error of a failing write without a subject.
     pub fn get(&self, kind: FailedWrite) -> Option<String> {
         lock(&self.0.failures.0).get(&(kind, String::new())).cloned()
