@@ -84,7 +84,7 @@ leaderElection:
   # Its namespace; by default the one that the bridge runs in.
   # namespace: zoobridge
   # Another replica takes over when the Lease has not been renewed for this long. By default a third of the session
-  # timeout, and at most 5/12 of it; with several ensembles, of the shortest one.
+  # timeout, up to 10s. At most 5/12 of that timeout; with several ensembles, of the shortest one.
   leaseDuration: 10s
 
 # Whether to publish pods with the readiness gate zoobridge.io/registered as soon as their containers are ready, and

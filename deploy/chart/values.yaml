@@ -79,6 +79,24 @@ priorityClassName: ""
 # Replaces the default, which prefers different nodes and, if nodes have zone labels, different zones.
 topologySpreadConstraints: []
 
+# Pods that keep the endpoints published while no replica of the bridge leads; see docs/concepts/keeper.md. They get the
+# bridge's account, volumes, environment, labels, annotations, security contexts, DNS settings and `priorityClassName`.
+keeper:
+  # Whether to install them. Recommended. They need an image of 0.5 or later.
+  enabled: false
+  # Their number.
+  replicaCount: 2
+  # How long they keep the endpoints after the last leader that published.
+  holdFor: 1h
+  # Replaces the default: requests of `10m` and `64Mi`, and a limit of `64Mi`.
+  resources: {}
+  # Replaces `podSpec.nodeSelector`. Choose another node pool than the bridge's, if you have one.
+  nodeSelector: {}
+  # Replaces the bridge's tolerations.
+  tolerations: []
+  # Replaces `podSpec.affinity`. A preference for nodes without a bridge or a keeper is added.
+  affinity: {}
+
 # ZooKeeper-compatible servers, at `zookeeper:2181`; see docs/server/kubernetes.md.
 server:
   # Whether to install the servers. To use your own ensemble, disable them and set `config.zookeeper.connect`.

@@ -33,6 +33,7 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
         &[
             ("demo", "Try it in one process, without a cluster or ZooKeeper"),
             ("run", "Run the bridge"),
+            ("keeper", "Keep the endpoints published while the bridge is down"),
             ("server", "Run, back up or repair a ZooKeeper server"),
         ],
     ),

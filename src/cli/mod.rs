@@ -4,6 +4,7 @@ mod chart;
 mod complete;
 mod config;
 pub(crate) mod help;
+mod keeper;
 pub(crate) mod kubernetes;
 mod manual;
 mod run;
@@ -39,7 +40,7 @@ const DEFAULT_CONFIG: &str = "/etc/zoobridge/zoobridge.yaml";
 #[derive(Debug, Parser)]
 #[command(name = "zoobridge", version = RELEASE, about, help_template = help::template())]
 pub struct Cli {
-    /// The log filter, as `level` or `target=level,…`. Default: `info` for `run` and `server`, otherwise `warn`.
+    /// The log filter, as `level` or `target=level,…`. Default: `info` for `run`, `keeper` and `server`, otherwise `warn`.
     #[arg(long, env = "ZOOBRIDGE_LOG", global = true, help_heading = "Log options")]
     log: Option<String>,
     /// The log format.
@@ -122,6 +123,12 @@ enum Command {
     /// Shows which znodes of a Service were written, when, by which process and why.
     #[command(after_help = examples(&["history shop/orders --since 1h"]))]
     History(tools::HistoryArgs),
+    /// Renews the bridge's sessions while no replica leads, so that its endpoints remain.
+    ///
+    /// Run it in the bridge's cluster, on other nodes. Of the configuration it reads only `cluster`, and `zookeeper` and
+    /// `paths` of each ensemble. It needs `get` on the bridge's Deployment, and `list` on the Services in `default`.
+    #[command(after_help = examples(&["keeper --hold-for 30m"]))]
+    Keeper(keeper::Args),
     /// Prints the manual page, or writes one for each command.
     #[command(after_help = examples(&["man --into /usr/local/share/man/man1"]))]
     Man(manual::Man),
@@ -239,7 +246,7 @@ impl Cli {
     fn try_run(mut self, candidate: Option<Box<Config>>) -> anyhow::Result<ExitCode> {
         // Commands report errors of their clients themselves, so the log shows only warnings.
         let default = match self.command {
-            Command::Run(_) | Command::Server(_) => "info",
+            Command::Keeper(_) | Command::Run(_) | Command::Server(_) => "info",
             _ => "warn",
         };
         let quiet = match self.command {
@@ -260,7 +267,7 @@ impl Cli {
         let once = rereads.then(WarnOnce::default);
         let _log = telemetry::start_with(self.log.as_deref().unwrap_or(&default), self.log_format, once)?;
         let keeps_running = match &self.command {
-            Command::Run(_) => true,
+            Command::Keeper(_) | Command::Run(_) => true,
             Command::Server(args) => args.serves(),
             _ => false,
         };
@@ -289,6 +296,7 @@ impl Cli {
                 Command::Explain(args) => return tools::explain(args).await,
                 Command::Gc(args) => return tools::gc(args).await,
                 Command::History(args) => return tools::history(args).await,
+                Command::Keeper(args) => keeper::run(args).await?,
                 Command::Man(args) => manual::man(&args)?,
                 Command::Plan(args) => return tools::plan(args).await,
                 Command::Run(args) => run::run(args).await?,

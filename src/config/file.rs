@@ -117,6 +117,6 @@ impl From<File> for Config {
     }
 }
 
-fn default_cluster() -> String {
+pub(super) fn default_cluster() -> String {
     "kubernetes".to_owned()
 }

@@ -14,6 +14,7 @@ mod groups;
 mod history;
 mod http;
 mod imports;
+pub(crate) mod keeper;
 mod paths;
 mod permissions;
 mod reload;

@@ -32,7 +32,7 @@ use zoobridge_core::rules::Rules;
 use zoobridge_io::delays::Delays;
 use zoobridge_io::kubernetes::lease::{Elector, Leadership};
 use zoobridge_io::kubernetes::watch::observations_with;
-use zoobridge_io::zookeeper::{CredentialStore, PoolConfig, PoolStart};
+use zoobridge_io::zookeeper::{CredentialStore, Pool, PoolConfig, PoolStart};
 
 use crate::config::{Config, ConfigError};
 use isolated::isolated;
@@ -260,7 +260,9 @@ impl Ensemble {
         }
         let pool = bridge.pool();
         let import = || self.importer().run(pool.clone(), stop.clone());
-        let bind = || self.binder(&by).run_in(self.config.ensemble.clone(), self.place(), pool.clone(), stop.clone());
+        let bind = || {
+            self.binder(&by).run_in(self.config.ensemble.clone(), self.place(), pool.clone(), stop.clone())
+        };
         let extra = bridge.extra();
         let observe = move || observations_with(&client, &instruments.watches, &extra, &sources);
         let publishing = isolated(bridge.run(observe, stop.clone())).inspect(|_| stop.cancel());
@@ -268,8 +270,17 @@ impl Ensemble {
             publishing,
             IMPORTS.supervise(import, &pool, &stop),
             BINDINGS.supervise(bind, &pool, &stop),
+            stop.run_until_cancelled(self.end_outage(pool.clone())),
         );
         Ok(published.ok_or(Ended::Panicked)??)
+    }
+
+    /// Ends the outage that a keeper may have recorded, once this replica has published.
+    async fn end_outage(&self, mut pool: watch::Receiver<Option<Pool>>) -> Option<()> {
+        let pool = pool.wait_for(Option::is_some).await.ok()?.clone()?;
+        self.instruments.status().wait_for(|status| status.settled).await.ok()?;
+        pool.end_outage();
+        Some(())
     }
 
     fn importer(&self) -> Importer {

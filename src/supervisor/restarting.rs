@@ -56,7 +56,8 @@ impl Restartable {
                 Some(Err(error)) => error.to_string(),
                 None => "their controller panicked".to_owned(),
             };
-            let message = format!("{} failed and are restarted, while publishing continues: {cause}", self.name);
+            let message =
+                format!("{} failed and are restarted, while publishing continues: {cause}", self.name);
             let delay = delays.failed();
             tracing::error!(?delay, "{message}");
             if let Some(pool) = &*pool.borrow() {

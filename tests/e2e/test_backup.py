@@ -34,7 +34,8 @@ def wait_for_doctor(namespace, expected):
 
 
 def is_healthy(namespace):
-    wait_for_doctor(namespace, r"(?s)voters +3 of 3 are serving.*all \d+ checks passed\n$")
+    """The only warning is that these installations have no keeper."""
+    wait_for_doctor(namespace, r"(?s)warning +keeper .*voters +3 of 3 are serving.*0 problems, 1 warning, 0 undetermined")
 
 
 def client(namespace):

@@ -14,6 +14,7 @@ use zoobridge::supervisor::MonitoredBridges;
 use zoobridge::telemetry::MonitoredServer;
 use zoobridge_controllers::publish::Instruments;
 use zoobridge_io::metrics::catalogue::{CATALOGUE, Kind, Row};
+use zoobridge_io::zookeeper::keeper::keeper_families;
 
 use crate::{assert_page, code, codes, read, table};
 
@@ -83,7 +84,10 @@ async fn the_metrics_page_is_current() {
     let measured = measured
         .iter()
         .map(|family| [code(family.name()), kind(family).to_owned(), family.help().to_owned()]);
+    let keeper = keeper_families(&[]);
+    let keeper = keeper.iter().map(|family| [code(family.name()), family.help().to_owned()]);
     let parts = [
+        ("keeper", table(["Gauge", "Description"], keeper)),
         ("bridge", bridge),
         ("health", own),
         ("server", table(["Metric", "Type", "Description"], measured)),
@@ -158,7 +162,7 @@ fn each_alert_ends_with_a_command_and_has_an_entry_that_does_too() {
 
 #[tokio::test]
 async fn rules_and_dashboards_read_metrics_that_exist() {
-    let server = families_of_a_server().await;
+    let others = [families_of_a_server().await, keeper_families(&[])].concat();
     let mut texts: Vec<String> =
         rules().iter().map(|rule| rule["expr"].as_str().unwrap().to_owned()).collect();
     texts.extend(["bridge.json", "server.json"].map(|name| read(format!("deploy/chart/monitoring/{name}"))));
@@ -169,7 +173,7 @@ async fn rules_and_dashboards_read_metrics_that_exist() {
     for name in names {
         let family =
             ["_bucket", "_sum", "_count"].iter().find_map(|end| name.strip_suffix(end)).unwrap_or(name);
-        let mut known = CATALOGUE.iter().map(|row| row.name).chain(server.iter().map(MetricFamily::name));
+        let mut known = CATALOGUE.iter().map(|row| row.name).chain(others.iter().map(MetricFamily::name));
         assert!(known.any(|known| known == family), "there is no metric {name}");
     }
 }

@@ -79,10 +79,29 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No replica publishes. What is published goes with its ZooKeeper sessions."
+          summary: "No replica publishes. Without a keeper, what is published goes with its ZooKeeper sessions."
           description: 'To see why: kubectl -n {{ or $labels.namespace "zoobridge" }} logs -l app=zoobridge --prefix --tail 50'
           runbook: docs/runbook.md#zoobridgenobodyleads
           runbook_url: docs/runbook.md#zoobridgenobodyleads
+      # The range spans the short terms of leaders in a crash loop. It is shorter than `for`, so a failover raises nothing.
+      - alert: ZoobridgeKeeperActive
+        expr: max by (namespace, job, ensemble) (max_over_time(zoobridge_keeper_remaining_seconds[1m])) > 0
+        for: 90s
+        labels: {severity: critical}
+        annotations:
+          summary: "No replica leads, and the registry is frozen. Its endpoints expire in about {{ $value | humanizeDuration }}."
+          description: 'To see why: kubectl -n {{ or $labels.namespace "zoobridge" }} describe pods -l app=zoobridge'
+          runbook: docs/runbook.md#zoobridgekeeperactive
+          runbook_url: docs/runbook.md#zoobridgekeeperactive
+      - alert: ZoobridgeKeeperNotReady
+        expr: max by (namespace, job, ensemble) (zoobridge_keeper_ready) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "No keeper could keep the endpoints if the bridge failed."
+          description: 'To see why: kubectl -n {{ or $labels.namespace "zoobridge" }} logs -l app=zoobridge-keeper --prefix --tail 20'
+          runbook: docs/runbook.md#zoobridgekeepernotready
+          runbook_url: docs/runbook.md#zoobridgekeepernotready
       - alert: ZoobridgeSessionsAway
         expr: zoobridge_sessions_attached < zoobridge_sessions
         for: 30s

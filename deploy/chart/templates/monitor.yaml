@@ -9,7 +9,7 @@ spec:
     {{- with include "zoobridge.releaseSelector" . | fromJson }}
     matchLabels: {{ toJson . }}
     {{- end }}
-    matchExpressions: [{key: app, operator: In, values: [{{ $name }}, {{ $server }}, {{ $server }}-observer]}]
+    matchExpressions: [{key: app, operator: In, values: [{{ $name }}, {{ $name }}-keeper, {{ $server }}, {{ $server }}-observer]}]
   podMetricsEndpoints:
     {{- range list "http" "metrics" }}
     - port: {{ . }}

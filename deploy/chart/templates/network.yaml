@@ -46,7 +46,7 @@ spec:
             matchExpressions:
               - key: app
                 operator: In
-                values: [{{ $name }}{{ range list "uninstall" "check" "test" "backup" "restore" }}, {{ $name }}-{{ . }}{{ end }}]
+                values: [{{ $name }}{{ range list "keeper" "uninstall" "check" "test" "backup" "restore" }}, {{ $name }}-{{ . }}{{ end }}]
     {{- end }}
 {{- end }}
 {{- end }}

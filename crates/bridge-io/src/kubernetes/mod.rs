@@ -12,6 +12,7 @@ pub mod api_object;
 mod backoff;
 pub mod connection;
 pub mod decode;
+pub mod deployment;
 pub mod field;
 pub mod lease;
 mod leases;

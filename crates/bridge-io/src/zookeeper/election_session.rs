@@ -9,6 +9,7 @@
 mod succession;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -28,8 +29,8 @@ use super::election::{Duty, FenceListing, LEADER, Owner, Whose};
 use super::ensemble::{AttemptError, Ensemble, MAX_TIMER_BASE};
 use super::error::{PoolError, is_transient};
 use super::metrics::SessionMetrics;
-use super::own::Own;
 use super::own::fence::Fence;
+use super::own::{Own, outage};
 use crate::kubernetes::api_error::with_causes;
 use crate::kubernetes::lease::Leadership;
 
@@ -82,6 +83,8 @@ pub(super) struct ElectionSession {
     /// The last zxid of the previous connection.
     last_zxid: Zxid,
     started: Instant,
+    /// Whether a keeper had recorded an outage at the last listing.
+    has_outage: bool,
 }
 
 /// The delay before reconnecting after a lost connection.
@@ -106,7 +109,8 @@ impl ElectionSession {
         metrics: SessionMetrics,
     ) -> Self {
         let asked_for = config.ensemble.session_timeout;
-        let ensemble = Ensemble { session_timeout: config.ensemble.timer_base() / 3, ..config.ensemble.clone() };
+        let ensemble =
+            Ensemble { session_timeout: config.ensemble.timer_base() / 3, ..config.ensemble.clone() };
         ElectionSession {
             connector: ensemble.connector(0),
             ensemble,
@@ -127,6 +131,7 @@ impl ElectionSession {
             logged: None,
             last_zxid: Zxid::ZERO,
             started: Instant::now(),
+            has_outage: false,
         }
     }
 
@@ -145,8 +150,9 @@ impl ElectionSession {
         self.seen.subscribe()
     }
 
-    /// Watches a leader's fence. Returns when the fence is gone, or when it belongs to another cluster.
-    pub(super) async fn lead(&mut self, fence: &Fence) {
+    /// Watches a leader's fence. Returns when the fence is gone, or when it belongs to another cluster. Once the leader
+    /// `has_published`, it clears the outage that a keeper has recorded.
+    pub(super) async fn lead(&mut self, fence: &Fence, has_published: &AtomicBool) {
         loop {
             if let Ok(Some((session, listing))) = self.read_fences().await {
                 match listing.next_duty(fence.name()) {
@@ -175,6 +181,9 @@ impl ElectionSession {
                         self.owner = us;
                     }
                     self.seen.send_replace(Some(Instant::now()));
+                    if self.has_outage && has_published.load(Ordering::Relaxed) {
+                        outage::clear(&session, &self.own, fence).await;
+                    }
                 }
             }
             self.rest().await;
@@ -229,6 +238,7 @@ impl ElectionSession {
         match listing.await {
             Ok(found) => {
                 self.leadership.ensemble_answered();
+                self.has_outage = found.as_ref().is_some_and(|(_, stat)| stat.data_length > 0);
                 Ok(Some((session, FenceListing::new(found.unwrap_or_default().0))))
             }
             Err(error) if !is_transient(&error) => {

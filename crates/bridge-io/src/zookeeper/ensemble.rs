@@ -109,12 +109,14 @@ impl Ensemble {
         };
         #[cfg(feature = "simulation")]
         if let Some(dialled) = crate::simulation::dial(self.attempt()).await {
-            let (session, events) = attach_with_timer_limit(dialled?, permit.await, opening, options, MAX_TIMER_BASE).await?;
+            let (session, events) =
+                attach_with_timer_limit(dialled?, permit.await, opening, options, MAX_TIMER_BASE).await?;
             return Ok((session.retrying_throttled_requests(), events));
         }
         connector.secure(proofs.tls);
         let stream = connector.connect().await?;
-        let (session, events) = attach_with_timer_limit(stream, permit.await, opening, options, MAX_TIMER_BASE).await?;
+        let (session, events) =
+            attach_with_timer_limit(stream, permit.await, opening, options, MAX_TIMER_BASE).await?;
         Ok((session.retrying_throttled_requests(), events))
     }
 

@@ -26,6 +26,7 @@ mod failures;
 mod handover;
 mod holds;
 mod identity;
+pub mod keeper;
 mod lister;
 mod locked;
 mod metrics;

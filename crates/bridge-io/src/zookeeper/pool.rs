@@ -197,6 +197,7 @@ impl Pool {
             history,
             own: Arc::new(own),
             may_be_restored: AtomicBool::default(),
+            has_published: AtomicBool::default(),
             state: State::default(),
             holds: watch::Sender::default(),
             failures: FailureList::default(),
@@ -245,7 +246,12 @@ impl Pool {
     ) -> impl Future<Output = ()> + Send + 'static {
         let shared = Arc::clone(&self.0);
         async move {
-            if shared.stop.run_until_cancelled(election_session.lead(&fence)).await.is_some() {
+            if shared
+                .stop
+                .run_until_cancelled(election_session.lead(&fence, &shared.has_published))
+                .await
+                .is_some()
+            {
                 shared.end(PoolEnd::Fenced);
             }
             shared.metrics.leadership_ended();

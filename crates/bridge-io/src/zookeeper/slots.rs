@@ -45,6 +45,8 @@ pub(super) struct Shared {
     pub(super) history: History,
     /// Whether ZooKeeper may have been restored from a backup since the persistent leaves were listed.
     pub(super) may_be_restored: AtomicBool,
+    /// Whether this leader has completed its first round of writes.
+    pub(super) has_published: AtomicBool,
     pub(super) state: State,
     pub(super) holds: watch::Sender<ActiveHolds>,
     pub(super) failures: FailureList,

@@ -53,15 +53,15 @@ const MAX_SKEW_MS: i64 = 5_000;
 const EXAMPLES: usize = 3;
 
 impl Check {
-    fn new(check: impl Into<String>, verdict: Verdict, found: impl Into<String>) -> Check {
+    pub(super) fn new(check: impl Into<String>, verdict: Verdict, found: impl Into<String>) -> Check {
         Check { ensemble: None, check: check.into(), verdict, found: found.into(), remedy: None }
     }
 
-    fn ok(check: impl Into<String>, found: impl Into<String>) -> Check {
+    pub(super) fn ok(check: impl Into<String>, found: impl Into<String>) -> Check {
         Check::new(check, Verdict::Ok, found)
     }
 
-    fn remedy(self, remedy: impl Into<String>) -> Check {
+    pub(super) fn remedy(self, remedy: impl Into<String>) -> Check {
         Check { remedy: Some(remedy.into()), ..self }
     }
 }

@@ -1,8 +1,10 @@
 //! `zoobridge doctor`: checks everything that a bridge needs, and suggests remedies.
 
+mod chart_pods;
 mod facts;
 mod gather;
 mod judge;
+mod keepers;
 mod publishing;
 mod server_pods;
 mod unready_pods;
@@ -24,6 +26,7 @@ use super::table::table;
 use super::{exit, meant, terminal};
 use crate::cli::kubernetes;
 use crate::config::{Config, ConfigError};
+use chart_pods::ChartPods;
 use facts::FileFacts;
 use judge::{Check, Verdict};
 
@@ -67,6 +70,11 @@ pub(in crate::cli) async fn run(Args { common: args, full }: Args) -> anyhow::Re
             let (cluster, permissions, of_ensembles) = terminal::with_progress(gathering).await?;
             checks.extend(judge::cluster(&cluster));
             checks.extend(judge::permissions(&permissions));
+            let pods = match &cluster {
+                Ok(_) => ChartPods::list(&kubernetes, &of_ensembles[0].namespace).await,
+                Err(_) => ChartPods::default(),
+            };
+            checks.extend(keepers::checks(&pods, &config.leader_election.lease).await);
             let is_alone = config.ensembles.is_empty();
             for (config, facts) in ensembles.iter().zip(of_ensembles) {
                 let name = (!is_alone).then(|| config.ensemble.to_string());

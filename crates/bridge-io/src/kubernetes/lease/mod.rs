@@ -19,3 +19,4 @@ mod probe;
 pub use election::{Election, Move, Timing};
 pub use elector::Elector;
 pub use leadership::{Claim, Leadership};
+pub(super) use probe::cluster_id;

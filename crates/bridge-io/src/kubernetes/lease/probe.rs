@@ -109,7 +109,7 @@ impl Probe {
 
 /// The UID of the Service `default/kubernetes`; `None` if the API server does not disclose it. Every cluster has this
 /// Service, and its UID is different in each.
-async fn cluster_id(api: Api<Service>) -> Result<Option<String>, String> {
+pub(in crate::kubernetes) async fn cluster_id(api: Api<Service>) -> Result<Option<String>, String> {
     let only = ListParams::default().fields("metadata.name=kubernetes");
     match timeout(TIMEOUT, api.list_metadata(&only)).await {
         Ok(Ok(found)) => Ok(found.items.into_iter().next().and_then(|service| service.metadata.uid)),

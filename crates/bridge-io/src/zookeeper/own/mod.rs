@@ -6,6 +6,7 @@ pub(super) mod directories;
 pub mod fence;
 pub mod history;
 pub mod members;
+pub(super) mod outage;
 
 use zk_client::{RequestError, Session};
 use zk_wire::acl::Acl;

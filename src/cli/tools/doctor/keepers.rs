@@ -1,0 +1,41 @@
+//! Checks that the endpoints of an installation with the chart would outlive its bridge.
+
+use futures::future::join_all;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+
+use super::chart_pods::{ChartPods, fetch};
+use super::judge::{Check, Verdict};
+
+/// Names the Lease of a keeper's bridge, since a namespace may have several releases.
+const LEASE: &str = "chart.zoobridge.io/lease";
+
+pub(super) async fn checks(pods: &ChartPods, lease: &str) -> Vec<Check> {
+    let ours = pods.of("keeper").filter(|pod| pod.annotations().get(LEASE).is_some_and(|name| name == lease));
+    let mut checks = join_all(ours.map(check)).await;
+    if checks.is_empty() && pods.of("bridge").next().is_some() {
+        let found = "none runs, so ephemeral endpoints expire if no replica runs for a session timeout";
+        let remedy = "set keeper.enabled in the chart; see docs/concepts/keeper.md";
+        checks.push(Check::new("keeper", Verdict::Warning, found).remedy(remedy));
+    }
+    checks
+}
+
+async fn check(pod: &Pod) -> Check {
+    let name = pod.name_any();
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    // The pod has no readiness probe.
+    if !conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True") {
+        let namespace = pod.namespace().unwrap_or_default();
+        return Check::new("keeper", Verdict::Warning, format!("{name} is not running"))
+            .remedy(format!("see why: kubectl -n {namespace} describe pod {name}"));
+    }
+    match fetch(pod, "http", "/ready").await.as_deref() {
+        Ok("ok") => Check::ok("keeper", format!("{name} is ready")),
+        Ok(problem) => Check::new("keeper", Verdict::Warning, format!("{name}: {problem}")).remedy(
+            "until that is fixed, this keeper protects no endpoints. It needs the same access to ZooKeeper and to \
+             the API server as the bridge",
+        ),
+        Err(why) => Check::new("keeper", Verdict::CannotTell, format!("{name} cannot be reached from here: {why}")),
+    }
+}
