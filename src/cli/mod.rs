@@ -100,7 +100,7 @@ enum Command {
     ///
     /// It checks the configuration, the API server, clock skew, RBAC, the ZooKeeper servers and their voters, the
     /// session timeout, the leader, expired sessions, ACLs, `maxClientCnxns`, unwritten endpoints, holds, failing writes,
-    /// imports and refusals. It writes nothing. Run it in the bridge's pod, since it checks the RBAC permissions of its
+    /// keepers, certificates, imports and refusals. It writes nothing. Run it in the bridge's pod, since it checks the RBAC permissions of its
     /// own account.
     #[command(after_help = examples(&["doctor", "doctor -o json"]))]
     Doctor(tools::SummaryArgs),

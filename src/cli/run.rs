@@ -50,6 +50,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let ensembles = Ensembles::new(&config, &rules, &client, &namespace, store)?;
     let _preflight = ensembles.start_preflight();
     let monitored = MonitoredBridges::new(&metrics, ensembles.instruments());
+    let _certificates = monitored.watch_certificates(&ensembles);
     let _http = HttpServer::start(config.http.address, monitored).await.context("http.address")?;
     let stop = CancellationToken::new();
     let stop_request = {

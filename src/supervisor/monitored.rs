@@ -5,10 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntGauge, Registry};
+use tokio::task::JoinSet;
 use zoobridge_controllers::import::ImportInstruments;
 use zoobridge_controllers::publish::{Instruments, Status};
 use zoobridge_io::metrics::{counter, gauge, register};
+use zoobridge_io::zookeeper::expiry::CertificateMetrics;
 
+use super::Ensembles;
 use crate::config::ReloadMetrics;
 use crate::http::{Monitored, Reason};
 use crate::telemetry::process;
@@ -35,6 +38,7 @@ pub struct Directions {
 struct Watched {
     instruments: Instruments,
     sizes: Sizes,
+    certificates: CertificateMetrics,
     registry: Registry,
     /// Whether the last probe that excludes outages succeeded.
     was_ready: AtomicBool,
@@ -66,6 +70,14 @@ impl MonitoredBridges {
         process(&own);
         let bridges = bridges.into_iter().map(|directions| Watched::new(directions.into()));
         MonitoredBridges { bridges: bridges.collect(), process: own }
+    }
+
+    /// Updates the gauges of certificates until the tasks are dropped. `ensembles` are those of these bridges.
+    pub(crate) fn watch_certificates(&self, ensembles: &Ensembles) -> JoinSet<()> {
+        let pairs = self.bridges.iter().zip(&ensembles.0);
+        pairs
+            .map(|(bridge, ensemble)| bridge.certificates.clone().update(ensemble.pool.ensemble.clone()))
+            .collect()
     }
 
     /// Collects the failed check of each bridge. With several ensembles, each reason names its ensemble.
@@ -132,7 +144,8 @@ impl Watched {
         instruments.register(&registry);
         imports.register(&registry);
         sizes.register(&registry);
-        Watched { instruments, sizes, registry, was_ready: AtomicBool::new(false) }
+        let certificates = CertificateMetrics::register(&registry);
+        Watched { instruments, sizes, certificates, registry, was_ready: AtomicBool::new(false) }
     }
 
     fn ready_despite_outages(&self) -> Result<(), Reason> {

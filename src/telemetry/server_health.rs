@@ -1,9 +1,10 @@
-//! What alerts need to know about a server, and Apache ZooKeeper has no metric for: its votes and its disks. `mntr`
-//! keeps Apache's keys, so only Prometheus and the log get these.
+//! What alerts need to know about a server, and Apache ZooKeeper has no metric for: its votes, disks and certificates.
+//! `mntr` keeps Apache's keys, so only Prometheus and the log get these.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
+use certificates::expiry::{self, Expiry};
 use prometheus::proto::MetricFamily;
 use zab::server::membership::Membership;
 use zab::server::metric::{Metric, Value};
@@ -54,9 +55,32 @@ pub(super) async fn families(reporter: &Reporter) -> Option<Vec<MetricFamily>> {
             member.map_or(0, Membership::unlisted_learners),
         ),
     ];
+    metrics.extend(of_certificates());
     let facts = reporter.facts.clone();
     metrics.extend(tokio::task::spawn_blocking(move || of_disks(&facts.config)).await.ok()?);
     Some(metrics.iter().map(family).filter(|family| !family.get_metric().is_empty()).collect())
+}
+
+/// The values of the label `key` of the gauges of certificates.
+pub(crate) const KEY_STORES: [&str; 2] = ["ssl.keyStore", "ssl.quorum.keyStore"];
+
+fn of_certificates() -> [Metric; 2] {
+    let gauges = |name, help, seconds: fn(Expiry) -> i64| {
+        let values = KEY_STORES.map(|key| (key.to_owned(), expiry::loaded(key).map_or(0, seconds)));
+        Metric { name, help, value: Value::Gauges(values.into()) }
+    };
+    [
+        gauges(
+            "zoobridge_server_certificate_expiry_timestamp_seconds",
+            "When the certificate in the label `key` expires, or its CA if that is due first: `ssl.keyStore` or `ssl.quorum.keyStore`. 0 without TLS.",
+            |expiry| expiry.not_after,
+        ),
+        gauges(
+            "zoobridge_server_certificate_lifetime_seconds",
+            "Length of that certificate's validity.",
+            |expiry| expiry.lifetime_seconds,
+        ),
+    ]
 }
 
 /// Blocks. A directory whose file system does not answer is left out.

@@ -154,7 +154,7 @@ pub(crate) fn key_parts(info: &[u8]) -> Option<(&[u8], &[u8])> {
     Some((algorithm, bits.strip_prefix(&[0])?))
 }
 
-fn parsed<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Error> {
+pub(crate) fn parsed<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Error> {
     match X509Certificate::from_der(certificate) {
         Ok(([], found)) => Ok(found),
         _ => Err(CertificateError::BadEncoding.into()),

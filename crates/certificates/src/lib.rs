@@ -10,6 +10,7 @@
 //! All other certificates are left to webpki.
 
 pub mod der;
+pub mod expiry;
 
 mod chain;
 mod handshake;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use certificates::ServerVerifier;
+use certificates::expiry::Expiry;
 use rustls::pki_types::{
     CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer, ServerName,
 };
@@ -19,6 +20,8 @@ use tokio_rustls::client::TlsStream;
 pub struct Tls {
     config: Arc<ClientConfig>,
     server_name: Option<ServerName<'static>>,
+    authorities: Arc<[CertificateDer<'static>]>,
+    own_expiry: Option<Expiry>,
 }
 
 /// The certificate of a client with its key, each as PEM.
@@ -74,12 +77,13 @@ impl Tls {
             return Err(TlsError::NoAuthority);
         }
         let provider = Arc::new(certificates::provider());
-        let verifier = ServerVerifier::new(authorities, roots, &provider, true);
+        let verifier = ServerVerifier::new(authorities.clone(), roots, &provider, true);
         let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
             .map_err(|error| TlsError::Identity(error.to_string()))?
             .dangerous()
             .with_custom_certificate_verifier(verifier);
+        let mut own_expiry = None;
         let config = match certificate {
             None => builder.with_no_client_auth(),
             Some(Certificate { chain, key }) => {
@@ -87,6 +91,7 @@ impl Tls {
                 if chain.is_empty() {
                     return Err(TlsError::Chain("the PEM has none".to_owned()));
                 }
+                own_expiry = Expiry::of_chain(&chain, &authorities);
                 let key = private_key(key).ok_or(TlsError::Key)?;
                 let key = certificates::certified_key(chain, key, &provider)
                     .map_err(|error| TlsError::Identity(error.to_string()))?;
@@ -94,7 +99,22 @@ impl Tls {
             }
         };
         let server_name = server_name.map(name).transpose()?;
-        Ok(Tls { config: Arc::new(config), server_name })
+        Ok(Tls { config: Arc::new(config), server_name, authorities: authorities.into(), own_expiry })
+    }
+
+    /// The expiry of the client's certificate or its CA.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn own_expiry(&self) -> Option<Expiry> {
+        self.own_expiry.clone()
+    }
+
+    /// The expiry of the certificate that a server has presented, or of its CA.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn server_expiry(&self, stream: &crate::Stream) -> Option<Expiry> {
+        let crate::Stream::Right(stream) = stream else { return None };
+        Expiry::of_chain(stream.get_ref().1.peer_certificates()?, &self.authorities)
     }
 
     /// Performs the handshake with the server at `host`.

@@ -141,6 +141,18 @@ groups:
           description: 'To see the API''s answer: kubectl -n {{ or $labels.namespace "zoobridge" }} logs -l app=zoobridge --prefix --tail 50'
           runbook: docs/runbook.md#zoobridgekubernetesaway
           runbook_url: docs/runbook.md#zoobridgekubernetesaway
+      # 30 days ahead, or a fifth of the lifetime if that is shorter.
+      - alert: ZoobridgeCertificateExpiring
+        expr: >-
+          (zoobridge_certificate_expiry_timestamp_seconds > 0 or zoobridge_server_certificate_expiry_timestamp_seconds > 0)
+          < time() + clamp_max((zoobridge_certificate_lifetime_seconds or zoobridge_server_certificate_lifetime_seconds) / 5, 30 * 86400)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ or $labels.certificate $labels.key }} certificate at {{ or $labels.pod $labels.instance }}, or its CA, is valid until {{ $value | humanizeTimestamp }}."
+          description: 'To see which one: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
+          runbook: docs/runbook.md#zoobridgecertificateexpiring
+          runbook_url: docs/runbook.md#zoobridgecertificateexpiring
       - alert: ZoobridgeConfigRefused
         expr: zoobridge_config_refused == 1
         labels: {severity: warning}

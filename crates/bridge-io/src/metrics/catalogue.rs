@@ -406,6 +406,23 @@ pub const CATALOGUE: &[Row] = &[
         "if `anyone` is above 0, give the bridge an [identity](../guides/tls-sasl-acls.md)",
     ),
     row_of(
+        "zoobridge_certificate_expiry_timestamp_seconds",
+        Gauge,
+        "seconds since 1970",
+        &["certificate"],
+        "When the bridge's or a ZooKeeper server's certificate expires, or its CA if that is due first. Read every \
+         5 minutes; 0 if there is none.",
+        "follow [ZoobridgeCertificateExpiring](../runbook.md#zoobridgecertificateexpiring)",
+    ),
+    row_of(
+        "zoobridge_certificate_lifetime_seconds",
+        Gauge,
+        "seconds",
+        &["certificate"],
+        "Length of that certificate's validity.",
+        "no action",
+    ),
+    row_of(
         "zoobridge_restarts_total",
         Counter,
         "starts",

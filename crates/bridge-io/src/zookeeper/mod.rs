@@ -20,6 +20,7 @@ mod election_session;
 mod end;
 mod ensemble;
 mod error;
+pub mod expiry;
 mod exposure;
 mod exposure_reader;
 mod failures;

@@ -1,6 +1,7 @@
 //! `zoobridge doctor`: checks everything that a bridge needs, and suggests remedies.
 
 mod chart_pods;
+mod expiry;
 mod facts;
 mod gather;
 mod judge;
@@ -15,7 +16,7 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use anyhow::bail;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use serde::Serialize;
 use zoobridge_core::format::printable;
 use zoobridge_io::kubernetes::api_error::with_causes;
@@ -74,13 +75,19 @@ pub(in crate::cli) async fn run(Args { common: args, full }: Args) -> anyhow::Re
                 Ok(_) => ChartPods::list(&kubernetes, &of_ensembles[0].namespace).await,
                 Err(_) => ChartPods::default(),
             };
-            checks.extend(keepers::checks(&pods, &config.leader_election.lease).await);
+            let (of_keepers, of_servers, certificates) = tokio::join!(
+                keepers::checks(&pods, &config.leader_election.lease),
+                expiry::of_server_pods(&pods),
+                join_all(ensembles.iter().map(expiry::of_ensemble)),
+            );
+            checks.extend(of_keepers.into_iter().chain(of_servers));
             let is_alone = config.ensembles.is_empty();
-            for (config, facts) in ensembles.iter().zip(of_ensembles) {
+            for ((config, facts), certificates) in ensembles.iter().zip(of_ensembles).zip(certificates) {
                 let name = (!is_alone).then(|| config.ensemble.to_string());
                 checks.extend(
                     judge::ensemble(&facts)
                         .into_iter()
+                        .chain(certificates)
                         .map(|ensemble| Check { ensemble: name.clone(), ..ensemble }),
                 );
             }

@@ -13,6 +13,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
 use certificates::ServerVerifier;
+use certificates::expiry::{Expiry, set_loaded};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::NoClientAuth;
@@ -229,6 +230,7 @@ impl TlsConfigs {
         let own = key.cert.clone();
         let key = Arc::new(SingleCertAndKey::from(key));
         let trusted = Trusted::read(settings)?;
+        let expiry = Expiry::of_chain(&own, trusted.as_ref().map_or(&[], |trusted| &trusted.certificates));
         let accepting = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&versions(settings))
             .map_err(TlsError::Rules)?
@@ -247,6 +249,7 @@ impl TlsConfigs {
             }
             _ => None,
         };
+        set_loaded(settings.port.key("keyStore"), expiry);
         Ok(TlsConfigs { own, accepting: Arc::new(accepting), calling })
     }
 }
