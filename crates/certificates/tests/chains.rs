@@ -101,3 +101,23 @@ fn the_common_name_applies_only_without_a_subject_alt_name() {
         assert_eq!(common_name_is(&read(name), host), expected, "{name} {host}");
     }
 }
+
+/// A peer chooses these bytes.
+#[test]
+fn no_changed_byte_of_a_chain_causes_a_panic() {
+    let trusted = [read("root")];
+    let now = UnixTime::since_unix_epoch(Duration::from_secs(NOW));
+    let algorithms = provider().signature_verification_algorithms.all;
+    let valid = [read("below-between"), read("between")];
+    for (which, certificate) in valid.iter().enumerate() {
+        for (index, mask) in (0..certificate.len()).flat_map(|index| [(index, 0x01), (index, 0xff)]) {
+            let mut bytes = certificate.to_vec();
+            bytes[index] ^= mask;
+            let mut chain = valid.clone();
+            chain[which] = bytes.into();
+            let _ = issued(&chain[0], &chain[1..], &trusted, Purpose::Client, now, algorithms);
+            let _ = certificates::hosts(&chain[which]);
+            assert!(certificates::expiry::Expiry::of_chain(&chain, &trusted).is_some());
+        }
+    }
+}
