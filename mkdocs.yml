@@ -69,6 +69,7 @@ nav:
       - concepts/rules.md
       - concepts/readiness.md
       - concepts/high-availability.md
+      - concepts/keeper.md
       - concepts/deletion-guard.md
       - concepts/security-model.md
   - Guides:

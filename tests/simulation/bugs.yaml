@@ -27,11 +27,11 @@
   seed: 1
   scenario: {controllers: [publishing, groups], script: [[10, {api-for-all: refused}, 30]]}
 
-# Only responses about the Lease show that the API server is available, so each long interval counts as an outage.
+# Only responses about the Lease show that the API server is available, so it is an outage if their requests time out.
 - failpoint: health-from-lease
   violation: publishing has not converged
   seed: 1
-  scenario: {controllers: [publishing], conditions: {session-seconds: 300}, script: []}
+  scenario: {controllers: [publishing], conditions: {latency-ms: 4000}, script: []}
 
 # A request that got 429 is not sent again, so a list starts over at its first page.
 - failpoint: no-retry-after-429
