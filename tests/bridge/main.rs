@@ -32,6 +32,7 @@ mod releases;
 mod removal;
 mod replicas;
 mod requests;
+mod restarts;
 mod ring;
 mod scrape;
 mod secrets;

@@ -330,3 +330,18 @@ async fn events_and_bookmarks_show_that_the_api_server_is_available() {
     sleep(Duration::from_millis(1)).await;
     assert!(leadership.sees_kubernetes());
 }
+
+#[tokio::test]
+async fn only_a_watch_closes_its_connection() {
+    let (sender, mut headers) = tokio::sync::mpsc::unbounded_channel();
+    let record = move |request: Request<Body>| {
+        sender.send(request.headers().get(CONNECTION).cloned()).unwrap();
+        request
+    };
+    let transport =
+        Client::new(kube_dev::router(&kube_dev::Options::default()).map_request(record), "default");
+    let api = Api::<ConfigMap>::default_namespaced(Connection::new(transport).client());
+    let _watch = AbortOnDropHandle::new(tokio::spawn(watch(api, watcher::Config::default(), None).count()));
+    assert_eq!(headers.recv().await.unwrap(), None, "the list");
+    assert_eq!(headers.recv().await.unwrap().unwrap(), "close");
+}
