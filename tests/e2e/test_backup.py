@@ -34,8 +34,8 @@ def wait_for_doctor(namespace, expected):
 
 
 def is_healthy(namespace):
-    """The only warning is that these installations have no keeper."""
-    wait_for_doctor(namespace, r"(?s)warning +keeper .*voters +3 of 3 are serving.*0 problems, 1 warning, 0 undetermined")
+    """These installations have no keeper, and the stand-in does not spread their pods. All other checks must pass."""
+    wait_for_doctor(namespace, r"(?s)^RESULT[^\n]*\n(warning +(keeper|placement)[^\n]*\n)*ok .*voters +3 of 3 are serving")
 
 
 def client(namespace):

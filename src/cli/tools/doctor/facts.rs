@@ -52,6 +52,7 @@ pub(super) struct EnsembleFacts {
     pub(super) acls: Vec<Directory>,
     pub(super) needs: Needs,
     pub(super) server_pods: ServerPods,
+    pub(super) shared_nodes: Vec<SharedNode>,
     /// The namespace of the bridge.
     pub(super) namespace: String,
     /// Whether the last leader ran in another cluster.
@@ -63,6 +64,22 @@ pub(super) struct EnsembleFacts {
 pub(super) struct ServerPods {
     pub(super) foreign: Vec<ForeignPods>,
     pub(super) unready: Vec<UnreadyPod>,
+}
+
+/// A node with so many replicas that its loss is an outage.
+#[derive(Debug)]
+pub(super) struct SharedNode {
+    pub(super) workload: Workload,
+    pub(super) node: String,
+    pub(super) namespace: String,
+    pub(super) pods: Vec<String>,
+}
+
+/// The pods that should be on different nodes.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Workload {
+    Bridge,
+    Voters,
 }
 
 /// A pod of the servers that is not ready.

@@ -36,6 +36,7 @@ use super::facts::{
 };
 use super::publishing::published;
 use super::server_pods::server_pods;
+use super::shared_nodes::shared_nodes;
 use super::voters::voters;
 use crate::config::{Config, Permission};
 
@@ -139,8 +140,8 @@ pub(super) async fn ensemble(
     let mut namespace = kubernetes.as_ref().map_or("zoobridge", |(_, namespace)| namespace).to_owned();
     let mut is_in_other_cluster = false;
     let members = opened.as_ref().map_or("", |(_, session)| &session.members);
-    let server_pods = async {
-        let Ok((client, assumed)) = kubernetes else { return ServerPods::default() };
+    let pods = async {
+        let Ok((client, assumed)) = kubernetes else { return (ServerPods::default(), Vec::new()) };
         let finding = async {
             Installation::find(config, client, assumed, session.clone()?)
                 .await
@@ -150,10 +151,14 @@ pub(super) async fn ensemble(
             namespace = installation.namespace;
             is_in_other_cluster = installation.is_in_other_cluster;
         }
-        server_pods(config, client, &namespace, members).await
+        let shared_nodes = async {
+            let Ok((_, facts)) = &opened else { return Vec::new() };
+            shared_nodes(client, &namespace, facts).await
+        };
+        tokio::join!(server_pods(config, client, &namespace, members), shared_nodes)
     };
-    let (voters, published, server_pods) =
-        tokio::join!(voters(config, kubernetes, &servers, members), published, server_pods);
+    let (voters, published, (server_pods, shared_nodes)) =
+        tokio::join!(voters(config, kubernetes, &servers, members), published, pods);
     let mut acls = Vec::new();
     let known = match opened {
         Err(why) => Err(why),
@@ -183,6 +188,7 @@ pub(super) async fn ensemble(
         acls,
         needs,
         server_pods,
+        shared_nodes,
         namespace,
         is_in_other_cluster,
     })

@@ -15,7 +15,7 @@ use super::super::output::count;
 use super::super::readable::acl_entry;
 use super::facts::{
     ClusterFacts, Directory, EnsembleFacts, FileFacts, ForeignPods, Granted, Known, Needs, Published,
-    RecordReaders, Refusals, Server, SessionFacts, Source, UnreadyPod, Voters,
+    RecordReaders, Refusals, Server, SessionFacts, SharedNode, Source, UnreadyPod, Voters, Workload,
 };
 
 /// The outcome of a check, from best to worst.
@@ -157,6 +157,7 @@ pub(super) fn ensemble(ensemble: &EnsembleFacts) -> Vec<Check> {
     checks.extend(member_lists(servers));
     checks.extend(ensemble.server_pods.foreign.iter().map(foreign_pods));
     checks.extend(ensemble.server_pods.unready.iter().map(unready_pod));
+    checks.extend(ensemble.shared_nodes.iter().map(shared_node));
     match session {
         Ok(session) => {
             checks.push(leader(session, ensemble));
@@ -289,6 +290,25 @@ fn foreign_pods(ForeignPods { service, pods }: &ForeignPods) -> Check {
         "narrow the Service's selector. With Helm, run `helm upgrade` again with your values. For rendered manifests, \
          set `strictSelectors: true`; with kustomize, add the component strict-selectors",
     )
+}
+
+fn shared_node(SharedNode { workload, node, namespace, pods }: &SharedNode) -> Check {
+    let pod = pods.last().map_or("POD", String::as_str);
+    let found = format!("{} share the node {node}", pods.join(", "));
+    let delete = format!("`kubectl -n {namespace} delete pod {pod}`");
+    match workload {
+        Workload::Bridge => {
+            Check::new("placement of the bridge", Verdict::Warning, format!("{found}, so its loss stops every replica"))
+                .remedy(format!("make sure that another node can run the pod, and run {delete}"))
+        }
+        Workload::Voters => {
+            Check::new("placement of the voters", Verdict::Warning, format!("{found}, so its loss stops ZooKeeper"))
+                .remedy(format!(
+                    "make sure that another node can run the pod and that all voters are serving, and run {delete}. If its \
+                     volume ties it to this node, follow \"Replace a lost volume\" in docs/server/kubernetes.md"
+                ))
+        }
+    }
 }
 
 /// The checks of the voters and of the session decide whether this is a problem.

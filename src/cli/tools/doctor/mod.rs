@@ -8,6 +8,7 @@ mod judge;
 mod keepers;
 mod publishing;
 mod server_pods;
+mod shared_nodes;
 mod unready_pods;
 mod voters;
 

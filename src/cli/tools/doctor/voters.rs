@@ -52,7 +52,7 @@ fn votes(srvr: &str) -> bool {
     srvr.contains("Mode: leader") || srvr.contains("Mode: follower")
 }
 
-fn members(text: &str) -> Vec<Member> {
+pub(super) fn members(text: &str) -> Vec<Member> {
     text.lines().filter_map(|line| line.strip_prefix("server.")?.split_once('=')?.1.parse().ok()).collect()
 }
 
@@ -102,7 +102,7 @@ async fn other_pods(kubernetes: &Kubernetes<'_>, members: &[Member]) -> Option<V
 }
 
 /// The pod, the Service and the namespace in a name of the cluster's DNS.
-fn pod(host: &str) -> Option<(&str, &str, &str)> {
+pub(super) fn pod(host: &str) -> Option<(&str, &str, &str)> {
     match host.split('.').collect::<Vec<_>>()[..] {
         [pod, service, namespace, "svc", ..] => Some((pod, service, namespace)),
         _ => None,

@@ -30,6 +30,7 @@ fn healthy() -> EnsembleFacts {
         published: Ok(Published { services: 3, sessions: 1, ..Published::default() }),
         acls: vec![directory("/services", &["world:anyone:cdrwa"])],
         server_pods: super::super::facts::ServerPods::default(),
+        shared_nodes: Vec::new(),
         namespace: "zoobridge".to_owned(),
         is_in_other_cluster: false,
         needs: Needs {
