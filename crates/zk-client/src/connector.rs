@@ -1,13 +1,15 @@
 //! Opens a connection to one of the servers of a connect string, optionally with TLS. Names are resolved at each
-//! attempt, since the members of a StatefulSet change their addresses.
+//! attempt, since the members of a StatefulSet change their addresses. While DNS fails, the last known addresses are
+//! used; TLS still verifies the name.
 
 use std::fmt;
 use std::net::SocketAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
+use resolver::{Host, InUse};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 use zk_wire::path::{self, PathError};
@@ -142,6 +144,9 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Tries the servers round-robin. It starts after the one that it tried last, so a server that failed is retried only
 /// after all others. Keep one connector for each session.
+///
+/// From its first attempt until it is dropped, it resolves the names of all servers every 30 s. If a lookup fails or is
+/// late, it uses the last addresses that this process got, for 15 minutes after the last answer or connection.
 #[derive(Debug)]
 pub struct Connector {
     to: ConnectString,
@@ -149,6 +154,10 @@ pub struct Connector {
     next: usize,
     /// For each server, the address tried last.
     last: Vec<Option<SocketAddr>>,
+    /// The host of each server; empty before the first attempt.
+    hosts: Vec<Host>,
+    /// The address of the last connection, which counts as open until the owner needs another.
+    in_use: Option<InUse>,
     tls: Option<Tls>,
     /// The current timeout of an attempt.
     attempt_timeout: Duration,
@@ -167,7 +176,16 @@ impl Connector {
     #[must_use]
     pub fn new(to: ConnectString, round: Duration) -> Self {
         let last = vec![None; to.servers.len()];
-        Connector { to, round, next: 0, last, tls: None, attempt_timeout: ATTEMPT_TIMEOUT }
+        Connector {
+            to,
+            round,
+            next: 0,
+            last,
+            hosts: Vec::new(),
+            in_use: None,
+            tls: None,
+            attempt_timeout: ATTEMPT_TIMEOUT,
+        }
     }
 
     /// Starts with the server at this index, modulo the number of servers. Connectors with successive indexes spread
@@ -188,6 +206,10 @@ impl Connector {
     /// # Errors
     /// No server accepted the connection.
     pub async fn connect(&mut self) -> Result<Stream, ConnectError> {
+        self.in_use = None;
+        if self.hosts.is_empty() {
+            self.hosts = self.to.servers.iter().map(|(host, _)| Host::new(host)).collect();
+        }
         let end = Instant::now() + self.round;
         loop {
             let (error, is_silent) = match self.try_all(end).await {
@@ -232,18 +254,18 @@ impl Connector {
     async fn connect_to(&mut self, index: usize, lap: usize, end: Instant) -> Result<Stream, Failure> {
         let (host, port) = &self.to.servers[index];
         let unresolved = |reason: String| Failure { reason, is_silent: false };
-        let resolving = timeout_at(end, tokio::net::lookup_host((host.as_str(), *port)));
-        let addresses = resolving
-            .await
-            .map_err(|_| unresolved("name resolution timed out".to_owned()))?
-            .map_err(|error| unresolved(error.to_string()))?;
-        let addresses = in_turn(addresses.collect(), self.last[index], lap);
+        let addresses =
+            self.hosts[index].addresses(*port, end).await.map_err(|error| unresolved(error.to_string()))?;
+        let addresses = in_turn(addresses, self.last[index], lap);
         let mut failure = unresolved("the name has no address".to_owned());
         for (tried, address) in addresses.iter().enumerate() {
             self.last[index] = Some(*address);
             let share = share(end, addresses.len() - tried).min(self.attempt_timeout);
             match timeout(share, open(*address, host, self.tls.as_ref())).await {
-                Ok(Ok(stream)) => return Ok(stream),
+                Ok(Ok(stream)) => {
+                    self.in_use = self.hosts[index].connected(address.ip());
+                    return Ok(stream);
+                }
                 Ok(Err(error)) => failure.reason = error,
                 Err(_) => {
                     let reason = format!("no answer within {} ms", share.as_millis());

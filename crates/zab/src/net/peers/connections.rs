@@ -1,25 +1,20 @@
-//! Accepts and opens connections for the election port and the quorum port.
+//! Accepts and sets up connections for the election port and the quorum port.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::listen::Callers;
-use crate::quorum::members::HostPort;
 
-/// The timeout for connecting to one address.
-const CONNECT: Duration = Duration::from_secs(1);
-/// The timeout for resolving a name.
-const RESOLVE: Duration = Duration::from_secs(5);
 /// The maximum number of accepted connections per port. An ensemble has few members, and each needs one.
 const MAX_ACCEPTED: usize = 256;
 /// The timeout for the graceful shutdown of a connection.
@@ -120,36 +115,6 @@ pub(super) async fn accept<S: Future<Output = ()> + Send + 'static>(
     }
 }
 
-/// Connects to a member. The name is resolved on every attempt.
-pub(super) async fn connect(place: &HostPort) -> io::Result<TcpStream> {
-    connect_to(lookup_host((place.host.as_str(), place.port))).await
-}
-
-/// The current addresses of a name; empty if it does not resolve.
-pub(super) async fn addresses_of(place: &HostPort) -> Vec<IpAddr> {
-    let found = timeout(RESOLVE, lookup_host((place.host.as_str(), place.port))).await;
-    found.into_iter().flatten().flatten().map(|address| address.ip().to_canonical()).collect()
-}
-
-/// Connects to the first address that answers.
-async fn connect_to<A: Iterator<Item = SocketAddr>>(
-    resolve: impl Future<Output = io::Result<A>>,
-) -> io::Result<TcpStream> {
-    let timeout_error = |what: &'static str| io::Error::new(ErrorKind::TimedOut, what);
-    let found = timeout(RESOLVE, resolve).await;
-    let addresses = found.unwrap_or_else(|_| Err(timeout_error("name resolution timed out")))?;
-    let mut connected = Err(io::Error::new(ErrorKind::NotFound, "the name does not resolve"));
-    for address in addresses {
-        connected = timeout(CONNECT, TcpStream::connect(address))
-            .await
-            .unwrap_or_else(|_| Err(timeout_error("connection timed out")));
-        if connected.is_ok() {
-            break;
-        }
-    }
-    connected
-}
-
 /// Makes the kernel close a connection whose peer has not responded for `dead_after`. Otherwise a side that only waits
 /// would never notice, and one that sends only after 15 minutes.
 pub(super) fn set_up(stream: &TcpStream, dead_after: Duration) -> io::Result<()> {
@@ -225,21 +190,5 @@ mod tests {
         for stays in [&first, &second, &unidentified[2], &unidentified[MAX_ACCEPTED - 1]] {
             assert!(stays.try_read(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock));
         }
-    }
-
-    /// A pod restarts with another address, and its name may resolve to the old one for a while.
-    #[tokio::test]
-    async fn each_attempt_goes_to_the_addresses_that_the_name_has_now() {
-        let socket = TcpListener::bind(LOOPBACK).await.unwrap();
-        let now = socket.local_addr().unwrap();
-        let before = TcpListener::bind(LOOPBACK).await.unwrap().local_addr().unwrap();
-        let mut names = vec![vec![before, now], vec![now], vec![before], vec![]];
-        let mut found = Vec::new();
-        while let Some(addresses) = names.pop() {
-            let connected = connect_to(async { Ok(addresses.into_iter()) }).await;
-            found.push(connected.map(|stream| stream.peer_addr().unwrap()).map_err(|error| error.kind()));
-        }
-        let refused = Err(ErrorKind::ConnectionRefused);
-        assert_eq!(found, [Err(ErrorKind::NotFound), refused, Ok(now), Ok(now)]);
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -134,15 +134,15 @@ impl ElectionPort {
         let task = tokio::spawn(async move {
             let connected = tokio::select! {
                 () = shared.stop.cancelled() => return,
-                connected = shared.gate.call(&place, shared.dead_after) => connected,
+                connected = shared.call(&place) => connected,
             };
             let error = connected.as_ref().err().map(io::Error::to_string).unwrap_or_default();
             if !error.is_empty() && *lock(&reported_failure) != error {
                 tracing::warn!(member = %sid, %place, error, "cannot connect to a member's election port; retrying");
             }
             *lock(&reported_failure) = error;
-            if let Ok(stream) = connected {
-                tokio::spawn(shared.serve(stream, Some(sid), None));
+            if let Ok((stream, ip)) = connected {
+                tokio::spawn(shared.serve(stream, Some((sid, ip)), None));
             }
         });
         self.calls.insert(sid, Call { task, failure });
@@ -169,6 +169,19 @@ impl ElectionPort {
 }
 
 impl ElectionPortState {
+    /// Returns the connection and its remote address.
+    async fn call(&self, place: &HostPort) -> io::Result<(Stream, IpAddr)> {
+        let stream = self.gate.routes.connect(place).await?;
+        let ip = stream.peer_addr()?.ip();
+        Ok((self.gate.call(stream, place, self.dead_after).await?, ip))
+    }
+
+    fn record_address(&self, link: LinkId, sid: Sid, ip: IpAddr) {
+        if let Some(place) = self.gate.place_of(sid) {
+            self.gate.routes.opened(link, sid, &place, ip);
+        }
+    }
+
     /// Sets up and serves an incoming connection.
     async fn receive(self: Arc<Self>, stream: TcpStream, caller: Caller) {
         let opened = tokio::select! {
@@ -185,7 +198,13 @@ impl ElectionPortState {
     }
 
     /// Serves a connection until it ends.
-    async fn serve(self: Arc<Self>, mut stream: Stream, called: Option<Sid>, caller: Option<Caller>) {
+    async fn serve(
+        self: Arc<Self>,
+        mut stream: Stream,
+        callee: Option<(Sid, IpAddr)>,
+        caller: Option<Caller>,
+    ) {
+        let called = callee.map(|(sid, _)| sid);
         let link = LinkId(self.numbers.fetch_add(1, Ordering::Relaxed));
         let (messages, waiting) = mpsc::channel(MAX_WAITING);
         lock(&self.links).insert(link, messages);
@@ -193,7 +212,7 @@ impl ElectionPortState {
         let ended = tokio::select! {
             () = self.stop.cancelled() => Ok(()),
             error = displaced(caller.as_ref()) => Err(error),
-            ended = self.exchange_messages(link, &mut stream, waiting, caller.as_ref()) => ended,
+            ended = self.exchange_messages(link, &mut stream, waiting, callee, caller.as_ref()) => ended,
         };
         if let Err(error) = ended {
             let address = caller.as_ref().map(|caller| caller.address);
@@ -201,6 +220,7 @@ impl ElectionPortState {
         }
         lock(&self.links).remove(&link);
         self.twins.closed(link);
+        self.gate.routes.closed(link);
         let _ = self.heard.send(Heard::Closed(link)).await;
         end(&mut stream).await;
     }
@@ -211,6 +231,7 @@ impl ElectionPortState {
         link: LinkId,
         stream: &mut Stream,
         mut waiting: mpsc::Receiver<Vec<u8>>,
+        callee: Option<(Sid, IpAddr)>,
         caller: Option<&Caller>,
     ) -> io::Result<()> {
         let mut received = BytesMut::new();
@@ -220,6 +241,7 @@ impl ElectionPortState {
                 let Some(greeting) = greeted.unwrap_or_else(|_| timed_out())? else { return Ok(()) };
                 caller.introduced();
                 self.twins.admit(&self.gate, Sid(greeting.sid), link, caller.address.ip()).await?;
+                self.record_address(link, Sid(greeting.sid), caller.address.ip());
                 let _ = self.heard.send(Heard::Greeted(link, greeting)).await;
             }
             // The greeting comes first.
@@ -230,6 +252,9 @@ impl ElectionPortState {
                 }
                 None => return Ok(()),
             },
+        }
+        if let Some((sid, ip)) = callee {
+            self.record_address(link, sid, ip);
         }
         loop {
             while let Some(message) = Notification::take(&mut received).map_err(malformed)? {

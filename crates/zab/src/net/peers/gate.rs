@@ -14,8 +14,9 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::connections::{Caller, Stream, connect, set_up};
+use super::connections::{Caller, Stream, set_up};
 use super::login;
+use super::routes::Routes;
 use crate::config::{ListenOn, PeerSasl, PeerSecurity, PeerTls};
 use crate::net::tls::{HandshakeError, Tls, TlsError, begins_with_handshake};
 use crate::quorum::members::{HostPort, Members, Sid};
@@ -26,6 +27,7 @@ pub struct Gate {
     tls: Option<(PeerTls, Arc<Tls>)>,
     sasl: Option<PeerSasl>,
     pub(super) listen: ListenOn,
+    pub(super) routes: Routes,
     members: RwLock<Arc<Members>>,
 }
 
@@ -55,11 +57,12 @@ impl Gate {
                 "other members will refuse this one: the certificate in ssl.quorum.keyStore.location is not for the host in server.{me}"
             );
         }
-        Ok(Gate { tls, sasl, listen, members: RwLock::new(Arc::new(members)) })
+        Ok(Gate { tls, sasl, listen, routes: Routes::default(), members: RwLock::new(Arc::new(members)) })
     }
 
     /// Updates the members.
     pub fn set_members(&self, members: Arc<Members>) {
+        self.routes.retain_members(&members);
         *self.members.write().unwrap_or_else(PoisonError::into_inner) = members;
     }
 
@@ -76,9 +79,13 @@ impl Gate {
         }
     }
 
-    /// Connects to a member. [`Gate::log_in`] comes next.
-    pub(super) async fn call(&self, place: &HostPort, dead_after: Duration) -> io::Result<Stream> {
-        let stream = connect(place).await?;
+    /// Sets up an outgoing connection to the member at `place`. [`Gate::log_in`] comes next.
+    pub(super) async fn call(
+        &self,
+        stream: TcpStream,
+        place: &HostPort,
+        dead_after: Duration,
+    ) -> io::Result<Stream> {
         set_up(&stream, dead_after)?;
         let Some((_, tls)) = self.tls.as_ref().filter(|(settings, _)| settings.calls) else {
             return Ok(Box::new(stream));

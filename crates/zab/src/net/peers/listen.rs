@@ -17,7 +17,7 @@ use crate::config::ListenOn;
 use crate::net::ports::{bind, bind_eventually};
 use crate::quorum::members::{HostPort, Member, Members};
 
-/// The timeout for resolving a name.
+/// The timeout for resolving a name, if the member can listen on all addresses instead.
 const RESOLVE: Duration = Duration::from_secs(2);
 const ALL: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
@@ -140,7 +140,7 @@ async fn addresses(on: ListenOn, host: &str, members: &Members) -> io::Result<Ve
     if on == ListenOn::All {
         return Ok(vec![ALL]);
     }
-    let mut ips = resolve(host).await;
+    let mut ips = resolve(host, if on == ListenOn::Host { Duration::MAX } else { RESOLVE }).await;
     if ips.iter().any(IpAddr::is_unspecified) {
         return Ok(vec![ALL]);
     }
@@ -171,15 +171,15 @@ async fn addresses(on: ListenOn, host: &str, members: &Members) -> io::Result<Ve
 }
 
 /// The addresses of a host; none if it cannot be resolved.
-async fn resolve(host: &str) -> Vec<IpAddr> {
-    let found = timeout(RESOLVE, lookup_host((host, 0))).await.into_iter().flatten().flatten();
+async fn resolve(host: &str, limit: Duration) -> Vec<IpAddr> {
+    let found = timeout(limit, lookup_host((host, 0))).await.into_iter().flatten().flatten();
     let mut ips: Vec<IpAddr> = found.map(|address| address.ip()).collect();
     ips.sort_unstable();
     ips.dedup();
     ips
 }
 
-fn is_of_this_machine(ip: IpAddr) -> bool {
+pub(super) fn is_of_this_machine(ip: IpAddr) -> bool {
     let socket = if ip.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
     socket.and_then(|socket| socket.bind(SocketAddr::new(ip, 0))).is_ok()
 }
@@ -188,7 +188,7 @@ fn is_of_this_machine(ip: IpAddr) -> bool {
 async fn has_remote_member(members: &Members) -> bool {
     let hosts: Vec<String> = members.iter().map(|(_, member)| member.host.clone()).collect();
     for host in hosts {
-        if !resolve(&host).await.iter().any(IpAddr::is_loopback) {
+        if !resolve(&host, RESOLVE).await.iter().any(IpAddr::is_loopback) {
             return true;
         }
     }

@@ -6,6 +6,7 @@ pub mod gate;
 pub mod listen;
 mod login;
 pub mod quorum_port;
+mod routes;
 mod twins;
 
 use std::io;

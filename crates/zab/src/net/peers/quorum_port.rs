@@ -127,7 +127,7 @@ impl QuorumPort {
         tokio::spawn(async move {
             let connected = tokio::select! {
                 () = shared.stop.cancelled() => return,
-                connected = shared.call(&place) => connected,
+                connected = shared.call(sid, &place) => connected,
             };
             match connected {
                 Ok((stream, received)) => {
@@ -188,8 +188,9 @@ impl QuorumPort {
 }
 
 impl QuorumPortState {
-    async fn call(&self, place: &HostPort) -> io::Result<(Stream, BytesMut)> {
-        let mut stream = self.gate.call(place, self.dead_after).await?;
+    async fn call(&self, sid: Sid, place: &HostPort) -> io::Result<(Stream, BytesMut)> {
+        let stream = self.gate.routes.connect_leader(sid, place).await?;
+        let mut stream = self.gate.call(stream, place, self.dead_after).await?;
         let mut received = BytesMut::new();
         self.gate.log_in(&mut stream, &mut received, self.dead_after).await?;
         Ok((stream, received))

@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::sync::Mutex;
 
-use super::connections::{addresses_of, lock};
+use super::connections::lock;
 use super::gate::Gate;
 use crate::quorum::links::LinkId;
 use crate::quorum::members::Sid;
@@ -30,7 +30,7 @@ impl Twins {
     pub(super) async fn admit(&self, gate: &Gate, sid: Sid, link: LinkId, from: IpAddr) -> io::Result<()> {
         let Some(place) = gate.place_of(sid) else { return Ok(()) };
         let has_twin = lock(&self.0).get(&sid).is_some_and(|old| old.from != from);
-        let configured = if has_twin { addresses_of(&place).await } else { Vec::new() };
+        let configured = if has_twin { gate.routes.addresses_of(&place).await } else { Vec::new() };
         self.decide(sid, PeerConnection { link, from, refused: None }, &configured)
     }
 
