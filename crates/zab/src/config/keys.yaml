@@ -188,7 +188,7 @@
         `zoo.cfg` lists the members.
     - key: initLimit
       default: "10"
-      meaning: The time for a member to connect to its leader and synchronize, in ticks.
+      meaning: The time for each step in which a member connects to its leader and synchronizes, in ticks.
     - key: syncLimit
       default: "5"
       meaning: The time for a member to respond, or to make a write durable, in ticks.

@@ -47,6 +47,8 @@ pub fn run(
                 LogRequest::Disk(requests) => {
                     for request in requests {
                         let bytes = disk_worker.execute_request(request, &mut completions)?;
+                        // The next request may take several syncs, and deadlines wait for this one.
+                        report(&mut completions, done);
                         if bytes > 0 {
                             tally.logged(bytes);
                             appended += 1;
@@ -72,13 +74,17 @@ pub fn run(
             tally.syncs.add(took);
             tally.sync_batches.add_amount(appended);
         }
-        for completion in completions.drain(..) {
-            // The driver ends only when the server stops. The log keeps its transactions.
-            let _ = done.send(completion);
-        }
+        report(&mut completions, done);
     }
     disk_worker.sync(&mut completions)?;
     Ok(())
+}
+
+fn report(completions: &mut Vec<Completion>, done: &UnboundedSender<Completion>) {
+    for completion in completions.drain(..) {
+        // The driver ends only when the server stops. The log keeps its transactions.
+        let _ = done.send(completion);
+    }
 }
 
 fn begin_snapshot(

@@ -75,7 +75,7 @@ pub(super) struct Learning {
     voters: Option<Voters>,
     /// Tracks the lag of this member's log.
     log: Progress<Zxid>,
-    /// When data was last received from the leader.
+    /// When data was last received from the leader, or the disk last completed a step of the synchronisation.
     heard: Duration,
     /// The deadline for connecting to the leader. It may not know yet that it is elected.
     found_by: Duration,
@@ -634,6 +634,14 @@ impl Learning {
         done: Done,
         commands: &mut Vec<Command>,
     ) -> Result<(), Left> {
+        // Time spent on this member's disk is not the leader's silence.
+        if self.link.is_some() && !self.is_serving() {
+            self.heard = now;
+        }
+        // Transactions have waited behind the record.
+        if matches!(done, Done::Recorded(..)) {
+            self.log = Progress::new();
+        }
         match done {
             Done::AcceptedEpochSet(epoch) if (self.phase, self.epoch) == (LearnerPhase::Accepting, epoch) => {
                 let current = i32::try_from(member.epochs.current).unwrap_or(i32::MAX);

@@ -73,7 +73,7 @@ use tally::Tally;
 pub struct Timing {
     /// `tickTime`.
     pub tick: Duration,
-    /// `initLimit`, as a duration: the timeout for discovery and synchronisation.
+    /// `initLimit`, as a duration: how long discovery and synchronisation may make no progress.
     pub init_limit: Duration,
     /// `syncLimit`, as a duration: how long a peer may be silent.
     pub sync_limit: Duration,
@@ -539,7 +539,7 @@ impl Quorum {
             }
             Event::Sent(link) => {
                 if let Role::Leading(leading) = &mut self.role {
-                    leading.sent(now, link, commands);
+                    leading.sent(now, &self.member, link, commands);
                 }
                 Ok(())
             }
@@ -606,6 +606,7 @@ impl Quorum {
                 Ok(())
             }
             (Role::Leading(leading), Done::Recorded(..)) => {
+                leading.recorded(now, member);
                 leading.agree_on_id(member, commands);
                 Ok(())
             }
@@ -752,6 +753,9 @@ impl Quorum {
             for outcome in std::mem::take(&mut self.outcomes) {
                 self.decide(now, outcome, commands);
             }
+        }
+        if let Role::Leading(leading) = &mut self.role {
+            leading.time_phase(now, &self.member);
         }
     }
 

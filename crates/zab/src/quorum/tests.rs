@@ -1,6 +1,7 @@
 //! Tests with several connected state machines. They simulate network, disk and clock, with no random failures.
 
 mod accidents;
+mod deadlines;
 mod learners;
 mod operations;
 
@@ -222,13 +223,19 @@ impl World {
 
     fn write(&mut self, count: u32) -> Zxid {
         let leader = self.leader();
+        self.propose(count);
+        self.run(1);
+        self.quorum(leader).last()
+    }
+
+    fn propose(&mut self, count: u32) -> Zxid {
+        let leader = self.leader();
         for _ in 0..count {
             let zxid = self.members[&leader].quorum.next_zxid();
             let header = TxnHeader { session: SessionId(1), cxid: 0, zxid, time_ms: 0, op: OpCode::Error };
             let entry = Entry::new(LoggedTxn { header, txn: Txn::Error(ErrorCode::NoNode), digest: None });
             self.act(leader, |quorum, _, commands| quorum.propose(entry, commands));
         }
-        self.run(1);
         self.members[&leader].quorum.last()
     }
 

@@ -144,6 +144,11 @@ impl Learner {
                 || self.answers.is_late(now, self.round, last_round, limit))
     }
 
+    /// It has stored its record, behind which its transactions have waited.
+    pub(super) fn recorded(&mut self) {
+        self.acknowledgements = Progress::new();
+    }
+
     /// Records its reply to the oldest ping.
     pub(super) fn answered(&mut self) {
         if let Some(round) = self.pinged_rounds.pop_front() {

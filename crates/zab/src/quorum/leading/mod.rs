@@ -55,8 +55,10 @@ pub(super) struct Leading {
     is_alone: bool,
     /// When the members that elected it stop trying to connect.
     connected_by: Duration,
-    /// The deadline for discovery and synchronisation.
+    /// The deadline for the next progress in discovery or synchronisation.
     gives_up_at: Duration,
+    /// The phase for which that deadline was set.
+    timed_phase: LeaderPhase,
     /// When the learners are pinged next.
     pings_at: Duration,
     /// The last ping round, and the last one that a quorum has answered.
@@ -88,6 +90,7 @@ impl Leading {
             is_alone: true,
             connected_by: Duration::MAX,
             gives_up_at: Duration::MAX,
+            timed_phase: LeaderPhase::Serving(0),
             pings_at: Duration::MAX,
             round: 0,
             confirmed: 0,
@@ -105,6 +108,7 @@ impl Leading {
     pub(super) fn new(now: Duration, member: &mut LocalMember, commands: &mut Vec<Command>) -> Self {
         let mut leading = Leading {
             phase: LeaderPhase::Gathering,
+            timed_phase: LeaderPhase::Gathering,
             is_alone: false,
             connected_by: now + LEADER_CONNECT_TIMEOUT,
             gives_up_at: now + member.timing.init_limit,
@@ -117,6 +121,27 @@ impl Leading {
 
     pub(super) fn is_serving(&self) -> bool {
         matches!(self.phase, LeaderPhase::Serving(_))
+    }
+
+    /// Gives each phase its own `initLimit`, as Apache ZooKeeper does.
+    pub(super) fn time_phase(&mut self, now: Duration, member: &LocalMember) {
+        if std::mem::replace(&mut self.timed_phase, self.phase) != self.phase {
+            self.restart_deadlines(now, member);
+        }
+    }
+
+    /// The record is durable. Epochs and transactions have waited behind it, which is no sign of a disk that hangs.
+    pub(super) fn recorded(&mut self, now: Duration, member: &LocalMember) {
+        self.log = Progress::new();
+        if !self.is_serving() {
+            self.restart_deadlines(now, member);
+        }
+    }
+
+    /// Learners were silent because they waited for this member.
+    fn restart_deadlines(&mut self, now: Duration, member: &LocalMember) {
+        self.gives_up_at = now + member.timing.init_limit;
+        self.learners.values_mut().for_each(|learner| learner.last_received = now);
     }
 
     /// Whether a quorum should have connected by now, and has not.
@@ -212,6 +237,7 @@ impl Leading {
         let Some(learner) = self.learners.get_mut(&link) else { return Ok(()) };
         learner.last_received = now;
         if let Some(theirs) = Identity::of(&packet) {
+            learner.recorded();
             self.identified(member, link, theirs, commands);
             return Ok(());
         }
@@ -447,9 +473,18 @@ impl Leading {
     }
 
     /// A chunk of a snapshot or of the log has been sent to a learner.
-    pub(super) fn sent(&mut self, now: Duration, link: LinkId, commands: &mut Vec<Command>) {
+    pub(super) fn sent(
+        &mut self,
+        now: Duration,
+        member: &LocalMember,
+        link: LinkId,
+        commands: &mut Vec<Command>,
+    ) {
         let Some(learner) = self.learners.get_mut(&link) else { return };
         learner.last_received = now;
+        if learner.votes(&member.tally) {
+            self.gives_up_at = now + member.timing.init_limit;
+        }
         if learner.stage == JoinStage::SendingSnapshot {
             commands.push(Command::Local(Local::NextPart(link)));
         }

@@ -230,3 +230,23 @@ fn replaced_data_may_diverge_unless_the_leader_has_the_same_ensemble_id() {
         assert!(issued.contains(expected), "{theirs:?} {image}: {issued}");
     }
 }
+
+#[test]
+fn a_leader_waits_for_a_needed_follower_as_long_as_its_snapshot_is_being_sent() {
+    let link = LinkId(2);
+    let mut quorum = member(Zxid::new(1, 7), 2);
+    quorum.role = Role::Leading(Leading::new(NOW, &mut quorum.member, &mut Vec::new()));
+    introduce(&mut quorum, link, 2);
+    handle(&mut quorum, Event::Done(Done::AcceptedEpochSet(2)));
+    let position = Packet::AckEpoch { last: Zxid::ZERO, epoch: 0 };
+    assert!(handle(&mut quorum, Event::Packet(link, position)).contains("Snap"));
+    let mut now = NOW;
+    while now < 3 * TIMING.init_limit {
+        now += TIMING.tick;
+        quorum.timeout(now, &mut Vec::new());
+        quorum.handle(now, Event::Sent(link), &mut Vec::new());
+    }
+    assert!(matches!(quorum.role, Role::Leading(_)));
+    quorum.timeout(now + TIMING.init_limit, &mut Vec::new());
+    assert!(matches!(quorum.role, Role::Looking(_)));
+}
