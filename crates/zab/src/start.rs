@@ -66,7 +66,8 @@ impl Server {
         let tally = Arc::new(SharedCounters::default());
         let opening_tally = Arc::clone(&tally);
         let opened = tokio::task::spawn_blocking(move || {
-            admit(&opening).and_then(|()| open(&opening, &opening_tally))
+            let opened = admit(&opening).and_then(|()| open(&opening, &opening_tally));
+            opened.inspect(|(storage, recovered)| purge(storage, recovered.retention, &opening_tally))
         });
         let (storage, recovered) = opened.await.map_err(|_| StartError::Interrupted)??;
         Self::serve(config, Box::new(storage), recovered, tally).await
@@ -295,6 +296,16 @@ pub(crate) fn admit(config: &ServerConfig) -> Result<(), StartError> {
         verdict.map_err(StorageError::from)
     });
     admitted.map_err(|source| StartError::Storage { dir: config.data_dir.clone(), source: Box::new(source) })
+}
+
+/// Frees space before the first write: a member with a full disk cannot serve, and so never takes a snapshot. After a
+/// digest mismatch, the operator may need the older files.
+fn purge(storage: &DiskStorage, retention: Retention, tally: &SharedCounters) {
+    if tally.digest_mismatches.load(std::sync::atomic::Ordering::Relaxed) == 0
+        && let Err(error) = storage.purger().purge_at_startup(retention)
+    {
+        tracing::warn!(error = &error as &dyn std::error::Error, "cannot delete old snapshots and logs");
+    }
 }
 
 /// An id for a new ensemble. Falls back to the time if there are no random bytes: the id is not secret.

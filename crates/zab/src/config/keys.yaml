@@ -96,7 +96,7 @@
       meaning: A log sync that takes longer is counted, and logged as a warning.
     - key: autopurge.purgeInterval
       unset: no purging
-      meaning: Any value above 0 purges old snapshots and logs after each snapshot. Without purging they fill the disk.
+      meaning: Any value above 0 purges old snapshots and logs at startup and after each snapshot. Without purging they fill the disk.
     - key: autopurge.snapRetainCount
       default: "3"
       meaning: The number of snapshots that purging keeps, with their logs; at least 3.

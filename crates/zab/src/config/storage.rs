@@ -38,8 +38,8 @@ pub struct StorageConfig {
     pub autocreate: bool,
     /// `db.autocreate`: whether a member without data may vote, once it has received notifications from all voters.
     pub db_autocreate: bool,
-    /// `autopurge.purgeInterval` above 0: whether old files are purged after each snapshot. The number of hours is
-    /// ignored.
+    /// `autopurge.purgeInterval` above 0: whether old files are purged at startup and after each snapshot. The number
+    /// of hours is ignored.
     pub is_purging: bool,
     /// Whether that key is unset. The directory then decides: nothing is purged, as in Apache ZooKeeper, unless release
     /// 0.1 purged it.

@@ -73,6 +73,14 @@ pub trait Disk: Send + Sync + fmt::Debug {
         self.remove(path)
     }
 
+    /// Frees the blocks of a file that has only zeros from this offset on. Its length and content stay.
+    ///
+    /// # Errors
+    /// An I/O error, or the file system has no sparse files.
+    fn deallocate_zeros(&self, _path: &Path, _from: u64) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Makes the entries of a directory durable.
     ///
     /// # Errors
@@ -128,7 +136,7 @@ pub trait DiskFile: Send {
     /// An I/O error.
     fn truncate(&mut self, len: u64) -> io::Result<()>;
 
-    /// Preallocates space and extends the file with zeros to `len` bytes.
+    /// Extends the file with zeros to `len` bytes.
     ///
     /// # Errors
     /// An I/O error.
@@ -216,6 +224,12 @@ impl Files {
 
     pub(super) fn remove_slowly(&self, path: &Path) -> Result<(), StorageError> {
         named(Operation::Remove, path, self.0.remove_slowly(path))
+    }
+
+    pub(super) fn deallocate_zeros(&self, path: &Path, from: u64) {
+        if let Err(error) = self.0.deallocate_zeros(path, from) {
+            tracing::debug!(path = %path.display(), %error, "cannot free the unused blocks of a log");
+        }
     }
 
     pub(super) fn sync_dir(&self, dir: &Path) -> Result<(), StorageError> {

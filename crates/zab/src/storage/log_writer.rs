@@ -247,7 +247,7 @@ fn padded_size(end: u64, size: u64, step: u64) -> u64 {
 const MAX_BUFFERED: usize = 1 << 20;
 
 /// 1/N of the preallocation size is zero-filled at a time. A record that overwrites zeros costs one disk write. A
-/// record in blocks that were only reserved makes the file system commit their allocation, so its sync waits for the
+/// record in a hole makes the file system commit the allocation of its blocks, so its sync waits for the
 /// journal (PostgreSQL: `wal_init_zero`).
 const ZEROED_PARTS: u64 = 256;
 

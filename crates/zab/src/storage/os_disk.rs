@@ -6,7 +6,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::time::Duration;
 
-use rustix::fs::{FallocateFlags, fallocate, statvfs};
+use rustix::fs::statvfs;
 use rustix::io::Errno;
 
 use super::disk::{Disk, DiskFile, Space};
@@ -60,6 +60,25 @@ impl Disk for OsDisk {
 
     fn remove_slowly(&self, path: &Path) -> io::Result<()> {
         slow_removal::remove(path)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn deallocate_zeros(&self, path: &Path, from: u64) -> io::Result<()> {
+        use rustix::fs::{FallocateFlags, fallocate};
+
+        /// More than the zeros that a log is written ahead with.
+        const NEGLIGIBLE_BYTES: u64 = 512 << 10;
+        let found = fs::metadata(path)?;
+        if found.len().min(found.blocks() * 512) > from + NEGLIGIBLE_BYTES {
+            let file = OpenOptions::new().write(true).open(path)?;
+            fallocate(
+                &file,
+                FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+                from,
+                found.len() - from,
+            )?;
+        }
+        Ok(())
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
@@ -137,12 +156,9 @@ impl DiskFile for File {
         self.set_len(len)
     }
 
-    /// If the file system cannot reserve space, the file is only extended, as in Apache ZooKeeper.
+    /// The file is sparse, as in Apache ZooKeeper. Reserved blocks would stay with a log when it is closed.
     fn allocate(&mut self, len: u64) -> io::Result<()> {
-        match fallocate(&*self, FallocateFlags::empty(), 0, len) {
-            Err(Errno::OPNOTSUPP | Errno::NOSYS) => self.set_len(len),
-            result => Ok(result?),
-        }
+        self.set_len(len)
     }
 
     fn sync(&mut self) -> io::Result<()> {

@@ -38,6 +38,20 @@ impl Purger {
     /// A file cannot be read or removed; what is left is consistent.
     pub fn purge(&self, retention: Retention) -> Result<(), StorageError> {
         self.apply_retention(retention.snapshots.max(MIN_RETAIN), &|file| self.looks_valid(file))?;
+        self.free_space(retention)
+    }
+
+    /// Like [`purge`](Self::purge), but reads the retained snapshots in full. None has just been written, so all that
+    /// look valid may be corrupt, and recovery may have used an older one.
+    pub(crate) fn purge_at_startup(&self, retention: Retention) -> Result<(), StorageError> {
+        let retain = retention.snapshots.max(MIN_RETAIN);
+        if self.directories.snapshots(&self.files)?.len() > retain {
+            self.apply_retention(retain, &|file| self.is_valid(file))?;
+        }
+        self.free_space(retention)
+    }
+
+    fn free_space(&self, retention: Retention) -> Result<(), StorageError> {
         if self.is_full(retention.min_free_bytes)? {
             purge_superseded(&self.files, &self.directories)?;
         }
@@ -48,7 +62,7 @@ impl Purger {
             below_bytes = retention.min_free_bytes,
             "the disk is almost full: only the newest snapshot is kept, with the logs that it needs"
         );
-        self.apply_retention(1, &|file| Ok(check_snapshot(&self.files, file, self.limit)?.is_ok()))
+        self.apply_retention(1, &|file| self.is_valid(file))
     }
 
     fn is_full(&self, min_free_bytes: u64) -> Result<bool, StorageError> {
@@ -88,11 +102,15 @@ impl Purger {
         Ok(())
     }
 
+    fn is_valid(&self, file: &ZxidFile) -> Result<bool, StorageError> {
+        Ok(check_snapshot(&self.files, file, self.limit)?.is_ok())
+    }
+
     /// An uncompressed file can be checked cheaply by its trailer; a compressed one cannot.
     fn looks_valid(&self, file: &ZxidFile) -> Result<bool, StorageError> {
         match file.compression {
             SnapshotCompression::Plain => looks_complete(&self.files, &file.path),
-            _ => Ok(check_snapshot(&self.files, file, self.limit)?.is_ok()),
+            _ => self.is_valid(file),
         }
     }
 }

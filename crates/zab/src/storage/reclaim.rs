@@ -15,6 +15,9 @@ const FOR_A_WRITE: &[&[AsideReason]] =
 /// A log works without preallocation.
 const FOR_PREALLOCATION: &[&[AsideReason]] = &[&[AsideReason::Replaced]];
 
+const FREE_SPACE: &str = "to delete old snapshots and logs, set autopurge.purgeInterval=1 and restart; if that is \
+                          set, grow the volume";
+
 /// The disk of a server with these directories.
 #[derive(Debug, Clone)]
 pub(super) struct Reclaiming {
@@ -49,7 +52,7 @@ impl Reclaiming {
             };
             match aside::delete_oldest(&files, &directories, kinds, path) {
                 Ok(true) => {}
-                Ok(false) => return Err(naming_what_is_kept(error, &files, &directories)),
+                Ok(false) => return Err(with_remedy(error, &files, &directories)),
                 Err(cause) => {
                     tracing::warn!(error = &cause as &dyn std::error::Error, "cannot delete an archive");
                     return Err(error);
@@ -63,15 +66,15 @@ impl Reclaiming {
     }
 }
 
-fn naming_what_is_kept(error: io::Error, files: &Files, directories: &Directories) -> io::Error {
+fn with_remedy(error: io::Error, files: &Files, directories: &Directories) -> io::Error {
     let kept = aside::diverged(files, directories).unwrap_or_default();
     if kept.is_empty() {
-        return error;
+        return io::Error::new(error.kind(), format!("{error}; {FREE_SPACE}"));
     }
     let kept: Vec<String> = kept.iter().map(|path| path.display().to_string()).collect();
     let advice =
         "may have writes that the ensemble lacks, so the server does not delete them: move them away";
-    io::Error::new(error.kind(), format!("{error}; the archives {} {advice}", kept.join(", ")))
+    io::Error::new(error.kind(), format!("{error}; {FREE_SPACE}; the archives {} {advice}", kept.join(", ")))
 }
 
 impl Disk for Reclaiming {
@@ -113,6 +116,10 @@ impl Disk for Reclaiming {
 
     fn remove_slowly(&self, path: &Path) -> io::Result<()> {
         self.disk.remove_slowly(path)
+    }
+
+    fn deallocate_zeros(&self, path: &Path, from: u64) -> io::Result<()> {
+        self.disk.deallocate_zeros(path, from)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {

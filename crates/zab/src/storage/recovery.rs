@@ -254,12 +254,14 @@ pub(super) struct TailRepair {
     empty: Vec<(PathBuf, Option<Torn>)>,
     /// The last log with records.
     newest: Option<PathBuf>,
+    /// Where the zeros begin in each intact log. Releases before 0.5 reserved blocks for them.
+    padded: Vec<(PathBuf, u64)>,
 }
 
 impl TailRepair {
     /// Resets the repair: another record follows, so this was not the tail.
     fn superseded(&mut self) {
-        *self = TailRepair::default();
+        *self = TailRepair { padded: std::mem::take(&mut self.padded), ..TailRepair::default() };
     }
 
     fn record_log_end(&mut self, path: &Path, log: LogEnd) {
@@ -269,12 +271,13 @@ impl TailRepair {
         match log {
             LogEnd { empty: true, torn, .. } => self.empty.push((path.to_owned(), torn)),
             LogEnd { end, torn: Some(torn), .. } => self.cut = Some((path.to_owned(), end, torn)),
-            LogEnd { .. } => {}
+            LogEnd { end, .. } => self.padded.push((path.to_owned(), end)),
         }
     }
 
     /// Newest first, so that a crash in between leaves a directory that recovers to the same state.
     fn apply(self, files: &Files, directories: &Directories) -> Result<(), StorageError> {
+        self.padded.iter().for_each(|(path, end)| files.deallocate_zeros(path, *end));
         for (path, torn) in self.empty.into_iter().rev() {
             warn!(path = %path.display(), ?torn, "removing a transaction log without any transaction");
             files.remove(&path)?;

@@ -111,3 +111,17 @@ fn large_files_are_deleted_in_steps_unless_a_backup_reads_them() {
     storage.purger().purge(retaining(3)).unwrap();
     assert_eq!(watchers.map(|file| file.metadata().unwrap().len() < LARGE), [true, true, false]);
 }
+
+#[test]
+fn a_purge_at_startup_keeps_the_snapshot_that_recovery_has_used() {
+    let place = Place::Memory(Default::default());
+    drop(with_snapshots(&place, 7));
+    for name in ["snapshot.8", "snapshot.a", "snapshot.c"] {
+        let mut content = place.files().remove(name).unwrap();
+        content[0] ^= 1;
+        place.put(name, &content);
+    }
+    place.open().0.purger().purge_at_startup(retaining(3)).unwrap();
+    assert_eq!(place.names().iter().find(|name| name.starts_with("snapshot")).unwrap(), "snapshot.2");
+    assert_eq!(place.open().1.txns.last(), Some(&14));
+}
