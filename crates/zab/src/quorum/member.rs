@@ -138,12 +138,23 @@ impl LocalMember {
     }
 
     /// Replaces the voters of a static ensemble, in memory. Returns whether the quorums have changed.
-    pub(super) fn set_voters(&mut self, voters: Voters) -> bool {
+    pub(super) fn set_voters(&mut self, mut voters: Voters) -> bool {
+        let earlier = self.tally.static_voters().filter(|earlier| !earlier.is_provisional());
+        let is_first = earlier.is_none();
+        if let Some(earlier) = earlier {
+            voters.inherit_hosts(earlier);
+        }
         let is_joint = voters.lists().len() > 1;
         let has_changed = self.tally.set_static_voters(voters);
         if has_changed {
             self.has_new_members = true;
-            let what = if is_joint { "the voters are changing" } else { "the voters have changed" };
+            let what = if is_joint {
+                "the voters are changing"
+            } else if is_first {
+                "adopting the voters of the ensemble"
+            } else {
+                "the voters have changed"
+            };
             tracing::info!(voters = ?self.tally.voters(), "{what}");
             self.report_voters();
         }

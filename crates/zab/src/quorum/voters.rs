@@ -57,12 +57,15 @@ impl Voters {
     /// itself with a wildcard address, so such an address is taken from `known`.
     pub(super) fn to_dynamic(&self, known: &Members) -> Option<Members> {
         let [list] = self.lists.as_slice() else { return None };
-        let mut members = list.clone().with_version(self.version);
-        for (sid, member) in list.iter().filter(|(_, member)| member.is_wildcard()) {
-            let host = known.get(sid).unwrap_or(member).host.clone();
-            members = members.with(sid, Member { host, ..member.clone() });
+        Some(with_known_hosts(list, known).with_version(self.version))
+    }
+
+    /// Replaces wildcard addresses by those in the earlier voters. A leader may list itself with one, and a member
+    /// whose `zoo.cfg` lacks that leader has no other address for it.
+    pub(super) fn inherit_hosts(&mut self, earlier: &Voters) {
+        for known in &earlier.lists {
+            self.lists.iter_mut().for_each(|list| *list = with_known_hosts(list, known));
         }
-        Some(members)
     }
 
     /// The list with which the leader of this epoch starts.
@@ -148,6 +151,15 @@ impl Voters {
     pub(super) fn replaced_by(&self, list: &Members, epoch: u32) -> Voters {
         Voters::of(list.clone(), self.renewed(epoch).version)
     }
+}
+
+fn with_known_hosts(list: &Members, known: &Members) -> Members {
+    let mut members = list.clone();
+    for (sid, member) in list.iter().filter(|(_, member)| member.is_wildcard()) {
+        let host = known.get(sid).unwrap_or(member).host.clone();
+        members = members.with(sid, Member { host, ..member.clone() });
+    }
+    members
 }
 
 /// One line, whose key older releases ignore.

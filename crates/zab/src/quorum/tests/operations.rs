@@ -326,3 +326,21 @@ fn only_edited_addresses_override_a_dynamic_configuration() {
     let edited = stored.readdressed(&at(["a", "b", "c"]), &at(["0.0.0.0", "new", "c"]));
     assert_eq!(edited, at(["a", "new", "moved"]).with_version(7));
 }
+
+#[test]
+fn a_successor_stores_the_address_of_a_leader_that_lists_itself_with_a_wildcard() {
+    let tally = |me: i64, sids| Tally::fixed(list(sids).with(Sid(me), "0.0.0.0:2888:3888".parse().unwrap()));
+    let mut world = World::default();
+    THREE.iter().for_each(|sid| world.start(*sid, tally(*sid, THREE), Epochs::default()));
+    world.run(3);
+    world.write(1);
+    assert_eq!(world.leader(), 3);
+    let mut saved = Saved::default();
+    for start in ["first start", "restart"] {
+        world.start_on(4, tally(4, &[1, 2, 4]), saved);
+        world.run(5);
+        world.assert_serving(start);
+        assert_eq!(world.quorum(4).tally().member(Sid(3)).unwrap().host, "m3");
+        saved = world.shut_down(4);
+    }
+}
