@@ -14,6 +14,7 @@ use anyhow::Context;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
+use zab::server::audit;
 
 pub(crate) use once::WarnOnce;
 pub use queue::Guard;
@@ -45,8 +46,13 @@ pub fn start(filter: &str, format: LogFormat) -> anyhow::Result<Guard> {
 
 /// Like [`start`], optionally without repeated warnings.
 pub(crate) fn start_with(filter: &str, format: LogFormat, once: Option<WarnOnce>) -> anyhow::Result<Guard> {
-    let filter = EnvFilter::try_new(crate::compat::log_filter(filter))
+    let names_audit = filter.contains(audit::TARGET);
+    let mut filter = EnvFilter::try_new(crate::compat::log_filter(filter))
         .map_err(|error| anyhow::anyhow!("invalid log filter {filter:?}: {error}; try \"info\""))?;
+    // These lines exist only with `audit.enable`, which a general log level must not undo.
+    if !names_audit {
+        filter = filter.add_directive(format!("{}=info", audit::TARGET).parse()?);
+    }
     let (lines, guard) = queue::start(MAX_WAITING_LINES, std::io::stderr())
         .context("cannot start the thread that writes the log")?;
     let builder = tracing_subscriber::fmt()

@@ -61,6 +61,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         None => {}
     }
     let config = ServerConfig::load(args.config.as_deref(), &args.overrides)?;
+    zab::config::warn_about_jvm_flags(&config, args.config.as_deref());
     let metrics = config.metrics_address;
     let admin = config.admin.clone();
     let server = Server::start(config).await?;

@@ -337,7 +337,7 @@
       meaning: Accepted. ACLs are always checked before a write is proposed.
     - key: audit.enable
       default: "false"
-      meaning: Whether to log which client changed what, under the log target `zookeeper.audit`.
+      meaning: Whether to log which client changed what, under the log target `zookeeper.audit`. Only a log filter that names this target hides the lines.
 
 - title: Quorum TLS and SASL
   keys:

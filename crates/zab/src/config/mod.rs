@@ -9,6 +9,7 @@ mod data_folder;
 mod error;
 mod file;
 mod general;
+mod jvm_flags;
 mod limits;
 mod login;
 mod members;
@@ -27,6 +28,7 @@ mod treatment;
 
 pub use admin::AdminConfig;
 pub use error::ConfigError;
+pub use jvm_flags::warn_about_jvm_flags;
 pub use limits::{Limits, ThrottleSettings};
 pub use members::EnsembleConfig;
 pub use peers::{ListenOn, PeerSasl, PeerSecurity, PeerTls};

@@ -176,7 +176,7 @@ fn is(key: &str, name: &str) -> bool {
     }
 }
 
-fn treatment(name: &str) -> Option<Treatment> {
+pub(super) fn treatment(name: &str) -> Option<Treatment> {
     known().find(|(key, _)| is(key, name)).map(|(_, treatment)| treatment)
 }
 

@@ -116,9 +116,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 impl Reporter {
     /// Asks the driver for a report. `None` if it has ended or is stuck.
     pub async fn report(&self) -> Option<Report> {
-        let (view, of_namespaces) = self.query_core(|core| (core.view(), core.namespace_metrics())).await?;
+        let (view, of_quorum, of_namespaces) =
+            self.query_core(|core| (core.view(), core.quorum_metrics(), core.namespace_metrics())).await?;
         let uptime = self.facts.started.elapsed();
         let mut metrics = self.facts.metrics(&view, uptime);
+        metrics.extend(of_quorum);
         metrics.extend(of_namespaces);
         Some(Report { view, uptime, metrics })
     }

@@ -263,6 +263,10 @@ impl Quorum {
         matches!(&self.role, Role::Leading(leading) if leading.is_serving())
     }
 
+    pub(crate) fn is_looking(&self) -> bool {
+        matches!(self.role, Role::Looking(_))
+    }
+
     /// The leader, if this member serves clients.
     #[must_use]
     pub fn leader(&self) -> Option<Sid> {

@@ -38,6 +38,7 @@ use super::framer::Framer;
 use super::lists::ListCache;
 use super::namespaces::Namespaces;
 use super::now::Now;
+use super::quorum_stats::QuorumStats;
 use super::reaper::Reaper;
 use super::snapshot::{SnapshotHead, SnapshotPart};
 use super::stats::{Distribution, LastAnswer, Stats, millis as millis_of};
@@ -130,6 +131,7 @@ pub struct Core {
     /// Connections whose early messages may be handled now.
     unblocked: Vec<ConnectionId>,
     pub(super) stats: Stats,
+    pub(super) quorum_stats: QuorumStats,
     pub(super) digests: DigestLog,
     /// Transactions after which the tree's digest differed from the leader's.
     pub(super) digest_mismatches: u64,
@@ -215,6 +217,7 @@ impl Core {
             early: HashMap::default(),
             unblocked: Vec::new(),
             stats: Stats::default(),
+            quorum_stats: QuorumStats::default(),
             digests: DigestLog::default(),
             digest_mismatches: 0,
             read_latency: Distribution::default(),

@@ -168,6 +168,11 @@ impl Core {
         })
     }
 
+    /// The metrics of elections and replication. They are 0 on a standalone server.
+    pub(crate) fn quorum_metrics(&self) -> Vec<Metric> {
+        self.quorum_stats.metrics()
+    }
+
     /// The metrics for each child of the root.
     #[must_use]
     pub fn namespace_metrics(&self) -> Vec<Metric> {

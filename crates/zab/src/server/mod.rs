@@ -12,6 +12,7 @@ pub mod metric;
 pub mod metrics;
 pub mod namespaces;
 pub mod now;
+mod quorum_stats;
 pub mod reads;
 pub mod reaper;
 pub mod snapshot;

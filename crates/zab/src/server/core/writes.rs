@@ -146,6 +146,9 @@ impl Core {
             {
                 self.tree.prefetch(next.iter().filter_map(delivered));
             }
+            if self.config.ensemble.is_some() {
+                self.quorum_stats.observe(now.uptime, &command, &self.quorum);
+            }
             match command {
                 Command::Disk(DiskRequest::Persist(entry)) => {
                     self.stats.proposed += 1;

@@ -1,0 +1,96 @@
+//! Finds the settings that Apache ZooKeeper would get as `-D` flags, and that this server lacks.
+//!
+//! They are never applied, which would change running installations, and scripts are read but never executed. Only the
+//! names of known keys are reported, because any other text may be part of a password.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::registry::treatment;
+use super::settings::{Setting, parse_option};
+use super::{ServerConfig, Treatment};
+
+/// `zkServer.sh` passes the first two to the server, and Debian's init script the third. The JVM reads the last.
+const VARIABLES: [&str; 4] = ["SERVER_JVMFLAGS", "JVMFLAGS", "JAVA_OPTS", "JAVA_TOOL_OPTIONS"];
+/// The scripts in the directory of `zoo.cfg` that `zkEnv.sh` and Debian's init script source.
+const SCRIPTS: [&str; 3] = ["java.env", "zookeeper-env.sh", "environment"];
+
+/// Warns about the flags in the environment, and in the scripts next to `file`. Returns whether there are any.
+pub fn warn_about_jvm_flags(config: &ServerConfig, file: Option<&Path>) -> bool {
+    let variables = VARIABLES.iter().filter_map(|name| Some((format!("${name}"), std::env::var(name).ok()?)));
+    let scripts = SCRIPTS.iter().filter_map(|name| {
+        let path = file?.with_file_name(name);
+        Some((path.display().to_string(), String::from_utf8_lossy(&text::read(&path).ok()?).into_owned()))
+    });
+    let mut has_warned = false;
+    for (place, text) in variables.chain(scripts) {
+        let keys = not_in_force(&text, &config.initial);
+        if !keys.is_empty() {
+            has_warned = true;
+            tracing::warn!(
+                place,
+                ?keys,
+                "these JVM flags of Apache ZooKeeper are not in force: add them to zoo.cfg as KEY=VALUE"
+            );
+        }
+    }
+    has_warned
+}
+
+/// `configured` has the keys and values in force, with secrets masked.
+fn not_in_force(script: &str, configured: &[(String, String)]) -> BTreeSet<String> {
+    let script = script.replace("\\\n", "");
+    let lines = script.lines().filter(|line| !line.contains("CLIENT_JVMFLAGS="));
+    let words = lines.flat_map(|line| line.split_whitespace().take_while(|word| !word.starts_with('#')));
+    let is_missing = |flag: &Setting| has_effect(flag) && !is_configured(flag, configured);
+    words.filter_map(parse_flag).filter(is_missing).map(|flag| flag.name().to_owned()).collect()
+}
+
+fn parse_flag(word: &str) -> Option<Setting> {
+    let word = word.replace(['"', '\''], "");
+    // The first flag of an assignment follows the variable's name.
+    let flag = word.strip_prefix("-D").or_else(|| word.split_once('=')?.1.strip_prefix("-D"))?;
+    parse_option(flag).ok()
+}
+
+fn has_effect(flag: &Setting) -> bool {
+    match treatment(flag.name()) {
+        Some(Treatment::Honoured) => true,
+        Some(Treatment::Refused { harmless, .. }) => {
+            !harmless.contains(&flag.value.to_ascii_lowercase().as_str())
+        }
+        Some(Treatment::Warned(_)) | None => false,
+    }
+}
+
+/// A value that the shell computes cannot be compared, so its key suffices.
+fn is_configured(flag: &Setting, configured: &[(String, String)]) -> bool {
+    configured.iter().any(|(key, value)| {
+        key.strip_prefix("zookeeper.").unwrap_or(key) == flag.name()
+            && (*value == flag.shown().1 || flag.value.contains(['$', '`']))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_known_flags_that_differ_from_the_configuration_are_reported() {
+        let configured = [("snapCount".to_owned(), "5".to_owned())];
+        for (script, expected) in [
+            (
+                "-Xmx1g -Djute.maxbuffer=9 -Dzookeeper.log.dir=/log -Dunknown=1 -D -D=",
+                &["jute.maxbuffer"][..],
+            ),
+            ("export JVMFLAGS=\"-Dzookeeper.skipACL=yes \\\n  -Dzookeeper.snapCount=5\"", &["skipACL"]),
+            ("A=-Djava.security.auth.login.config=$DIR/jaas", &["java.security.auth.login.config"]),
+            ("'-Dzookeeper.snapCount=6'", &["snapCount"]),
+            ("-Dzookeeper.snapCount=${COUNT}", &[]),
+            ("#JVMFLAGS=-Djute.maxbuffer=9\nA=1 # -Djute.maxbuffer=9", &[]),
+            ("CLIENT_JVMFLAGS=\"-Xmx1g \\\n -Djute.maxbuffer=9\"", &[]),
+        ] {
+            assert_eq!(Vec::from_iter(not_in_force(script, &configured)), expected, "{script}");
+        }
+    }
+}
