@@ -15,7 +15,7 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
             ("explain", "Show why each endpoint of a Service is published or not"),
             ("verify", "Compare what consumers see with the ready endpoints"),
             ("history", "Show when and why the znodes of a Service changed"),
-            ("zk", "Browse the znodes of any ZooKeeper"),
+            ("zk", "Browse and edit the znodes of any ZooKeeper"),
         ],
     ),
     (

@@ -177,10 +177,10 @@ enum Command {
     /// Prints the version of this program.
     #[command(after_help = examples(&["version -o json"]))]
     Version(tools::VersionArgs),
-    /// Prints the znodes of any ZooKeeper in human-readable form. Read-only.
+    /// Prints the znodes of any ZooKeeper in human-readable form, or changes them.
     ///
     /// It works with ZooKeeper 3.4 and later. Without --server it uses the ensemble, chroot, identity and TLS settings
-    /// of the configuration file; in a server's pod, it reads that server. On a terminal, control characters are escaped,
+    /// of the configuration file; in a server's pod, it uses that server. On a terminal, control characters are escaped,
     /// even with --raw.
     #[command(after_help = examples(&["zk tree /dubbo --server zk1.example:2181"]))]
     Zk(tools::ZkArgs),

@@ -160,7 +160,7 @@ impl Paths {
     }
 
     /// The root of the bridge's own znodes.
-    pub(super) fn own(&self) -> Result<ZnodePath, ConfigError> {
+    pub(crate) fn own(&self) -> Result<ZnodePath, ConfigError> {
         path("paths.own", &self.own)
     }
 

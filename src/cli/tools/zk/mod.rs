@@ -1,9 +1,10 @@
-//! `zoobridge zk`: reads any ZooKeeper since 3.4, and prints its znodes in human-readable form. It never writes.
+//! `zoobridge zk`: prints the znodes of any ZooKeeper since 3.4 in human-readable form. Only `write.rs` changes them.
 
 mod get;
 mod listing;
 mod stat;
 mod watch;
+mod write;
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -25,7 +26,7 @@ use super::readable::{self, Data};
 use super::{ConfigFile, meant};
 use crate::cli::DEFAULT_CONFIG;
 use crate::cli::help::examples;
-use crate::config::{Config, ConfigError, connect_string};
+use crate::config::{Config, ConfigError, Paths, connect_string};
 
 // The command line of `zk`.
 #[derive(Debug, clap::Args)]
@@ -55,15 +56,29 @@ enum ZkCommand {
     /// Shows the creation and modification times, ephemeral owner and ACL of a znode.
     #[command(after_help = examples(&["zk stat /services/orders"]))]
     Stat(ZkOptions),
+    /// Creates a persistent znode.
+    #[command(after_help = examples(&["zk create --parents /kafka/production --server zk1.example:2181"]))]
+    Create(write::CreateArgs),
+    /// Replaces the data of a znode.
+    #[command(after_help = examples(&["zk set /config/orders/timeout 5s", "zk set /config/orders/routes --from-file routes.yaml"]))]
+    Set(write::SetArgs),
+    /// Replaces the ACL of a znode, but not of its descendants.
+    #[command(after_help = examples(&["zk setacl /config auth::cdrwa world:anyone:r"]))]
+    Setacl(write::SetAclArgs),
+    /// Deletes a znode. With --recursive but without --yes, it is a dry run.
+    ///
+    /// A recursive deletion is not atomic, and covers at most 200,000 znodes. After an error, run it again.
+    #[command(after_help = examples(&["zk rm -r /services/retired", "zk rm -r /services/retired --yes"]))]
+    Rm(write::RemoveArgs),
 }
 
-// The options of every `zk` subcommand.
+// The options that select an ensemble.
 #[derive(Debug, clap::Args)]
-struct ZkOptions {
-    /// Read these servers instead of those in the configuration file.
+struct Servers {
+    /// Use these servers instead of those in the configuration file.
     #[arg(long, value_name = "HOST:PORT,…/CHROOT", value_parser = connect_string)]
     server: Option<ConnectString>,
-    /// A file with one `user:password` per line, for znodes that are not world-readable. Only with --server; the
+    /// A file with one `user:password` per line, for znodes that need a login. Only with --server; the
     /// configuration file has its own identities.
     #[arg(long, value_name = "FILE", requires = "server")]
     digest_file: Option<PathBuf>,
@@ -72,6 +87,13 @@ struct ZkOptions {
     /// An ensemble of the configuration file. By default, the first one.
     #[arg(long, value_name = "NAME")]
     ensemble: Option<EnsembleName>,
+}
+
+// The options of every subcommand that reads.
+#[derive(Debug, clap::Args)]
+struct ZkOptions {
+    #[command(flatten)]
+    servers: Servers,
     /// The output format.
     #[arg(short, long, value_enum, default_value = "human")]
     output: Output,
@@ -114,7 +136,7 @@ struct StatJson {
     num_children: i32,
 }
 
-/// The session is used only for reads, so it need not outlive its connection for long.
+/// The session owns no znodes, so it need not outlive its connection for long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(in crate::cli) async fn run(Args { what }: Args) -> anyhow::Result<ExitCode> {
@@ -124,6 +146,10 @@ pub(in crate::cli) async fn run(Args { what }: Args) -> anyhow::Result<ExitCode>
         ZkCommand::Tree(args) => listing::tree(&args).await?,
         ZkCommand::Watch(common) => watch::run(&common).await?,
         ZkCommand::Stat(common) => stat::run(&common).await?,
+        ZkCommand::Create(args) => write::create(&args).await?,
+        ZkCommand::Set(args) => write::set(&args).await?,
+        ZkCommand::Setacl(args) => write::set_acl(&args).await?,
+        ZkCommand::Rm(args) => write::remove(&args).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -134,12 +160,13 @@ fn path(text: &str) -> Result<ZnodePath, String> {
     ZnodePath::new(path).map_err(|error| error.to_string())
 }
 
-impl ZkOptions {
-    fn to(&self) -> anyhow::Result<Ensemble> {
+impl Servers {
+    /// The ensemble, and the bridge's paths in it: the defaults, without a configuration file.
+    fn load(&self) -> anyhow::Result<(Ensemble, Paths)> {
         let direct = |server, digest_file| {
             let files = IdentityFiles { digest_file, ..IdentityFiles::default() };
             let acls = Acls::defaults(files.is_somebody());
-            Ok(Ensemble::new(server, SESSION_TIMEOUT, files, acls))
+            Ok((Ensemble::new(server, SESSION_TIMEOUT, files, acls), Paths::default()))
         };
         if let Some(server) = &self.server {
             return direct(server.clone(), self.digest_file.clone());
@@ -159,7 +186,13 @@ impl ZkOptions {
         })?;
         let config =
             meant(&config, self.ensemble.as_ref())?.into_iter().next().context("there is no ensemble")?;
-        Ok(config.zookeeper.ensemble()?)
+        Ok((config.zookeeper.ensemble()?, config.paths))
+    }
+}
+
+impl ZkOptions {
+    fn to(&self) -> anyhow::Result<Ensemble> {
+        Ok(self.servers.load()?.0)
     }
 
     /// Opens a new session.
@@ -170,7 +203,7 @@ impl ZkOptions {
     /// The error for a request about this path.
     fn refused(&self, error: &RequestError, path: &ZnodePath) -> anyhow::Error {
         let path = printable(path.as_str());
-        match (error.code(), &self.server) {
+        match (error.code(), &self.servers.server) {
             (Some(ErrorCode::NoAuth), Some(_)) => {
                 anyhow!("no permission to read {path}: pass credentials with --digest-file")
             }
