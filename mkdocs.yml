@@ -101,6 +101,7 @@ nav:
   - Server:
       - server/standalone.md
       - server/ensemble.md
+      - server/service.md
       - Recovery: server/recovery.md
       - server/security.md
       - server/migrate.md

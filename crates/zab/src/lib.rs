@@ -44,6 +44,8 @@
 #[doc(hidden)]
 pub mod access;
 #[doc(hidden)]
+pub mod check;
+#[doc(hidden)]
 pub mod config;
 #[doc(hidden)]
 pub mod net;

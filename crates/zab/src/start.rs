@@ -319,23 +319,10 @@ pub(crate) fn open(
     config: &ServerConfig,
     tally: &SharedCounters,
 ) -> Result<(DiskStorage, Recovered), StartError> {
-    let options = StorageOptions {
-        pre_alloc_bytes: config.pre_alloc_bytes,
-        force_sync: config.force_sync,
-        txn_log_size_limit: config.storage.txn_log_size_limit,
-        snapshot_compression: config.storage.snapshot_compression,
-        trust_empty: config.storage.trust_empty,
-        jute_max_buffer: config.max_buffer,
-        retained: config.snapshots_retained,
-    };
+    let options = storage_options(config);
     let failed = |source| StartError::Storage { dir: config.data_dir.clone(), source: Box::new(source) };
     let log_dir = config.log_dir.as_ref().unwrap_or(&config.data_dir);
-    for (dir, key) in [(&config.data_dir, "dataDir"), (log_dir, "dataLogDir")] {
-        let path = dir.join("version-2");
-        if !config.storage.autocreate && !path.exists() {
-            return Err(failed(StorageError::NotThere { path, key }));
-        }
-    }
+    require_directories(config).map_err(failed)?;
     let began = Instant::now();
     let mut restoring = Restoring::keeping(if config.ensemble.is_some() { KEPT } else { 0 });
     let (mut storage, last) =
@@ -410,6 +397,30 @@ pub(crate) fn open(
         None => None,
     };
     Ok((storage, Recovered { tree, quorum, first_snapshot, is_snapshot_due, retention }))
+}
+
+pub(crate) fn storage_options(config: &ServerConfig) -> StorageOptions {
+    StorageOptions {
+        pre_alloc_bytes: config.pre_alloc_bytes,
+        force_sync: config.force_sync,
+        txn_log_size_limit: config.storage.txn_log_size_limit,
+        snapshot_compression: config.storage.snapshot_compression,
+        trust_empty: config.storage.trust_empty,
+        jute_max_buffer: config.max_buffer,
+        retained: config.snapshots_retained,
+    }
+}
+
+/// With `datadir.autocreate=false`, a missing directory is a volume that is not mounted.
+pub(crate) fn require_directories(config: &ServerConfig) -> Result<(), StorageError> {
+    let log_dir = config.log_dir.as_ref().unwrap_or(&config.data_dir);
+    for (dir, key) in [(&config.data_dir, "dataDir"), (log_dir, "dataLogDir")] {
+        let path = dir.join("version-2");
+        if !config.storage.autocreate && !path.exists() {
+            return Err(StorageError::NotThere { path, key });
+        }
+    }
+    Ok(())
 }
 
 /// The members, from the configuration files or the last reconfiguration.

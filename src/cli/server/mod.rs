@@ -1,12 +1,14 @@
 //! `zoobridge server`: the ZooKeeper server, and the tools for its files.
 
+mod environment;
 pub(super) mod members;
 mod tool;
 
+use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use admin_server::AdminServer;
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use zab::{AdminConfig, Server, ServerConfig};
 
 use crate::cli::help::examples;
@@ -19,12 +21,17 @@ use crate::telemetry::{MonitoredServer, warn_about_voters};
 pub(super) struct Args {
     #[command(subcommand)]
     command: Option<ServerCommand>,
-    /// The configuration file, in the format of Apache ZooKeeper's zoo.cfg.
+    /// The configuration file, in the format of Apache ZooKeeper's zoo.cfg. Without it and --set, the `ZOO_*` variables
+    /// of ZooKeeper's official image apply.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Set or override a key of zoo.cfg. May be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
+    /// Check the configuration, the JVM flags and the data, and exit. It writes, locks and binds nothing, so Apache
+    /// ZooKeeper may still run. Run it as the server's user.
+    #[arg(long)]
+    check: bool,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -47,7 +54,17 @@ enum ServerCommand {
 impl Args {
     /// Whether this is the server itself, and not one of its tools.
     pub(super) fn serves(&self) -> bool {
-        self.command.is_none()
+        self.command.is_none() && !self.check
+    }
+
+    fn load(&self) -> anyhow::Result<ServerConfig> {
+        if self.config.is_some() || !self.overrides.is_empty() || !environment::is_set() {
+            return Ok(ServerConfig::load(self.config.as_deref(), &self.overrides)?);
+        }
+        if !self.check {
+            environment::create_myid()?;
+        }
+        environment::load()
     }
 }
 
@@ -60,8 +77,11 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         }
         None => {}
     }
-    let config = ServerConfig::load(args.config.as_deref(), &args.overrides)?;
-    zab::config::warn_about_jvm_flags(&config, args.config.as_deref());
+    let config = args.load()?;
+    let lacks_flags = zab::config::warn_about_jvm_flags(&config, args.config.as_deref());
+    if args.check {
+        return tokio::task::spawn_blocking(move || check(&config, lacks_flags)).await?;
+    }
     let metrics = config.metrics_address;
     let admin = config.admin.clone();
     let server = Server::start(config).await?;
@@ -86,6 +106,14 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         bail!("the server stopped unexpectedly");
     }
     Ok(())
+}
+
+fn check(config: &ServerConfig, lacks_flags: bool) -> anyhow::Result<()> {
+    let data = zab::check::check(config)?;
+    ensure!(!lacks_flags, "some JVM flags would not be in force: add the keys in the warning to zoo.cfg");
+    ensure!(data.mismatches == 0, "the data differ from their digests: run `zoobridge server tool verify`");
+    let mode = if config.ensemble.is_some() { "member" } else { "standalone" };
+    Ok(writeln!(io::stdout(), "good mode={mode} last={} znodes={}", data.last, data.znodes)?)
 }
 
 /// Starts the AdminServer. If its port is taken and the configuration does not mention it, the server continues without

@@ -31,6 +31,18 @@ pub(super) fn recover(
     options: &StorageOptions,
     restore: &mut dyn Restore,
 ) -> Result<Zxid, StorageError> {
+    let (last, repair_tail) = read_all(files, directories, options, restore)?;
+    repair_tail.apply(files, directories)?;
+    Ok(last)
+}
+
+/// The read-only part of [`recover`].
+pub(super) fn read_all(
+    files: &Files,
+    directories: &Directories,
+    options: &StorageOptions,
+    restore: &mut dyn Restore,
+) -> Result<(Zxid, TailRepair), StorageError> {
     let chosen = choose_snapshot(files, directories, options.entry_limit())?;
     let logs = directories.logs(files)?;
     if let (None, Some(unusable), true) = (&chosen.snapshot, &chosen.unusable, logs.is_empty()) {
@@ -50,9 +62,8 @@ pub(super) fn recover(
         unusable.must_be_covered(last)?;
     }
     check_epoch_starts(files, directories, epoch_starts, last)?;
-    repair_tail.apply(files, directories)?;
     info!(snapshot = ?snapshot.map(|snapshot| snapshot.zxid), %last, "recovered");
-    Ok(last)
+    Ok((last, repair_tail))
 }
 
 /// The zxids do not show a gap at the end of an epoch, but the terms in a member's record do.

@@ -1,4 +1,4 @@
-//! Offline operations on the directory of a stopped member. None of them needs readable logs or snapshots.
+//! Offline operations on the directory of a stopped member. Only the dry run needs readable logs or snapshots.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::error::StorageError;
 use super::notes::Notes;
 use super::origin::Recovery;
 use super::os_disk::OsDisk;
-use super::{epochs, install, members, origin, record};
+use super::{Restore, StorageOptions, epochs, install, members, origin, record, recovery};
 use crate::quorum::record::Stored;
 
 /// While this file exists, a reset has moved only some files, and no server starts.
@@ -45,6 +45,24 @@ impl Stopped {
     /// A file cannot be read, or is invalid.
     pub fn stored(&self) -> Result<Stored, StorageError> {
         record::stored(&self.files, &self.directories)
+    }
+
+    /// Recovers as a server would, but without a lock or a change, so a server may be running. Returns the last zxid.
+    pub(crate) fn dry_run(
+        &self,
+        options: &StorageOptions,
+        restore: &mut dyn Restore,
+    ) -> Result<Zxid, StorageError> {
+        let Stopped { files, directories } = self;
+        if !files.exists(&directories.snapshots) && !files.exists(&directories.logs) {
+            return Ok(Zxid::ZERO);
+        }
+        refuse_half_a_reset(files, directories)?;
+        let notes = Notes::read(files, &directories.notes())?;
+        directories.check(files, notes.as_ref(), !files.exists(&directories.notes()))?;
+        let (last, _) = recovery::read_all(files, directories, options, restore)?;
+        epochs::read(files, directories, last)?;
+        Ok(last)
     }
 
     /// Sets all data aside, so that the member starts empty and synchronizes from its leader. Returns where the

@@ -22,6 +22,7 @@ use zab::ServerConfig;
 use zab::storage::{Archive, Moment};
 use zk_wire::ids::Zxid;
 
+use super::environment;
 use crate::cli::help::examples;
 use crate::cli::tools::error_line;
 use line::{Format, Lines};
@@ -111,17 +112,18 @@ enum ToolCommand {
 /// The configuration of a server, as for its start.
 #[derive(Debug, clap::Args)]
 struct Configuration {
-    /// The zoo.cfg of the member.
-    #[arg(long, value_name = "FILE")]
-    config: PathBuf,
+    /// The zoo.cfg of the member. Omit it if `ZOO_*` variables configure the member.
+    #[arg(long, value_name = "FILE", required = !environment::is_set())]
+    config: Option<PathBuf>,
     /// Set or override a key of zoo.cfg. May be repeated.
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", requires = "config")]
     overrides: Vec<String>,
 }
 
 impl Configuration {
     fn load(&self) -> anyhow::Result<ServerConfig> {
-        Ok(ServerConfig::load(Some(&self.config), &self.overrides)?)
+        let Some(file) = &self.config else { return environment::load() };
+        Ok(ServerConfig::load(Some(file), &self.overrides)?)
     }
 }
 

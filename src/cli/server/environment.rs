@@ -1,0 +1,100 @@
+//! The `ZOO_*` variables of ZooKeeper's official container image, as the configuration of a server that has no other.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::Path;
+
+use anyhow::{Context, ensure};
+use zab::ServerConfig;
+
+/// Each variable with its key, and its default in that image.
+const KEYS: [(&str, &str, &str); 11] = [
+    ("ZOO_DATA_DIR", "dataDir", DATA_DIR),
+    ("ZOO_DATA_LOG_DIR", "dataLogDir", "/datalog"),
+    ("ZOO_TICK_TIME", "tickTime", "2000"),
+    ("ZOO_INIT_LIMIT", "initLimit", "5"),
+    ("ZOO_SYNC_LIMIT", "syncLimit", "2"),
+    ("ZOO_AUTOPURGE_SNAPRETAINCOUNT", "autopurge.snapRetainCount", "3"),
+    ("ZOO_AUTOPURGE_PURGEINTERVAL", "autopurge.purgeInterval", "0"),
+    ("ZOO_MAX_CLIENT_CNXNS", "maxClientCnxns", "60"),
+    ("ZOO_STANDALONE_ENABLED", "standaloneEnabled", "true"),
+    ("ZOO_ADMINSERVER_ENABLED", "admin.enableServer", "true"),
+    ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist", "srvr"),
+];
+/// These have lines of `zoo.cfg`, separated by spaces.
+const LINES: [&str; 2] = ["ZOO_SERVERS", "ZOO_CFG_EXTRA"];
+const MY_ID: &str = "ZOO_MY_ID";
+const CONF_DIR: &str = "ZOO_CONF_DIR";
+const DATA_DIR: &str = "/data";
+
+/// Whether any of the variables is set.
+pub(super) fn is_set() -> bool {
+    names().any(|name| variable(name).is_some())
+}
+
+/// Reads the configuration. It writes nothing.
+pub(super) fn load() -> anyhow::Result<ServerConfig> {
+    // That image prefers the file, which may be what requires a login.
+    let file = Path::new(variable(CONF_DIR).as_deref().unwrap_or("/conf")).join("zoo.cfg");
+    ensure!(
+        !file.exists(),
+        "both ZOO_* variables and {0} exist: pass --config {0}, or remove the file",
+        file.display()
+    );
+    let is_unknown =
+        |name: &String| name.starts_with("ZOO_") && name != CONF_DIR && names().all(|known| name != known);
+    let unknown: Vec<_> =
+        std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(is_unknown).collect();
+    if !unknown.is_empty() {
+        tracing::warn!(variables = ?unknown, "these variables have no effect: put keys of zoo.cfg into ZOO_CFG_EXTRA");
+    }
+    let mut settings = KEYS
+        .map(|(name, key, default)| format!("{key}={}", variable(name).as_deref().unwrap_or(default)))
+        .to_vec();
+    for name in LINES {
+        for line in variable(name).unwrap_or_default().split_whitespace() {
+            // The word may be part of a password, so the error leaves it out.
+            ensure!(line.contains('='), "{name} must have KEY=VALUE pairs, separated by spaces");
+            settings.push(line.to_owned());
+        }
+    }
+    ServerConfig::load(None, &settings)
+        .context("the ZOO_* variables, shown as --set, are not a valid configuration")
+}
+
+/// Writes `ZOO_MY_ID` to `myid`, unless that exists: the data belong to the member that it names.
+pub(super) fn create_myid() -> anyhow::Result<()> {
+    let Some(id) = variable(MY_ID) else { return Ok(()) };
+    let id: i64 =
+        id.trim().parse().with_context(|| format!("{MY_ID} must be the N of this server's server.N"))?;
+    let dir = variable("ZOO_DATA_DIR").unwrap_or_else(|| DATA_DIR.to_owned());
+    let path = Path::new(&dir).join("myid");
+    match fs::read_to_string(&path) {
+        Ok(stored) if stored.trim().parse() == Ok(id) => {}
+        Ok(stored) => tracing::warn!(
+            path = %path.display(), stored = stored.trim(), id,
+            "{MY_ID} differs from myid, and has no effect: correct it, or mount this server's own volume"
+        ),
+        Err(_) => write_new(Path::new(&dir), &path, id).with_context(|| {
+            format!("cannot create {}: mount a volume that this user can write to", path.display())
+        })?,
+    }
+    Ok(())
+}
+
+/// A crash must not leave an empty file, which would never be replaced.
+fn write_new(dir: &Path, path: &Path, id: i64) -> io::Result<()> {
+    let mut file = tempfile::Builder::new().make_in(dir, |path| File::create_new(path))?;
+    writeln!(file, "{id}")?;
+    file.as_file().sync_all()?;
+    file.persist_noclobber(path)?;
+    Ok(())
+}
+
+fn names() -> impl Iterator<Item = &'static str> {
+    KEYS.into_iter().map(|(name, ..)| name).chain(LINES).chain([MY_ID])
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}

@@ -1,0 +1,147 @@
+"""The server in the place of Apache's: JVM flags, `--check`, the official image's variables, and Debian's package."""
+
+import configparser
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+import yaml
+
+from e2e import pages
+from framework.network import host_network, ip
+from framework.process import TIMEOUT, attempt, eventually, run
+from framework.programs import ROOT, need, need_java, zoobridge
+from framework.zookeeper import Server, Writer, connect, disconnect
+
+
+def check(server, *words):
+    return attempt(zoobridge(), "server", "--config", server.config, "--check", *words, timeout=TIMEOUT)
+
+
+def test_jvm_flags_are_named_but_neither_applied_nor_shown(processes, tmp_path):
+    server, digest = Server(processes), "DigestAuthenticationProvider.superDigest"
+    server.config.with_name("java.env").write_text(f'touch {tmp_path}/executed\nJVMFLAGS="-Dzookeeper.{digest}=super:hidden"\n')
+    server.start("env", "SERVER_JVMFLAGS=-Dzookeeper.sessionRequireClientSASLAuth=true")
+    connect(server.address).create("/without-a-login")
+    eventually("it warns", lambda: digest in server.log() and "sessionRequireClientSASLAuth" in server.log())
+    refused = check(server)
+    assert refused.returncode == 1 and digest in refused.stderr
+    assert "hidden" not in server.log() + refused.stderr and not (tmp_path / "executed").exists()
+    server.config.write_text(f"{server.config.read_text()}{digest}=super:hidden\n")
+    assert check(server).returncode == 0
+
+
+def test_check_changes_nothing_and_finds_what_prevents_startup(processes, tmp_path):
+    server = Server(processes, "ours", "preAllocSize=64")
+    assert "last=0x0" in check(server).stdout and not [*server.data.iterdir()]
+    client = connect(server.start().address)
+    client.create("/large", bytes(900_000))
+    disconnect(client)
+
+    def files():
+        return {path: path.stat().st_mtime_ns for path in server.data.rglob("*")}
+
+    before = files()
+    assert check(server).stdout.startswith("good mode=standalone last=0x3 ")
+    for setting, error in {"jute.maxbuffer=100000": "jute.maxbuffer", f"dataLogDir={tmp_path}/logs": "logs"}.items():
+        refused = check(server, "--set", setting)
+        assert refused.returncode == 1 and error in refused.stderr
+    assert files() == before and not (tmp_path / "logs").exists()
+
+
+def test_check_passes_while_the_server_writes(processes):
+    server = Server(processes, "ours", "preAllocSize=4096").start()
+    writer = Writer(server.address)
+    for _ in range(5):
+        writer.progresses("a check", count=10)
+        checked = check(server)
+        assert checked.returncode == 0, checked.stderr
+    writer.stop()
+
+
+def test_the_compose_example_forms_an_ensemble(network, processes, tmp_path):
+    services = yaml.safe_load((ROOT / "deploy/server/compose.yaml").read_text())["services"]
+    ip("link add lan up type bridge")
+
+    def inside(name, *words, **more):
+        variables = {**services[name]["environment"], "ZOO_DATA_DIR": tmp_path / name, "ZOO_DATA_LOG_DIR": tmp_path / f"{name}-log", **more}
+        return ["ip", "netns", "exec", name, "env", *(f"{key}={value}" for key, value in variables.items()), zoobridge(), *words]
+
+    def is_healthy(name):
+        return attempt(*inside(name, *services[name]["healthcheck"]["test"][2:])).returncode == 0
+
+    for number, name in enumerate(services, 1):
+        network.add_host(name, f"192.0.2.{number}")
+        network.add_machine(name, f"192.0.2.{number}/24", "lan")
+        (tmp_path / name).mkdir()
+    assert "dataDir" in attempt(*inside("zoo1", "server", "--set", "tickTime=1"), timeout=TIMEOUT).stderr
+    assert not (tmp_path / "zoo1/myid").exists()
+    (tmp_path / "zoo.cfg").touch()
+    assert "pass --config" in attempt(*inside("zoo1", "server", ZOO_CONF_DIR=tmp_path), timeout=TIMEOUT).stderr
+
+    for name, service in services.items():
+        processes.start(name, *inside(name, *service["command"]))
+    eventually("all are healthy", lambda: all(map(is_healthy, services)))
+    run(*inside("zoo1", "zk", "create", "/kept", "--server", "zoo1"))
+    processes.end("zoo2")
+    run(*inside("zoo2", "server", "tool", "reset"))
+    processes.start("zoo2", *inside("zoo2", "server", ZOO_MY_ID=3, ZOO_ENABLE_AUTH="yes"))
+    processes.wait("zoo2", "it rejoins", lambda: is_healthy("zoo2"))
+    run(*inside("zoo2", "zk", "stat", "/kept", "--server", "zoo2"))
+    assert (tmp_path / "zoo2/myid").read_text() == "2\n"
+    assert "differs from myid" in processes.log("zoo2") and "ZOO_ENABLE_AUTH" in processes.log("zoo2")
+
+
+# Stands in for systemd, with the user and the command of the unit.
+SYSTEMCTL = """#!/bin/sh
+case "$1 $3" in
+"enable zookeeper") /etc/init.d/zookeeper start ;;
+"disable zookeeper") /etc/init.d/zookeeper stop ;;
+"enable zoobridge-server") start-stop-daemon --start -b -m -p /run/unit.pid -c {user}:{group} -a /usr/bin/env -- {execstart} ;;
+"disable zoobridge-server") start-stop-daemon --stop -p /run/unit.pid --retry 60 ;;
+*) exit 1 ;;
+esac
+"""
+
+
+def install_debians_package(directory):
+    """Only the mount namespace of the test sees its files and its user."""
+    need_java()
+    need("/usr/share/java/zookeeper.jar", "libzookeeper-java")
+    need("systemd-analyze", "systemd")
+    with host_network():
+        run("apt-get", "download", "zookeeper", "zookeeperd", cwd=directory)
+    for path in ("/run", "/var/log", "/srv"):
+        run("mount", "-t", "tmpfs", "-o", "mode=755", "test", path)
+    os.mkdir("/run/netns")
+    for package in directory.glob("*.deb"):
+        run("dpkg", "-x", package, "/srv/upper")
+    for path in ("/etc", "/usr/local/bin"):
+        run("mkdir", "-p", f"/srv/upper{path}", f"/srv/work{path}")
+        run("mount", "-t", "overlay", "-o", f"lowerdir={path},upperdir=/srv/upper{path},workdir=/srv/work{path}", "test", path)
+    shutil.copy(zoobridge(), "/usr/local/bin/zoobridge")
+    run("ln", "-sfn", "conf_example", "/etc/zookeeper/conf")
+    run("sh", "-c", "id zookeeper || useradd --system --user-group zookeeper")
+    run("install", "-d", "-o", "zookeeper", "/srv/data")
+    run("sed", "-i", "s|^dataDir=.*|dataDir=/srv/data|", "/etc/zookeeper/conf/zoo.cfg")
+
+
+@pytest.mark.long(name="differential")
+def test_debians_zookeeper_is_replaced_and_put_back(page, tmp_path):
+    guide = page(pages.SERVICE)
+    install_debians_package(tmp_path)
+    unit = configparser.ConfigParser()
+    unit.read(ROOT / "deploy/server/zoobridge-server.service")
+    (guide.programs / "systemctl").write_text(SYSTEMCTL.format(**unit["Service"]))
+    (guide.programs / "systemctl").chmod(0o755)
+    guide.run_block("sh", "", "systemctl enable --now zookeeper")
+    writer = Writer("127.0.0.1:2181")
+    for heading, is_ours in {"Replace Debian's ZooKeeper": True, "Put Debian's ZooKeeper back": False}.items():
+        guide.run(heading)
+        writer.progresses(heading)
+        assert ("zoobridge" in writer.client.command(b"srvr")) == is_ours
+    writer.stop()
+    writer.verify(["127.0.0.1:2181"])
+    assert all(path.stat().st_uid != 0 for path in Path("/srv/data").rglob("*"))
+    run("systemd-analyze", "verify", "/etc/systemd/system/zoobridge-server.service")
