@@ -75,7 +75,13 @@ pub(super) fn read_log(
             }
         }
     };
-    log_end(&file, reader.offset(), empty, last, reason)
+    let end = reader.offset();
+    let has_grown = || matches!(RecordReader::new(file.stream(end), limit).next_entry(), Ok(Some(_)));
+    match log_end(&file, end, empty, last, reason) {
+        // A running server has appended since these bytes were read.
+        Err(StorageError::Damaged { .. }) if has_grown() => Ok(LogEnd { end, empty, torn: None }),
+        result => result,
+    }
 }
 
 /// A complete record that exceeds the configured limit is not a torn tail: it must never be truncated.

@@ -5,7 +5,7 @@ use std::path::Path;
 use zk_wire::codes::OpCode;
 use zk_wire::ids::{SessionId, Zxid};
 
-use super::place::{Place, log, snapshot};
+use super::place::{Place, SMALL, log, snapshot};
 use super::recorded::recorded;
 use crate::storage::{
     Archive, ArchiveError, BackupError, Depth, DiskStorage, Moment, RestoreTarget, StorageError,
@@ -352,4 +352,15 @@ fn a_backup_that_has_lost_its_last_log_is_not_good() {
     assert!(is_good());
     std::fs::remove_file(dest.path().join("version-2/log.2f")).unwrap();
     assert!(!is_good());
+}
+
+#[test]
+fn a_log_that_grows_while_it_is_read_is_not_corrupt() {
+    let place = Place::directory();
+    let options = StorageOptions { pre_alloc_bytes: 1 << 16, ..SMALL };
+    let (mut storage, _) = place.try_open(options).unwrap();
+    log(storage.as_mut(), [1]);
+    let archive = Archive::open(dir(&place), dir(&place));
+    let mut append = |_| (2..=3).for_each(|zxid| log(storage.as_mut(), [zxid]));
+    assert_eq!(archive.read_log(&place.path("log.1"), &mut append).unwrap().torn, None);
 }
