@@ -44,7 +44,7 @@ def test_check_changes_nothing_and_finds_what_prevents_startup(processes, tmp_pa
 
     before = files()
     assert check(server).stdout.startswith("good mode=standalone last=0x3 ")
-    for setting, error in {"jute.maxbuffer=100000": "jute.maxbuffer", f"dataLogDir={tmp_path}/logs": "logs"}.items():
+    for setting, error in {"jute.maxbuffer=100000": "jute.maxbuffer", f"dataLogDir={tmp_path}/logs": "dataLogDir"}.items():
         refused = check(server, "--set", setting)
         assert refused.returncode == 1 and error in refused.stderr
     assert files() == before and not (tmp_path / "logs").exists()
@@ -60,12 +60,27 @@ def test_check_passes_while_the_server_writes(processes):
     writer.stop()
 
 
+def test_files_that_root_restores_belong_to_the_owner_of_the_directory(server, tmp_path):
+    connect(server.address).create("/kept")
+    run(zoobridge(), "server", "tool", "backup", "--dir", server.data, "--to", tmp_path / "backup")
+    data, logs = tmp_path / "data", tmp_path / "logs"
+    run("install", "-d", "-o", 1234, "-g", 5678, data, logs)
+    for _ in range(2):
+        run(zoobridge(), "server", "tool", "restore", "--from", tmp_path / "backup", "--dir", data, "--log-dir", logs, "--replace")
+        assert {(path.stat().st_uid, path.stat().st_gid) for path in (*data.rglob("*"), *logs.rglob("*"))} == {(1234, 5678)}
+
+
 def test_the_compose_example_forms_an_ensemble(network, processes, tmp_path):
     services = yaml.safe_load((ROOT / "deploy/server/compose.yaml").read_text())["services"]
     ip("link add lan up type bridge")
 
     def inside(name, *words, **more):
-        variables = {**services[name]["environment"], "ZOO_DATA_DIR": tmp_path / name, "ZOO_DATA_LOG_DIR": tmp_path / f"{name}-log", **more}
+        variables = {
+            **services[name]["environment"],
+            "ZOO_DATA_DIR": tmp_path / name,
+            "ZOO_DATA_LOG_DIR": tmp_path / f"{name}-log",
+            **more,
+        }
         return ["ip", "netns", "exec", name, "env", *(f"{key}={value}" for key, value in variables.items()), zoobridge(), *words]
 
     def is_healthy(name):

@@ -1,7 +1,8 @@
 //! Makes and restores backups.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read};
+use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
@@ -90,14 +91,35 @@ pub(super) fn restore(args: &RestoreArgs, lines: &mut Lines) -> anyhow::Result<(
         let mut file = File::open(from).with_context(|| format!("cannot read {}", from.display()))?;
         target.restore_stream(&mut decompressed(&mut file)?)?
     };
+    for dir in [target.data_dir, target.log_dir] {
+        if let Err(error) = inherit_owner(dir) {
+            tracing::warn!(dir = %dir.display(), %error, "the restored files belong to root: give them to the server's user");
+        }
+    }
     print(&restored, "restored", None, lines)?;
     print_next_steps(
         lines,
         &[
             "on every other member, restore the same backup or run `zoobridge server tool reset`",
             "start all members",
+            "restart all clients except the bridge: they can resume restored sessions without noticing that their locks \
+             and registrations are gone",
         ],
     )
+}
+
+/// Gives what root has restored to the owner of the directory, as whom the server runs.
+fn inherit_owner(dir: &Path) -> io::Result<()> {
+    let version_2 = dir.join("version-2");
+    let owner = [fs::metadata(&version_2)?, fs::metadata(dir)?].into_iter().find(|found| found.uid() != 0);
+    let Some(owner) = owner.filter(|_| rustix::process::geteuid().is_root()) else { return Ok(()) };
+    let entries = fs::read_dir(&version_2)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    for path in entries.iter().chain([&version_2]) {
+        if fs::symlink_metadata(path)?.uid() == 0 {
+            lchown(path, Some(owner.uid()), Some(owner.gid()))?;
+        }
+    }
+    Ok(())
 }
 
 /// Decompresses an archive if it begins with the magic number of gzip.
