@@ -26,7 +26,7 @@ pub struct Configuration {
     pub ids: Vec<Sid>,
     pub voters: usize,
     pub members: Members,
-    /// `reconfigEnabled`.
+    /// `reconfigEnabled` of all members at the start.
     pub is_dynamic: bool,
     /// Whether clients reconfigure the ensemble.
     pub may_change: bool,
@@ -107,7 +107,6 @@ impl Configuration {
         config.max_session_timeout_ms = 4_000;
         config.snap_count = 30;
         config.server_id = me.0 as u8;
-        config.reconfig_enabled = self.is_dynamic;
         config.enforce_quota = true;
         config.sessions = self.sessions;
         config.reaper.interval = TICK;

@@ -60,6 +60,8 @@ pub struct Member {
     /// Whether connections to its quorum port fail.
     pub is_unreachable: bool,
     pub setup: Setup,
+    /// `reconfigEnabled` at its next start.
+    pub is_dynamic: bool,
     /// The id that it proposes for an ensemble without one.
     unused_id: EnsembleId,
     /// Whether it stays down.
@@ -91,7 +93,7 @@ pub struct Life {
 }
 
 impl Member {
-    pub fn new(number: u64) -> Self {
+    pub fn new(number: u64, is_dynamic: bool) -> Self {
         Member {
             disk: MemoryDisk::new(),
             life: None,
@@ -103,6 +105,7 @@ impl Member {
             is_foreign: false,
             is_unreachable: false,
             setup: Setup::Usual,
+            is_dynamic,
             unused_id: EnsembleId(number),
             is_retired: false,
             wall_error: 0,
@@ -191,7 +194,7 @@ impl Member {
         let stored = self.stopped().stored()?;
         match self.setup {
             Setup::Alone => stored.admit_standalone()?,
-            _ => stored.admit_member(me, self.members(configuration), configuration.is_dynamic)?,
+            _ => stored.admit_member(me, self.members(configuration), self.is_dynamic)?,
         }
         Ok(())
     }
@@ -212,7 +215,7 @@ impl Member {
         }
         self.admit(me, configuration)?;
         let mut restoring = Restoring::keeping(KEPT);
-        let (storage, last) = self.disk.storage(options(), &mut restoring)?;
+        let (mut storage, last) = self.disk.storage(options(), &mut restoring)?;
         let had_snapshot = restoring.had_snapshot();
         let replayed = restoring.replayed();
         let recent = restoring.take_recent().map(|txn| Arc::new(Entry::new(txn))).collect();
@@ -229,15 +232,21 @@ impl Member {
         }
         let mut config = configuration.of(me);
         let members = self.members(configuration);
-        let tally = if configuration.is_dynamic {
+        config.reconfig_enabled = self.is_dynamic;
+        let stored = storage.stored()?;
+        let tally = if self.is_dynamic {
             let logged = tree.members().and_then(|text| text.parse().ok());
+            if let Some(resumed) = stored.resumed(logged.as_ref()) {
+                storage.save_members(&resumed)?;
+            }
             Tally::recovered(members.clone(), storage.members()?, logged)
         } else {
             Tally::fixed(members.clone())
         };
+        let record = if self.is_dynamic { stored.record } else { stored.static_record() };
         let quorum =
             Quorum::new(me, tally, configuration.timing(), epochs, History::recovered(last, KEPT, recent))
-                .with_record(storage.stored()?.record, members.clone(), self.unused_id);
+                .with_record(record, members.clone(), self.unused_id);
         let is_eager = failpoints::is_active("empty-member-votes");
         let quorum = quorum.with_empty_vote(if is_eager { EmptyVote::Always } else { EmptyVote::WithAll });
         config.ensemble.take_if(|_| matches!(self.setup, Setup::Alone));

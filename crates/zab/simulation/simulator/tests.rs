@@ -27,6 +27,8 @@ const MET: &[&str] = &[
     "accident: hung disk",
     "accident: unreachable quorum port",
     "voters changed without reconfig",
+    "static followers of a dynamic leader",
+    "dynamic followers of a static leader",
     "runs with local sessions",
     "runs with weights",
     "runs with a member 255",

@@ -5,6 +5,7 @@ mod audience;
 mod connections;
 mod failures;
 mod members;
+mod modes;
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -160,7 +161,7 @@ impl World {
             schedule: BinaryHeap::new(),
             number: 0,
             steps: 0,
-            members: (0..size).map(|_| Member::new(chance.number() >> 1)).collect(),
+            members: (0..size).map(|_| Member::new(chance.number() >> 1, configuration.is_dynamic)).collect(),
             network: Network::default(),
             clients: (0..clients)
                 .map(|_| {
@@ -212,7 +213,13 @@ impl World {
         self.recover_all()?;
         // Accidents need a known majority: with weights, one member may be the only one with a transaction.
         let is_plain = !self.configuration.may_change && !self.configuration.members.has_groups();
-        if is_plain && self.chance.below(3) == 0 { self.accident() } else { Ok(()) }
+        if is_plain && self.chance.below(3) == 0 {
+            self.accident()
+        } else if is_plain && self.chance.below(12) == 0 {
+            self.mix_modes().map_err(|violation| format!("mixed reconfigEnabled: {violation}"))
+        } else {
+            Ok(())
+        }
     }
 
     fn recover_all(&mut self) -> Result<(), Violation> {

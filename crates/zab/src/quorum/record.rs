@@ -200,7 +200,8 @@ impl Stored {
 
     /// The configuration for a start that enables `reconfigEnabled` again. The static voters may have changed since the
     /// last reconfiguration, so they replace it. `logged` is the configuration in the tree.
-    pub(crate) fn resumed(&self, logged: Option<&Members>) -> Option<Members> {
+    #[must_use]
+    pub fn resumed(&self, logged: Option<&Members>) -> Option<Members> {
         let last = self.configurations.last().or(logged).filter(|last| last.version > 0)?;
         self.static_voters()?.to_dynamic(last)
     }

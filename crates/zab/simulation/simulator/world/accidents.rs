@@ -16,7 +16,7 @@ use crate::simulator::oracle::Violation;
 /// Long enough for an election and a synchronization.
 const SETTLE_TIME: Duration = Duration::from_millis(1_500);
 /// Accidents take seconds, so clients slow down: the maximum time between two requests, in microseconds.
-const SLOW_PACE: u64 = 150_000;
+pub(super) const SLOW_PACE: u64 = 150_000;
 
 impl World {
     pub(super) fn accident(&mut self) -> Result<(), Violation> {
@@ -157,9 +157,9 @@ impl World {
 
     /// Without `reconfig`, any two or more members become the voters, and the others observers. They get the new list
     /// in any order, with partitions and power cuts in between. The ensemble must serve again after each restart.
-    fn change_list(&mut self) -> Result<(), Violation> {
+    pub(super) fn change_list(&mut self) -> Result<(), Violation> {
         let configuration = Rc::clone(&self.configuration);
-        if configuration.is_dynamic {
+        if self.members.iter().any(|member| member.is_dynamic) {
             return Ok(());
         }
         self.counts.add("voters changed without reconfig");
@@ -191,7 +191,7 @@ impl World {
     }
 
     /// Soon after a restart, a member loses power or the network is partitioned.
-    fn disturb(&mut self) -> Result<(), Violation> {
+    pub(super) fn disturb(&mut self) -> Result<(), Violation> {
         let delay = self.chance.micros(1_000, 200_000);
         self.run_for(delay)?;
         let order = self.shuffled();
@@ -209,7 +209,7 @@ impl World {
     }
 
     /// The indexes of all members, in a random order.
-    fn shuffled(&mut self) -> Vec<usize> {
+    pub(super) fn shuffled(&mut self) -> Vec<usize> {
         let mut order: Vec<usize> = (0..self.members.len()).collect();
         (1..order.len()).for_each(|at| order.swap(at, self.chance.index(at + 1)));
         order
@@ -225,12 +225,12 @@ impl World {
         Ok(())
     }
 
-    fn restart(&mut self, member: usize) -> Result<(), Violation> {
+    pub(super) fn restart(&mut self, member: usize) -> Result<(), Violation> {
         self.end(member);
         self.start(member)
     }
 
-    fn leader(&self) -> Result<usize, Violation> {
+    pub(super) fn leader(&self) -> Result<usize, Violation> {
         let leads =
             |at: &usize| self.members[*at].life.as_ref().is_some_and(|life| life.core.quorum().is_leading());
         (0..self.members.len())
