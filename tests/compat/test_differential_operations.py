@@ -7,13 +7,17 @@ test_remedies.py covers: a quorum that needs an empty member, and a new list wit
 
 import contextlib
 import random
+import signal
 import time
 
 import pytest
 from kazoo.exceptions import KazooException
 
-from framework.membership import Members
+from framework.disks import fill, mount_volume, slow_syncs
+from framework.membership import THREE, Members
+from framework.name_server import NameServer
 from framework.process import eventually
+from framework.programs import apache_classpath, need
 from framework.zookeeper import connect, disconnect
 
 # A member of Apache's that does not serve by then is not required of ours.
@@ -162,3 +166,67 @@ def test_ours_serves_whenever_apache_does(processes, seed, operations):
         ours.serve(*expected)
     # The script ends with a quorum, whatever became of Apache's ensemble.
     ours.serve(*ours.running())
+
+
+def kill_leader(members):
+    leader = eventually("a member leads", lambda: [myid for myid in THREE if members[myid].mode() == "leader"])[0]
+    members[leader].stop(signal.SIGKILL)
+
+
+@contextlib.contextmanager
+def election_with_failing_dns(members, dns, chance):
+    dns.state, dns.delay = chance.choice([("silent", 0), ("servfail", 0), ("up", 1), ("up", 4)])
+    kill_leader(members)
+    yield
+    dns.state, dns.delay = "up", 0
+
+
+@contextlib.contextmanager
+def election_on_slow_disks(members, _dns, chance):
+    slow = [members[myid] for myid in chance.sample(THREE, chance.randint(2, 3))]
+    with slow_syncs(slow, milliseconds=chance.randint(200, 1200)):
+        kill_leader(members)
+        yield
+
+
+@contextlib.contextmanager
+def restart_on_full_disks(members, _dns, chance):
+    volumes = [members[myid].data / "version-2" for myid in chance.sample(THREE, chance.randint(1, 3))]
+    eventually("many snapshots exist", lambda: members.write(1) and all(len([*one.glob("snapshot.*")]) > 9 for one in volumes))
+    members.stop(*THREE)
+    for volume in volumes:
+        fill(volume)
+    for myid in THREE:
+        members.configure(myid, THREE, "autopurge.purgeInterval=1", "snapCount=1000")
+    members.start(*THREE)
+    yield
+    for volume in volumes:
+        (volume / "filler").unlink()
+
+
+@pytest.mark.long(name="differential")
+@pytest.mark.parametrize("seed", range(10))
+def test_ours_serves_whenever_apache_does_on_failing_machines(network, processes, seed):
+    faults = random.Random(seed).sample([election_with_failing_dns, election_on_slow_disks, restart_on_full_disks], 3)
+    # Downloads need the real name servers.
+    apache_classpath()
+    need("strace")
+    dns = NameServer(network, "127.0.0.53", {"zk.example": "127.0.0.1"})
+    apache_serves = {}
+    for kind in ("apache", "ours"):
+        members, chance = Members(processes, "forceSync=yes", "snapCount=20", "initLimit=16", kind=kind), random.Random(seed)
+        members.host = "zk.example"
+        for myid in THREE:
+            mount_volume(members[myid], 32)
+        members.start(*THREE, voters=THREE)
+        for fault in faults:
+            members.serve(*THREE)
+            with fault(members, dns, chance):
+                if kind == "apache":
+                    apache_serves[fault] = available(members)
+                    print(f"{fault.__name__}: Apache serves at {apache_serves[fault]} of {members.running()}")
+                elif apache_serves[fault]:
+                    members.serve(*members.running())
+            members.start(*(myid for myid in THREE if not members[myid].mode()))
+        members.serve(*THREE)
+        members.stop(*THREE)

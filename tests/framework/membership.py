@@ -27,6 +27,8 @@ class Members:
         self.settings = (*SETTINGS, *settings)
         self.kind = kind
         self.name = name or kind
+        # The host in each server.N line.
+        self.host = "127.0.0.1"
         self.servers: dict[int, Server] = {}
         self.peer_ports: dict[int, str] = {}
         self.written: set[str] = set()
@@ -46,7 +48,7 @@ class Members:
 
     def line(self, myid: int, role: str = "participant") -> str:
         address = self[myid].address
-        return f"server.{myid}=127.0.0.1:{self.peer_ports[myid]}:{role};{address}"
+        return f"server.{myid}={self.host}:{self.peer_ports[myid]}:{role};{address}"
 
     def configure(self, myid: int, voters: Iterable[int], *more: str) -> None:
         """Writes a member's zoo.cfg. It is an observer unless it is one of the voters."""
