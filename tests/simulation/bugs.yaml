@@ -71,12 +71,6 @@
   seed: 3
   scenario: {controllers: [publishing], script: [[10, {partition: {up: false, down: false}}, 1], [10, delete-znode, 1], [10, reset, 1]]}
 
-# An incorrect list from the API server is trusted: the deletion breaker never trips.
-- failpoint: no-breaker
-  violation: its pod is ready
-  seed: 1
-  scenario: {controllers: [publishing], has-fleet: true, script: [[10, wrong-list, 1]]}
-
 # Changes that wait to be coalesced are written only with the next change.
 - failpoint: forgets-coalesced
   violation: publishing has not converged

@@ -71,11 +71,6 @@ impl Conditions {
         self.round_trips * (self.latency() + self.throttles_every.map_or(Duration::ZERO, |_| RETRY_AFTER))
     }
 
-    /// Whether a relist ends before the deletion breaker times out. Otherwise the bridge believes a wrong list.
-    pub(super) fn relists_in_time(&self) -> bool {
-        self.api_delay().is_zero() || self.page_size >= 500 && self.latency_ms <= 200
-    }
-
     /// The time in which the bridge must recover from any faults, with an idle API server.
     pub(super) fn recovery(&self) -> Duration {
         Duration::from_secs(30 + self.session_seconds.max(30))

@@ -61,8 +61,8 @@ pub(super) struct Kubernetes {
 #[derive(Debug, Clone, Copy, Default)]
 struct State {
     access: Access,
-    /// The remaining stages of a wrong list: at 2 the watch of EndpointSlices ends, and at 1 the list is falsified.
-    wrong_list: u8,
+    /// Whether the watch of EndpointSlices is about to end with 410 Gone.
+    is_compacted: bool,
 }
 
 /// The retry interval of a blocked request.
@@ -122,9 +122,9 @@ impl Kubernetes {
         self.routes.lock().unwrap().entry(replica).or_default().access = access;
     }
 
-    /// Makes this replica relist EndpointSlices soon. That list lacks the endpoints of one Service.
-    pub(super) fn falsify_next_list(&self, replica: usize) {
-        self.routes.lock().unwrap().entry(replica).or_default().wrong_list = 2;
+    /// Makes this replica relist EndpointSlices soon.
+    pub(super) fn expire_watch(&self, replica: usize) {
+        self.routes.lock().unwrap().entry(replica).or_default().is_compacted = true;
     }
 
     /// The number of write requests by the replicas, except for their Lease.
@@ -264,10 +264,6 @@ impl Route {
     ) -> Result<Response<Body>, BoxError> {
         let is_watch = request.uri().query().is_some_and(|query| query.contains("watch=true"));
         let is_of_slices = is_of_all_slices(request.uri());
-        // The bridge trusts the relist that verifies a mass deletion, so such a relist cancels the fault.
-        if !is_watch && request.uri().path() == "/api/v1/services" {
-            self.take_stage(1);
-        }
         // Lists arrive one after the other, and not at once.
         tokio::time::sleep(self.conditions.latency() + Duration::from_millis(fastrand::u64(1..60))).await;
         self.pass(|access| access != Access::Timeout).await?;
@@ -275,19 +271,6 @@ impl Route {
         let response =
             if is_throttled { too_many_requests() } else { router.oneshot(request.map(Body::new)).await? };
         self.pass(|access| matches!(access, Access::Open | Access::Lagging)).await?;
-        if is_of_slices && !is_watch && !is_throttled && self.state().wrong_list == 1 {
-            let (parts, body) = response.into_parts();
-            let body = axum::body::to_bytes(body, usize::MAX).await?;
-            let mut list: Value = serde_json::from_slice(&body)?;
-            let mut slices = list["items"].as_array_mut().into_iter().flatten();
-            if let Some(slice) = slices.find(|slice| slice["metadata"]["name"] == "fleet-1")
-                && self.take_stage(1)
-                && self.conditions.relists_in_time()
-            {
-                slice["endpoints"] = json!([]);
-            }
-            return Ok(Response::from_parts(parts, Body::from(list.to_string())));
-        }
         Ok(response.map(|body| {
             let lines = body.into_data_stream();
             Body::from_stream(futures::stream::unfold(Some((self, lines)), move |state| async move {
@@ -321,21 +304,17 @@ impl Route {
         routes.get(&self.replica).copied().unwrap_or_default()
     }
 
-    /// Whether this stage of the wrong-list fault is due. Each stage fires once.
-    fn take_stage(&self, stage: u8) -> bool {
+    fn take_compaction(&self) -> bool {
         let mut routes = self.routes.lock().unwrap_or_else(PoisonError::into_inner);
-        let state = routes.entry(self.replica).or_default();
-        let is_due = state.wrong_list == stage;
-        state.wrong_list -= u8::from(is_due);
-        is_due
+        std::mem::take(&mut routes.entry(self.replica).or_default().is_compacted)
     }
 
-    /// Waits until a watch must end so that a wrong list can follow.
+    /// Waits until the resource version of a watch is too old.
     async fn ends(&self, may_end: bool) {
         if !may_end {
             std::future::pending::<()>().await;
         }
-        while !self.take_stage(2) {
+        while !self.take_compaction() {
             tokio::time::sleep(RETRY * 10).await;
         }
     }

@@ -12,7 +12,7 @@ pub(super) struct Scenario {
     pub(super) controllers: Vec<Controller>,
     #[serde(default)]
     pub(super) conditions: Conditions,
-    /// Whether one Service has enough pods to trip the deletion breaker.
+    /// Whether one Service has enough pods for a mass deletion.
     #[serde(default)]
     pub(super) has_fleet: bool,
     /// Whether one Service has a list that is large enough, and changes often enough, to be coalesced.
@@ -56,8 +56,8 @@ pub(super) enum Fault {
     Stop,
     Api(Access),
     ApiForAll(Access),
-    /// A list of EndpointSlices lacks the endpoints of the fleet.
-    WrongList,
+    /// The watch of EndpointSlices ends with 410 Gone.
+    WatchExpired,
     ZookeeperDown,
     /// The next multi of each replica is lost, with its connection.
     Lose(Loss),

@@ -214,11 +214,6 @@ impl<K: Ord + Hash + Clone> WorkQueue<K> {
         self.deadlines.next()
     }
 
-    /// The queued keys, in no particular order.
-    pub fn keys(&self) -> impl Iterator<Item = &K> {
-        self.queued.keys()
-    }
-
     /// The number of queued keys.
     #[must_use]
     pub fn queued(&self) -> usize {

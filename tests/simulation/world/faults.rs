@@ -12,7 +12,6 @@ use crate::zookeeper::{Link, Loss, OPEN, delete};
 pub(super) struct Faults {
     /// The rest of the scenario's script.
     script: Vec<(f64, Fault, f64)>,
-    has_fleet: bool,
     /// The faults in progress, each with its end and its replica.
     active: Vec<(Duration, Fault, usize)>,
     /// When the next random fault is drawn, and the time after which none is.
@@ -30,7 +29,7 @@ impl Faults {
         // A busy API server delays the start of the bridge, and with it the script.
         let delay = scenario.conditions.api_delay().as_secs_f64();
         let script = scenario.script.iter().map(|&(begin, fault, seconds)| (begin + delay, fault, seconds));
-        Faults { script: script.collect(), has_fleet: scenario.has_fleet, ..Faults::default() }
+        Faults { script: script.collect(), ..Faults::default() }
     }
 
     pub(super) fn have_ended(&self, now: Duration) -> bool {
@@ -102,7 +101,7 @@ impl World {
         } else {
             &[Fault::Hang, Fault::DeleteZnode]
         };
-        for fault in faults.iter().chain(self.faults.has_fleet.then_some(&Fault::WrongList)) {
+        for fault in faults {
             self.begin(*fault, leader, Duration::ZERO);
         }
     }
@@ -113,14 +112,14 @@ impl World {
         let replica = self.leadership.leader().filter(|_| cluster.one_in(2)).unwrap_or(any);
         let outages = [Access::Refused, Access::Timeout, Access::ResponsesLost, Access::Lagging];
         let (up, down) = cluster.choose(&[(false, false), (true, false), (false, true)]).unwrap();
-        let faults = match cluster.random.u8(..17) {
+        let faults = match cluster.random.u8(..18) {
             0..=2 => vec![Fault::Partition(Link { up, down })],
             3 => vec![Fault::Partition(Link { up, down }), Fault::DeleteZnode],
             4 | 5 => vec![Fault::Pause],
             6 | 7 => vec![Fault::Kill],
             8 => vec![Fault::Stop],
             9 | 10 => vec![Fault::Api(cluster.choose(&outages).unwrap())],
-            11 | 15 if self.faults.has_fleet => vec![Fault::WrongList],
+            17 => vec![Fault::WatchExpired],
             11 => vec![Fault::ApiForAll(cluster.choose(&outages[..3]).unwrap())],
             12 => vec![Fault::ZookeeperDown],
             13 => vec![Fault::Lose(cluster.choose(&[Loss::Request, Loss::Response]).unwrap())],
@@ -158,7 +157,7 @@ impl World {
             Fault::ApiForAll(access) => {
                 all.for_each(|replica| cluster.kubernetes.set_access(replica, access))
             }
-            Fault::WrongList => cluster.kubernetes.falsify_next_list(replica),
+            Fault::WatchExpired => cluster.kubernetes.expire_watch(replica),
             Fault::ZookeeperDown => cluster.zookeeper.stop(),
             Fault::Lose(loss) => cluster.zookeeper.losses = all.map(|replica| (replica, loss)).collect(),
             Fault::Hang => {

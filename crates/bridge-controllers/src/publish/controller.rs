@@ -11,15 +11,15 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use zoobridge_core::exports::{RegistrationRoots, Registrations};
 use zoobridge_core::groups::causes_of_members;
-use zoobridge_core::guard::MassDeletion;
+use zoobridge_core::guard::{DeletionCounter, MassDeletion};
 use zoobridge_core::model::Origin;
 use zoobridge_core::owner::Owner;
-use zoobridge_core::publish::{Evidence, PodList, causes};
+use zoobridge_core::publish::{Changes, Evidence, PodList, causes};
 use zoobridge_core::publisher::{Counts, Drift, End, Outcome, PendingRead, Planned, Planner};
 use zoobridge_core::rules::Rules;
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::kubernetes::lease::Leadership;
-use zoobridge_io::kubernetes::{Observation, Relisting, Store};
+use zoobridge_io::kubernetes::{Observation, Store};
 use zoobridge_io::replica::process_name;
 use zoobridge_io::zookeeper::{Ensemble, Pool, ReadResult};
 
@@ -77,8 +77,7 @@ struct Leader {
     is_listing: bool,
     /// The number of lists of pods in flight.
     pod_lists: usize,
-    /// The relist that a mass deletion waits for.
-    relisting: Option<Relisting>,
+    deletions: DeletionCounter,
     was_api_available: bool,
     /// Whether everything from the initial list has been written, as far as possible.
     is_settled: bool,
@@ -158,7 +157,7 @@ impl<O> WatchingLeader<O> {
             reads: 0,
             is_listing: false,
             pod_lists: 0,
-            relisting: None,
+            deletions: DeletionCounter::default(),
             is_settled: false,
             counts: None,
             next_status: Duration::ZERO,
@@ -175,7 +174,7 @@ impl Leader {
         }
         match event {
             Event::Observed(observation) => {
-                self.observed(observation, now);
+                self.observed(observation);
                 self.sync(driver);
             }
             Event::Rules(rules) => self.apply_rules(&rules, now),
@@ -225,8 +224,7 @@ impl Leader {
     fn take_relist(&mut self) -> bool {
         // After a restore of etcd, a watch that resumes can miss changes without any error.
         let is_available = self.leadership.sees_kubernetes();
-        let has_recovered = !std::mem::replace(&mut self.was_api_available, is_available) && is_available;
-        self.begin_mass_deletion() || has_recovered
+        !std::mem::replace(&mut self.was_api_available, is_available) && is_available
     }
 
     /// Watches the roots that consumers read, but only while endpoints of some Service register themselves.
@@ -257,12 +255,11 @@ impl Leader {
         self.planner.set_rules(rules, &self.store, now);
     }
 
-    fn observed(&mut self, observation: Observation, now: Duration) {
+    fn observed(&mut self, observation: Observation) {
         let is_measured = self.planner.is_synced() && matches!(observation, Observation::Slice(_));
         let received =
             is_measured.then(|| Received { at: Instant::now(), began_ms: observation.change_began_ms() });
         let origin = observation.origin();
-        let is_relisted = self.relisting.take_if(|relisting| relisting.observed(&observation)).is_some();
         for owner in self.store.apply(observation) {
             if let Some(origin) = &origin {
                 self.origins.insert(owner.clone(), origin.clone());
@@ -275,9 +272,6 @@ impl Leader {
                 self.planner.members_changed(source, &self.store, attached == sessions);
             }
             self.planner.observed([owner]);
-        }
-        if is_relisted {
-            self.planner.relisted(now);
         }
     }
 
@@ -296,18 +290,12 @@ impl Leader {
         }
     }
 
-    /// Whether a new mass deletion waits for a relist.
-    fn begin_mass_deletion(&mut self) -> bool {
-        let Some(MassDeletion { gone, all }) = self.planner.limits.mass_deletion.take() else { return false };
-        tracing::warn!(
-            gone,
-            all,
-            "many endpoints have disappeared at once; listing Services and EndpointSlices again before deleting \
-             their znodes"
-        );
-        self.instruments.apply.mass_deletions.inc();
-        self.relisting = Some(self.store.relisting());
-        true
+    fn count_deletions(&mut self, Changes { creates, gone, .. }: &Changes, now: Duration) {
+        let all = self.planner.ledger.znodes();
+        if let Some(MassDeletion { gone, all }) = self.deletions.count(creates.len(), gone.len(), all, now) {
+            tracing::warn!(gone, all, "many endpoints have disappeared at once");
+            self.instruments.apply.mass_deletions.inc();
+        }
     }
 
     /// Starts writes and reads, up to their concurrency limits.
@@ -316,9 +304,6 @@ impl Leader {
             return;
         }
         let may_delete = self.leadership.sees_kubernetes() || failpoints::is_active("deletes-blindly");
-        if let Some(answered) = self.leadership.kubernetes_answered() {
-            self.planner.api_answered = answered.saturating_duration_since(driver.started());
-        }
         self.planner.set_deletions_suspended(!may_delete, driver.now());
         self.planner.decide_holds(&self.store, driver.now());
         while self.writes.len() < MAX_WRITES
@@ -410,6 +395,7 @@ impl Leader {
             return self.reporter.planned(&owner, true, &mut self.planner, &self.store);
         };
         let changes = &change.changes;
+        self.count_deletions(changes, driver.now());
         let roots = &self.planner.roots;
         let lost = std::mem::take(&mut change.lost);
         let notes = self.pool.keeps_records().then(|| {

@@ -49,7 +49,7 @@ pub(super) struct PublishMetrics {
     pub(super) write_seconds: Histogram,
     visible_seconds: Histogram,
     end_to_end_seconds: Histogram,
-    /// Mass deletions that waited for a relist.
+    /// Times that many endpoints disappeared at once.
     pub(super) mass_deletions: IntCounter,
     reads: CounterBy<ReadLabel>,
     /// Znodes of ours that another writer has changed.

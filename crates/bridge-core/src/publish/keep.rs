@@ -23,10 +23,12 @@ pub enum KeepReason {
     Undetermined,
     /// `policy` forbids deletions.
     Policy,
-    /// The bridge's view of Kubernetes may be stale or wrong.
+    /// The bridge's view of Kubernetes may be stale.
     Unverified,
     /// The deletion waits for other changes of a large directory.
     Coalesced,
+    /// The deletion waits for a create in the same directory.
+    PendingCreate,
 }
 
 /// Znodes that are kept, each with its reason.
@@ -64,8 +66,9 @@ impl KeepReason {
             KeepReason::NoSlices => "the EndpointSlices are missing or outdated",
             KeepReason::Undetermined => "the endpoint is ready, and its correct znode is unknown",
             KeepReason::Policy => "the policy forbids deletions",
-            KeepReason::Unverified => "the API server is unavailable, or a mass deletion awaits a relist",
+            KeepReason::Unverified => "the API server is unavailable",
             KeepReason::Coalesced => "changes of a large directory are coalesced",
+            KeepReason::PendingCreate => "a new znode in the directory is not created yet",
         }
     }
 
@@ -80,6 +83,7 @@ impl KeepReason {
             KeepReason::Policy => "the policy is sync",
             KeepReason::Unverified => "the API server responds",
             KeepReason::Coalesced => "coalesceFor has passed",
+            KeepReason::PendingCreate => "that znode is created or refused",
         }
     }
 

@@ -23,6 +23,7 @@ use litemap::LiteMap;
 use super::owned::{ForeignZnode, ReadResult};
 use crate::format::{Format, Registered};
 use crate::model::{RequiredContent, ServiceKey, ZnodePath};
+use crate::owner::Owner;
 use crate::publish::{Desired, DirectoryState, FilledAs, Others, Roots};
 
 /// All directories in which our Services are published.
@@ -110,6 +111,12 @@ impl Directories {
             others: known.filter(|known| known.is_known).map(|known| &known.others),
             filled,
         }
+    }
+
+    /// The Services that want a directory.
+    pub(super) fn users(&self, directory: &ZnodePath) -> Vec<Owner> {
+        let users = self.directories.get(directory).into_iter().flat_map(|directory| directory.users.keys());
+        users.cloned().map(Owner::Service).collect()
     }
 
     /// Whether a directory has foreign instances, or ready endpoints of another Service than this one.

@@ -17,6 +17,7 @@ mod draft;
 mod holders;
 mod missing;
 mod orphans;
+mod pending_creates;
 mod service_state;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,6 +72,8 @@ pub struct Ledger {
     /// Groups that must not create the znode of a new Lease holder yet, because a restore may have brought back the
     /// previous holder. Set after a lost connection, and cleared when the ephemeral znodes of all sessions are listed.
     awaiting_lists: Option<BTreeSet<Owner>>,
+    /// For each owner with pending creates, their directories and the other owners whose deletions wait there.
+    awaiting_creates: BTreeMap<Owner, BTreeSet<(ZnodePath, Owner)>>,
     /// Incremented for each write and whenever a leaf is marked dirty.
     generation: u64,
 }
@@ -221,11 +224,6 @@ impl Ledger {
         self.groups.get(directory.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or(directory))
     }
 
-    /// The owners that wait for a plan.
-    pub(super) fn queued(&self) -> BTreeSet<Owner> {
-        self.queue.keys().cloned().collect()
-    }
-
     /// The initial list of Services is complete.
     pub(super) fn synced(&mut self, services: &BTreeSet<Owner>) {
         self.unplanned = Some(services.clone());
@@ -310,6 +308,7 @@ impl Ledger {
             self.settle(&path);
         }
         self.note_written(owner);
+        self.resume_deletions(owner);
         let leaves = || self.owners.get(owner).into_iter().flat_map(|state| &state.leaves);
         let is_dirty = |path: &CompactPath| self.leaves.get(path).is_some_and(|leaf| leaf.dirty);
         // The Service may now hand over leaves that have been replaced. If one is dirty, its read triggers a plan. An

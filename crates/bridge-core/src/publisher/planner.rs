@@ -37,7 +37,7 @@ use super::postponed::Postponed;
 use super::store::StoreView;
 use crate::exports::{Comparison, Grants, Resolution};
 use crate::groups::Groups;
-use crate::guard::{Hold, NO_SLICES, RELIST_TIMEOUT};
+use crate::guard::{Hold, NO_SLICES};
 use crate::model::{Known, MemberSource, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
 use crate::owner::Owner;
 use crate::publish::budget::{Size, Usage};
@@ -82,8 +82,6 @@ pub struct Planner {
     kept: BTreeMap<Owner, BTreeMap<KeepReason, usize>>,
     /// When to search for reused addresses again.
     next_search: Duration,
-    /// When the API server last answered.
-    pub api_answered: Duration,
     alarms: Deadlines<Alarm>,
     /// The progress of the audit.
     pub audit: Audit,
@@ -153,16 +151,12 @@ enum Alarm {
     ReadForeign(ZnodePath),
     /// Retry the failed read of the sessions' lists.
     ReadLists,
-    /// Release the breaker without a relist, which has timed out.
-    ReleaseBreaker,
     /// Read the next batch of znodes, even if no watch has reported anything.
     Audit,
 }
 
 /// The delay before a failed read is retried.
 const READ_RETRY_DELAY: Duration = Duration::from_millis(500);
-/// How often a tripped breaker whose timeout has passed checks whether the API server is available.
-const BREAKER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl PendingRead {
     /// What the session pool needs for the read.
@@ -197,7 +191,6 @@ impl Planner {
             kept: BTreeMap::new(),
             next_search: Duration::ZERO,
             limits: Limits::default(),
-            api_answered: Duration::ZERO,
             alarms,
             audit,
             is_synced: false,
@@ -341,28 +334,8 @@ impl Planner {
         if is_suspended {
             self.groups.api_unavailable(now);
         }
-        self.plan_resumed();
-    }
-
-    /// Plans Services again whose leaves could not be deleted, if they can be now.
-    fn plan_resumed(&mut self) {
         let resumed = self.limits.take_resumed();
         self.observed(resumed);
-    }
-
-    /// The relist is complete. Endpoints that are missing in it may be deleted.
-    pub fn relisted(&mut self, now: Duration) {
-        self.limits.breaker.at(now);
-        self.release_breaker();
-    }
-
-    /// Releases the breaker for the deletions that have waited, but not for later ones.
-    fn release_breaker(&mut self) {
-        let had_waited = self.limits.breaker.release();
-        self.plan_resumed();
-        if had_waited {
-            self.limits.set_verified(self.ledger.queued());
-        }
     }
 
     /// Plans the next owner that is due.
@@ -549,11 +522,8 @@ impl Planner {
         if owner.service().is_some_and(|key| self.guard.slices.is_waiting(key, now)) {
             draft.kept.values_mut().for_each(|reason| *reason = KeepReason::NoSlices);
         }
-        let was_suspended = self.limits.is_suspended();
         self.limits.apply(&mut draft, &self.ledger, now);
-        if self.limits.is_suspended() && !was_suspended {
-            self.alarms.set(Alarm::ReleaseBreaker, Some(now + RELIST_TIMEOUT));
-        }
+        self.ledger.await_creates(&mut draft, |directory| self.directories.users(directory));
         kept.append(&mut draft.kept);
         self.kept.remove(&owner);
         if !kept.is_empty() {
@@ -576,7 +546,7 @@ impl Planner {
     pub fn postponed(&self) -> Postponed {
         let coalesced = self.kept.iter().filter(|(_, counts)| counts.contains_key(&KeepReason::Coalesced));
         Postponed {
-            unverified: self.limits.is_suspended(),
+            unverified: self.limits.is_api_unavailable,
             coalesced: coalesced.map(|(owner, _)| owner.to_string()).collect(),
         }
     }
@@ -832,14 +802,6 @@ impl Planner {
                 Alarm::ReadLeaf(path) => self.ledger.discard_read(&path),
                 Alarm::ReadForeign(path) => self.directories.seen(path, &ReadResult::Failed),
                 Alarm::ReadLists => self.ledger.want_lists(),
-                Alarm::ReleaseBreaker => {
-                    self.limits.breaker.at(now);
-                    if self.limits.breaker.has_lasted(self.api_answered) {
-                        self.release_breaker();
-                    } else if self.limits.breaker.holds() {
-                        self.alarms.set(Alarm::ReleaseBreaker, Some(now + BREAKER_CHECK_INTERVAL));
-                    }
-                }
                 Alarm::Audit => {
                     self.alarms.set(Alarm::Audit, Some(now + self.audit.tick()));
                     let share = self.audit.share(self.ledger.audited(), now);

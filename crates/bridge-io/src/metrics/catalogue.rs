@@ -319,8 +319,7 @@ pub const CATALOGUE: &[Row] = &[
         Counter,
         "times",
         &[],
-        "Times that many endpoints disappeared at once, so that their znodes were kept until a relist confirmed the \
-         deletion.",
+        "Times that more than 50 znodes and 20% of all lost their endpoints within 10 seconds.",
         "check whether part of the cluster has failed: `kubectl get nodes`",
     ),
     row_of(

@@ -90,6 +90,7 @@ impl Ledger {
     pub(in crate::publisher) fn record(&mut self, draft: Draft) -> Option<OwnerChange> {
         let owner = draft.owner.clone();
         let change = self.begin_write(draft);
+        self.resume_deletions(&owner);
         if self.unplanned.as_mut().is_some_and(|unplanned| unplanned.remove(&owner)) {
             self.settle_inheritance();
         }
@@ -136,7 +137,7 @@ impl Ledger {
     }
 
     /// The number of leaves that are ours.
-    pub(in crate::publisher) fn znodes(&self) -> usize {
+    pub fn znodes(&self) -> usize {
         self.ours
     }
 

@@ -2,6 +2,7 @@
 
 mod failures;
 mod holders;
+mod pending_creates;
 mod random_order;
 mod reads;
 
@@ -26,6 +27,8 @@ impl Ledger {
     fn plan_with_policy(&mut self, policy: Policy, owner: &Owner, desired: Desired) -> Option<OwnerChange> {
         let mut draft = self.diff(owner, desired);
         policy.limit(&mut draft.changes);
+        let users = Vec::from_iter(self.owners.keys().cloned());
+        self.await_creates(&mut draft, |_| users.clone());
         self.record(draft)
     }
 }
