@@ -139,6 +139,38 @@ async fn everything_is_published_again_after_zookeeper_was_wiped() {
     .await;
 }
 
+/// Invariant (failures): After its sessions have expired, a Service returns beside foreign instances, without a warm-up.
+#[tokio::test]
+async fn a_service_is_published_as_before_although_its_znodes_were_lost_without_a_leader() {
+    const PROVIDERS: &str = "/dubbo/acme.Carts/providers";
+    let mut it = Installation::new(RULES).await;
+    it.eye.create("/services/taken", "", Acl::open(), CreateMode::Persistent).await.unwrap();
+    for path in ["/services/orders/10.0.0.9:8080", "/services/taken/10.0.0.9:8080"] {
+        it.eye.create(path, "", Acl::open(), CreateMode::Ephemeral).await.unwrap();
+    }
+    service(&it.sides.client, "taken", &[("curator", "")]).await;
+    slice(&it.sides.client, "taken", &[4]).await;
+    event(&it.sides.client, "taken", "NameTaken", "").await;
+    annotate(&it.sides.client, "carts", "dubbo", Some("acme.Carts")).await;
+    eventually(async || it.bridge.status().znodes == 4).await;
+    it.settle().await;
+    let before = leaves(&it.eye, PROVIDERS).await;
+    assert!(before[0].contains("timestamp"), "{before:?}");
+
+    it.bridge.kill().await;
+    for directory in [DIRECTORY, CARTS, PROVIDERS] {
+        for name in leaves(&it.eye, directory).await.iter().filter(|name| *name != "10.0.0.9:8080") {
+            it.eye.delete(&format!("{directory}/{name}"), -1).await.unwrap();
+        }
+    }
+    it.bridge = start(&it.sides, RULES).await;
+    it.until(&[1, 2, 9], &[3]).await;
+    it.settle().await;
+    let after = leaves(&it.eye, PROVIDERS).await;
+    assert!(!after[0].contains("timestamp"), "{after:?}");
+    assert_eq!(leaves(&it.eye, "/services/taken").await, ["10.0.0.9:8080"]);
+}
+
 /// Invariant (rules): An invalid edit of a Service withdraws nothing, and new pods are still published.
 #[tokio::test]
 async fn new_pods_are_published_after_a_second_port_was_added_while_no_bridge_ran() {

@@ -291,7 +291,7 @@ proptest! {
     /// After every change in the API server, the planner publishes the endpoints that kube-proxy routes to, in both
     /// families.
     ///
-    /// Invariant (publishing): The bridge publishes exactly the endpoints that kube-proxy routes to.
+    /// Invariant (publishing): With `readiness: proxy`, the bridge publishes exactly the endpoints that kube-proxy routes to.
     #[test]
     fn the_planner_publishes_the_endpoints_that_kube_proxy_uses(changes in prop::collection::vec(change(), 1..20)) {
         let mut observed = Observed::new();

@@ -41,6 +41,10 @@ struct Request {
     names: BTreeSet<String>,
     /// The name and number of the Service's port.
     port: Option<(String, u16)>,
+    /// See [`LastGood::directories`]. The first request has all of them, since earlier releases ignore an unknown key
+    /// only here.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    directories: BTreeSet<String>,
 }
 
 /// Everything that decides which publications a Service has.
@@ -100,6 +104,18 @@ impl LastGood {
             record.0.values().flatten().map(|request| request.annotations.clone()).collect()
         };
         self.0.keys().eq(other.0.keys()) && annotations(self) == annotations(other)
+    }
+
+    /// The directories in which the Service has been published, and which it has requested ever since. Its znodes show
+    /// that only until their sessions expire.
+    pub(crate) fn directories(self) -> BTreeSet<String> {
+        self.0.into_values().flatten().next().map(|request| request.directories).unwrap_or_default()
+    }
+
+    pub(crate) fn set_directories(&mut self, mut directories: BTreeSet<String>) {
+        for request in self.0.values_mut().flatten() {
+            request.directories = std::mem::take(&mut directories);
+        }
     }
 
     /// The source of exports with which the Service was published.
@@ -417,7 +433,7 @@ impl PublicationResolver<'_> {
             .iter()
             .flat_map(|publication| publication.target.claims())
             .map(|claim| claim.name.to_owned());
-        Some(Request { annotations, pod, names: names.collect(), port })
+        Some(Request { annotations, pod, names: names.collect(), port, directories: BTreeSet::new() })
     }
 }
 

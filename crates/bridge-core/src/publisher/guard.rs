@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::exports::Resolution;
 use crate::guard::{
     ActiveHold, HeldEndpoints, Hold, HoldKind, NO_SLICES, NOT_READY, is_mass_deletion, ms_after, time_until,
 };
@@ -293,9 +292,8 @@ impl PublishGuard {
     }
 
     /// Records what a plan publishes for a Service, which may no longer exist. Returns whether its request is new.
-    pub(super) fn planned(&mut self, key: &ServiceKey, resolution: Option<&Resolution>) -> bool {
-        let last_good =
-            resolution.map(|resolution| &resolution.last_good).filter(|record| !record.is_empty());
+    pub(super) fn planned(&mut self, key: &ServiceKey, last_good: Option<&LastGood>) -> bool {
+        let last_good = last_good.filter(|record| !record.is_empty());
         let record = last_good.and_then(json);
         if self.last_good.get(key) == record.as_ref() {
             return false;

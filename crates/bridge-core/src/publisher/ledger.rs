@@ -31,7 +31,7 @@ use zk_wire::ids::SessionId;
 use super::owned::{DirtyZnode, InheritedLeaves, Owned, ReadResult};
 use crate::compact_path::{CompactPath, PathKey};
 use crate::format::{Format, first_ready_by_name};
-use crate::model::{Host, MemberSource, RequiredContent, SharedZnode, ZnodePath};
+use crate::model::{Host, MemberSource, RequiredContent, ServiceKey, SharedZnode, ZnodePath};
 use crate::owner::Owner;
 use crate::publish::{Cause, Changes, FirstReady, Kept, Refusal, Roots};
 use crate::queue::{Backoff, WorkQueue};
@@ -233,6 +233,11 @@ impl Ledger {
     /// Whether each Service of the initial list has been planned.
     pub(super) fn all_planned(&self) -> bool {
         self.unplanned.as_ref().is_some_and(BTreeSet::is_empty)
+    }
+
+    /// Whether this Service of the initial list has not been planned yet.
+    pub(super) fn is_unplanned(&self, key: &ServiceKey) -> bool {
+        self.unplanned.as_ref().is_some_and(|unplanned| unplanned.contains(&Owner::Service(key.clone())))
     }
 
     /// Queues a Service for a plan.

@@ -14,8 +14,10 @@
 //! Two callers in `zoobridge-controllers` carry out its decisions: the leader, and the dry run, which simulates writes.
 
 mod pods;
+mod recovery;
 mod unready;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
@@ -399,11 +401,17 @@ impl Planner {
         };
         let due = self.exports.take_due();
         self.observed(due.into_iter().map(Owner::Service));
-        let found = service.map(|service| (service, self.resolve(store, service, &slices, now)));
+        let recorded = self.guard.last_good(key).directories();
+        let found = service.map(|service| {
+            self.skip_warm_up(store, service, &slices, &recorded);
+            let mut resolution = self.resolve(store, service, &slices, now);
+            resolution.last_good.set_directories(recorded.clone());
+            (service, resolution)
+        });
         let resolution = found.as_ref().map(|(_, resolution)| resolution);
         let is_recreated =
             service.is_some_and(|service| self.ledger.replace_uid(Owner::Service(key.clone()), &service.uid));
-        if self.guard.planned(key, resolution) || is_recreated {
+        if self.guard.planned(key, resolution.map(|resolution| &resolution.last_good)) || is_recreated {
             self.requested(key, resolution);
         }
         let kept_publications = resolution.map(|resolution| resolution.kept(&self.roots)).unwrap_or_default();
@@ -435,6 +443,7 @@ impl Planner {
         kept.extend(silent);
         self.await_slices(store, key, &slices, &mut desired, now);
         self.guard.record_expiry(key);
+        self.record_directories(key, &recorded, &desired);
         desired.wake = [desired.wake, wake, hold_ends].into_iter().flatten().min();
         self.directories.planned(key, &desired, &serving);
         if let Some(request) = self.unannounced.get_mut(key) {
@@ -662,8 +671,10 @@ impl Planner {
         now: Duration,
         with: impl FnOnce(&PlanContext<'_>) -> T,
     ) -> T {
+        let recorded = LazyCell::new(|| self.guard.last_good(key).directories());
         let directory_state = |directory: &ZnodePath| {
-            self.directories.directory_state(key, directory, self.ledger.has_any_in(directory))
+            let state = self.directories.directory_state(key, directory, self.ledger.has_any_in(directory));
+            DirectoryState { is_held: state.is_held || recorded.contains(directory.as_str()), ..state }
         };
         with(&PlanContext {
             rules: &self.rules,

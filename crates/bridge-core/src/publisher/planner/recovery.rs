@@ -1,0 +1,43 @@
+//! Publishes a Service as before, although its znodes expired while no replica was the leader.
+
+use std::collections::BTreeSet;
+
+use super::Planner;
+use crate::model::{Service, ServiceKey, Slice, ZnodePath, ready_hosts};
+use crate::publish::Desired;
+use crate::publisher::store::StoreView;
+
+impl Planner {
+    /// Takes the ready endpoints as warm if the znodes in all `recorded` directories are lost, and with them their times.
+    pub(super) fn skip_warm_up(
+        &mut self,
+        store: &impl StoreView,
+        service: &Service,
+        slices: &[&Slice],
+        recorded: &BTreeSet<String>,
+    ) {
+        let has_leaves = |path: &String| ZnodePath::new(path).is_ok_and(|path| self.ledger.has_any_in(&path));
+        if self.ledger.is_unplanned(&service.key) && !recorded.is_empty() && !recorded.iter().any(has_leaves)
+        {
+            let hosts = ready_hosts(service, slices.iter().copied(), store.nodes());
+            self.first_ready.insert(service.key.clone(), hosts.into_iter().map(|host| (host, 0)).collect());
+        }
+    }
+
+    /// Adds the directories with desired leaves to the `recorded` ones, and removes those that are no longer requested.
+    pub(super) fn record_directories(
+        &mut self,
+        key: &ServiceKey,
+        recorded: &BTreeSet<String>,
+        desired: &Desired,
+    ) {
+        let requested = desired.companions.iter().map(|shared_znode| shared_znode.path.as_str());
+        let mut directories: BTreeSet<_> = requested.filter(|path| recorded.contains(*path)).collect();
+        directories.extend(desired.leaves.keys().filter_map(|path| Some(path.as_str().rsplit_once('/')?.0)));
+        if !directories.iter().eq(recorded) {
+            let mut last_good = self.guard.last_good(key);
+            last_good.set_directories(directories.into_iter().map(str::to_owned).collect());
+            self.guard.planned(key, Some(&last_good));
+        }
+    }
+}
