@@ -234,6 +234,45 @@ async fn a_typo_in_a_rule_is_held_across_a_failover_until_it_is_confirmed() {
     it.fail_over(&typo()).await.holds(&[]).await;
 }
 
+/// Invariant (rules): A typo in a rule is held, however small its Service is.
+#[tokio::test]
+async fn a_typo_that_withdraws_one_endpoint_is_held() {
+    let other_rule = "}, {namespaces: [defualt], formats: [curator], names: [carts], addresses: [custom]}]";
+    for (mistyped, evidence) in [
+        (RULES.replace("'*'", "orders, crats"), r#""crats" in rules[0].names"#),
+        (RULES.replace("'*'", "orders").replace("}]", other_rule), r#""defualt" in rules[1].namespaces"#),
+    ] {
+        let it = Installation::new(RULES).await;
+        let before = it.eye.children(CARTS).await.unwrap();
+        let it = it.fail_over(&mistyped).await;
+        it.holds(&["rules"]).await;
+        let (code, report) = it.files.run(&["doctor"]).await;
+        assert!(code == 3 && report.contains(evidence), "{report}");
+        assert_eq!(it.eye.children(CARTS).await.unwrap(), before);
+        assert_eq!(it.files.run(&["confirm", "rules"]).await.0, 0);
+        it.until(&[1, 2], &[]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_small_revocation_applies_at_once_and_is_reported_until_it_is_reverted() {
+    async fn until_reported(it: &Installation, is_reported: bool) {
+        eventually(async || it.metric("zoobridge_revoked_services").await == f64::from(is_reported)).await;
+        let finding = "unpublished ready endpoints: default/carts (carts)";
+        eventually(async || it.files.run(&["doctor"]).await.1.contains(finding) == is_reported).await;
+    }
+    let revoking = RULES.replace("'*'", "orders");
+    let it = Installation::new(RULES).await;
+    it.bridge.rule(config(&it.sides, &revoking).rules);
+    it.until(&[1, 2], &[]).await;
+    until_reported(&it, true).await;
+    let it = it.fail_over(&revoking).await;
+    until_reported(&it, true).await;
+    it.bridge.rule(config(&it.sides, RULES).rules);
+    it.until(&[1, 2], &[3]).await;
+    until_reported(&it, false).await;
+}
+
 #[tokio::test]
 async fn a_hold_ends_when_the_rules_are_reverted_or_it_expires() {
     let it = Installation::new(RULES).await;
@@ -247,6 +286,7 @@ async fn a_hold_ends_when_the_rules_are_reverted_or_it_expires() {
         let it = Installation::new(&format!("deletionGuard: {{holdFor: {hold_for}}}\n{RULES}")).await;
         it.bridge.rule(config(&it.sides, &typo()).rules);
         it.until(&[], &[]).await;
+        eventually(async || it.metric("zoobridge_revoked_services").await == 2.0).await;
     }
 }
 

@@ -96,6 +96,7 @@ async fn all_metric_families_of_a_bridge_exist_at_startup() {
             "histogram zoobridge_registration_to_slice_seconds",
             "counter zoobridge_repairs_total",
             "counter zoobridge_restarts_total",
+            "gauge zoobridge_revoked_services",
             "gauge zoobridge_services",
             "counter zoobridge_session_attach_failures_total",
             "counter zoobridge_session_expiries_total",

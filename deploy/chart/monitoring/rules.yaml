@@ -170,6 +170,15 @@ groups:
           description: 'To see the holds: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge confirm'
           runbook: docs/runbook.md#zoobridgedeletionsheld
           runbook_url: docs/runbook.md#zoobridgedeletionsheld
+      - alert: ZoobridgeServicesRevoked
+        expr: zoobridge_revoked_services > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A rule change has unpublished {{ $value }} running Services."
+          description: 'To see which: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
+          runbook: docs/runbook.md#zoobridgeservicesrevoked
+          runbook_url: docs/runbook.md#zoobridgeservicesrevoked
       - alert: ZoobridgeImportsStuck
         expr: >-
           (zoobridge_imported_services > 0 and zoobridge_imports_synced == 0)

@@ -473,6 +473,7 @@ impl Leader {
         let held = self.planner.guard.follow_clock(now, now_ms());
         self.planner.observed(held.into_iter().map(Owner::Service));
         self.reporter.holds(&mut self.planner, &self.store, now);
+        self.instruments.apply.revoked.set(self.planner.guard.revocations.services.len() as i64);
         self.reporter.failing_writes(self.gates.failure());
         let (attached, sessions) = self.pool.attached();
         // While a session is disconnected, it is unknown whether its leaves still exist.

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use prometheus::core::Metric;
 use prometheus::proto::Bucket;
-use prometheus::{Histogram, IntCounter, Registry};
+use prometheus::{Histogram, IntCounter, IntGauge, Registry};
 use tokio::sync::watch;
 use zoobridge_core::model::EnsembleName;
 use zoobridge_core::publisher::End;
 use zoobridge_io::kubernetes::WatchMetrics;
-use zoobridge_io::metrics::{CounterBy, Label, counter, histogram, register};
+use zoobridge_io::metrics::{CounterBy, Label, counter, gauge, histogram, register};
 use zoobridge_io::pulse::Pulse;
 use zoobridge_io::zookeeper::{ReadResult, SessionMetrics};
 
@@ -54,6 +54,8 @@ pub(super) struct PublishMetrics {
     reads: CounterBy<ReadLabel>,
     /// Znodes of ours that another writer has changed.
     pub(super) repairs: IntCounter,
+    /// Services that have lost a name to a recent rule change.
+    pub(super) revoked: IntGauge,
 }
 
 /// The result of a read.
@@ -90,6 +92,7 @@ impl Default for PublishMetrics {
             mass_deletions: counter("zoobridge_mass_deletions_total"),
             reads: CounterBy::new("zoobridge_looks_total"),
             repairs: counter("zoobridge_repairs_total"),
+            revoked: gauge("zoobridge_revoked_services"),
         }
     }
 }
@@ -102,6 +105,7 @@ impl PublishMetrics {
         for histogram in [&self.write_seconds, &self.visible_seconds, &self.end_to_end_seconds] {
             register(registry, histogram.clone());
         }
+        register(registry, self.revoked.clone());
         self.writes.register(registry);
         self.reads.register(registry);
     }
@@ -254,6 +258,9 @@ impl Instruments {
     /// Reports the status, and that the main loop still runs.
     pub fn report_status(&self, status: Status) {
         self.pulse.beat();
+        if !status.leading {
+            self.apply.revoked.set(0);
+        }
         self.status.send_if_modified(|before| std::mem::replace(before, status) != status);
     }
 

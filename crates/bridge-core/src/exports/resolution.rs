@@ -157,6 +157,14 @@ impl Resolution {
         self.cohorts.iter().flat_map(|cohort| &cohort.requested.wanted)
     }
 
+    /// The names that the Service asks for, whether or not they are granted.
+    pub(crate) fn requested_names(&self) -> Vec<String> {
+        let denied =
+            self.cohorts.iter().flat_map(|cohort| &cohort.requested.denied).map(|(_, target)| target);
+        let targets = self.wanted().map(|publication| &publication.target).chain(denied);
+        targets.flat_map(|target| target.claims()).map(|claim| claim.name.to_owned()).collect()
+    }
+
     /// The publications at addresses that lead to several pods.
     fn at_shared_addresses(&self) -> impl Iterator<Item = &Publication> {
         let has_cohorts = self.cohorts.len() > 1;

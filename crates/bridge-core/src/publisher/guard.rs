@@ -1,11 +1,12 @@
 //! Protects publications from accidents.
 //!
 //! - An invalid edit of a Service: its last known good request stays in effect (`crate::publish::LastGood`).
-//! - A rule change that withdraws many endpoints: existing publications stay under the previous rules.
+//! - A rule change that withdraws many endpoints or has a typo: existing publications stay under the previous rules.
 //! - Endpoints that are lost in Kubernetes and may still serve: `planner/unready.rs` uses the state that is kept here.
 
 mod expiries;
 mod records;
+mod revocations;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -21,9 +22,11 @@ use crate::record::{RecordKey, Records};
 use crate::rules::Rules;
 use expiries::{Expiries, Expiry};
 use records::{SERVICES, json, record_key, stored_by_service};
+use revocations::LostNames;
 
 pub use expiries::stored_expiry;
 pub use records::{Applied, AppliedBindings};
+pub use revocations::Revocations;
 
 /// A smaller difference between the two clocks is not worth rewriting the holds.
 const MIN_CLOCK_STEP_MS: u64 = 2_000;
@@ -44,6 +47,8 @@ pub struct PublishGuard {
     /// revert.
     pub accepted: Option<String>,
     rule_hold: Option<RuleHold>,
+    /// The rule changes that took effect without a confirmation.
+    pub revocations: Revocations,
     /// The unready endpoints that are kept because their kubelets are silent.
     pub kubelets: SilentKubelets,
     pub(super) slices: MissingSlices,
@@ -64,6 +69,7 @@ struct RuleHold {
     next: Applied,
     hold: Hold,
     held: HeldEndpoints,
+    lost: LostNames,
 }
 
 /// What a rule change withdraws.
@@ -75,6 +81,10 @@ pub(super) struct Withdrawal {
     pub(super) withdrawn: usize,
     /// The Services that lose any.
     pub(super) services: BTreeSet<ServiceKey>,
+    /// Those of them that lose a whole name.
+    pub(super) lost: LostNames,
+    /// The evidence of a typo in the new rules, as a clause.
+    pub(super) typo: Option<String>,
 }
 
 impl PublishGuard {
@@ -86,6 +96,7 @@ impl PublishGuard {
             last_good: stored_by_service(records, SERVICES),
             expiries: Expiries::new(records),
             applied: Applied::stored(records),
+            revocations: Revocations::stored(records),
             kubelets: SilentKubelets::new(timeout),
             slices: MissingSlices::new(timeout),
             inherited,
@@ -112,8 +123,8 @@ impl PublishGuard {
     }
 
     /// The Services that have a record of any kind. Some may be named twice, or no longer exist.
-    pub(super) fn remembered(&self) -> impl Iterator<Item = &ServiceKey> {
-        self.recorded().chain(self.expiries.services())
+    pub(super) fn remembered(&self) -> impl Iterator<Item = ServiceKey> {
+        self.recorded().chain(self.expiries.services()).cloned().chain(self.revocations.keys())
     }
 
     /// When a Service's part of the previous leader's hold of endpoints ends, if there was one with this subject.
@@ -169,15 +180,15 @@ impl PublishGuard {
         self.expiries.services().cloned().collect()
     }
 
-    /// The rules that are in effect, if a change to these rules may have to be held.
+    /// The rules that are in effect, if a change to these rules may have to be held or reported.
     pub(super) fn rules_before(&self, rules: &Rules, roots: &Roots) -> Option<Rules> {
         let fingerprint = Applied::new(rules, roots).fingerprint();
         let is_inherited =
             self.inherited(HoldKind::Rules, "").is_some_and(|active| active.hold.fingerprint == fingerprint);
         let is_accepted = self.accepted.as_ref() == Some(&fingerprint);
-        let may_hold = !self.timeout.is_zero() && !is_accepted && (is_inherited || !self.begins_no_holds);
+        let is_undecided = !is_accepted && (is_inherited || !self.begins_no_holds);
         let applied =
-            self.applied.as_ref().filter(|applied| may_hold && applied.fingerprint() != fingerprint);
+            self.applied.as_ref().filter(|applied| is_undecided && applied.fingerprint() != fingerprint);
         applied.map(|applied| applied.rules(rules))
     }
 
@@ -194,10 +205,14 @@ impl PublishGuard {
         }
         let earlier = self.rule_hold.take();
         let inherited = self.inherited.extract_if(.., |active| active.hold.kind == HoldKind::Rules).next();
-        let Some((previous, Withdrawal { published, withdrawn, services })) = change else {
+        let Some((previous, Withdrawal { published, withdrawn, services, lost, typo })) = change else {
             return self.accept(next);
         };
-        if withdrawn == 0 || withdrawn < published && !is_mass_deletion(withdrawn, published) {
+        let is_large = withdrawn >= published || is_mass_deletion(withdrawn, published);
+        // A failover does not end a hold, even if its evidence has changed since.
+        let is_continued = inherited.as_ref().is_some_and(|active| active.hold.fingerprint == fingerprint);
+        if withdrawn == 0 || self.timeout.is_zero() || !(is_large || is_continued || typo.is_some()) {
+            self.revocations.add(lost, ms_after(self.began_ms, now));
             return self.accept(next);
         }
         let inherited = inherited.and_then(|active| active.hold.expires_ms).map(|ms| self.time_of(ms, now));
@@ -205,13 +220,14 @@ impl PublishGuard {
             Some(earlier) => (earlier.first, earlier.held.expires),
             None => (next.clone(), inherited.unwrap_or(now + self.timeout)),
         };
+        let typo = typo.filter(|_| !is_large).map(|typo| format!(", and {typo}")).unwrap_or_default();
         let cause = format!(
-            "a rule change withdraws {withdrawn} of {published} endpoints, from {} Services",
+            "a rule change withdraws {withdrawn} of {published} endpoints, from {} Services{typo}",
             services.len()
         );
         let held = HeldEndpoints::new(withdrawn, cause, expires, services.iter());
         let hold = Hold { fingerprint, total: published, ..held.hold(HoldKind::Rules, "", self.began_ms) };
-        self.rule_hold = Some(RuleHold { previous, first, next, hold, held });
+        self.rule_hold = Some(RuleHold { previous, first, next, hold, held, lost });
     }
 
     fn accept(&mut self, applied: Applied) {
@@ -232,7 +248,10 @@ impl PublishGuard {
     /// If the hold of a rule change has expired, accepts the change that began it. Later edits must then be decided
     /// again. Returns whether it has expired.
     pub(super) fn expire_rules(&mut self, now: Duration) -> bool {
+        let now_ms = ms_after(self.began_ms, now);
+        self.revocations.expire(now_ms);
         let Some(expired) = self.rule_hold.take_if(|hold| now >= hold.held.expires) else { return false };
+        self.revocations.add(expired.lost, now_ms);
         self.accept(expired.first);
         true
     }
@@ -314,6 +333,7 @@ impl PublishGuard {
 
     /// Takes the records that have changed.
     pub fn take_records(&mut self) -> BTreeMap<RecordKey, Option<Bytes>> {
+        self.changed.extend(self.revocations.take_record());
         std::mem::take(&mut self.changed)
     }
 }

@@ -20,7 +20,7 @@ mod store;
 pub use audit::Audit;
 pub use event::{PoolEvent, RegistrationEvent};
 pub use exports::{Exports, REPORT_AFTER};
-pub use guard::{Applied, AppliedBindings, PublishGuard, stored_expiry};
+pub use guard::{Applied, AppliedBindings, PublishGuard, Revocations, stored_expiry};
 pub use ledger::{Counts, Drift, LeafRead, Ledger, OwnerChange, ServiceState, Settled};
 pub use limit::Limits;
 pub use outcome::{End, Outcome};

@@ -267,7 +267,7 @@ impl Planner {
         all.extend(
             store
                 .keys()
-                .chain(self.guard.remembered().cloned())
+                .chain(self.guard.remembered())
                 .chain(self.exports.services())
                 .map(Owner::Service)
                 .collect::<BTreeSet<_>>(),
@@ -305,7 +305,21 @@ impl Planner {
             let resolution = self.resolve_under(store, service, &slices, Some(previous), now);
             withdrawal.published += resolution.published;
             withdrawal.withdrawn += resolution.withdrawn;
-            withdrawal.services.extend((resolution.withdrawn > 0).then(|| key.clone()));
+            if resolution.withdrawn > 0 {
+                withdrawal.services.insert(key.clone());
+                let remaining =
+                    self.resolve_under(store, service, &slices, None, now).names(service, &self.roots);
+                let lost =
+                    resolution.names(service, &self.roots).into_iter().find(|name| !remaining.contains(name));
+                withdrawal.lost.extend(lost.map(|name| (key.clone(), name)));
+            }
+        }
+        if withdrawal.withdrawn > 0 {
+            withdrawal.typo =
+                self.rules.unmatched_addition(previous, &Vec::from_iter(store.services()), |service| {
+                    let slices = Vec::from_iter(store.slices_of(&service.key).map(|(slice, _)| slice));
+                    self.resolve_under(store, service, &slices, None, now).requested_names()
+                });
         }
         withdrawal
     }
@@ -407,6 +421,11 @@ impl Planner {
             let mut resolution = self.resolve(store, service, &slices, now);
             resolution.last_good.set_directories(recorded.clone());
             (service, resolution)
+        });
+        self.guard.revocations.planned(key, |directory, name| {
+            let Some((service, resolution)) = &found else { return false };
+            let names = resolution.names(service, &self.roots);
+            !names.iter().any(|(path, published)| path.as_str() == directory && published == name)
         });
         let resolution = found.as_ref().map(|(_, resolution)| resolution);
         let is_recreated =

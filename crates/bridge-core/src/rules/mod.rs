@@ -9,6 +9,7 @@ mod publication_key;
 mod remedy;
 mod rule;
 mod template;
+mod typo;
 
 pub use bindings::{BindingGrant, Direction};
 pub use limits::{Budgets, DEFAULT_WINDOW};

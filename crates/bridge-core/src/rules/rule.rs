@@ -127,7 +127,7 @@ pub struct Completed<'a> {
     from: BTreeMap<String, usize>,
 }
 
-fn of_the_namespace() -> Vec<NamePattern> {
+pub(super) fn of_the_namespace() -> Vec<NamePattern> {
     let patterns = ["{namespace}.*", "{namespace}/*"];
     patterns.into_iter().filter_map(|pattern| NamePattern::try_from(pattern.to_owned()).ok()).collect()
 }

@@ -298,6 +298,14 @@ pub const CATALOGUE: &[Row] = &[
         "follow [ZoobridgeDeletionsHeld](../runbook.md#zoobridgedeletionsheld)",
     ),
     row_of(
+        "zoobridge_revoked_services",
+        Gauge,
+        "Services",
+        &[],
+        "Services whose ready endpoints a rule change has unpublished without a confirmation. They count for an hour.",
+        "follow [ZoobridgeServicesRevoked](../runbook.md#zoobridgeservicesrevoked)",
+    ),
+    row_of(
         "zoobridge_failing_writes",
         Gauge,
         "objects",

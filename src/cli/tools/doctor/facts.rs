@@ -8,6 +8,7 @@ use zk_wire::acl::Acl;
 pub(super) use zoobridge_controllers::publish::Refusals;
 use zoobridge_core::guard::Hold;
 use zoobridge_core::model::ZnodePath;
+use zoobridge_core::publisher::Revocations;
 use zoobridge_io::zookeeper::Access;
 
 use crate::config::Permission;
@@ -142,6 +143,7 @@ pub(super) struct SessionFacts {
     pub(super) expired: Option<Duration>,
     /// The active holds of the deletion guard.
     pub(super) holds: Vec<Hold>,
+    pub(super) revocations: Revocations,
     /// The servers' responses to writes that keep failing.
     pub(super) failures: Vec<String>,
     /// Whether the leader postpones all deletions until the API server responds to it.

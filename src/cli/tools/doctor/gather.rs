@@ -22,7 +22,7 @@ use zk_wire::reply::Response;
 use zk_wire::request::{PathRequest, Request as ZkRequest};
 use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
-use zoobridge_core::publisher::Postponed;
+use zoobridge_core::publisher::{Postponed, Revocations};
 use zoobridge_core::rules::Policy;
 use zoobridge_io::kubernetes::api_error::{said, with_causes};
 use zoobridge_io::zookeeper::{Access, read_failures, read_holds, read_state};
@@ -221,14 +221,15 @@ async fn open(config: &Config) -> Known<(zk_client::Session, SessionFacts)> {
     let members = members.map(|(data, _)| String::from_utf8_lossy(&data).into_owned()).unwrap_or_default();
     let failures = failures.into_values().collect();
     let record_readers = record_readers(&session, &own.state()).await?;
-    let postponed = read_state(&session, &own, Some("deletions")).await.map_err(|error| error.to_string())?;
-    let awaits_api_server = Postponed::stored(&postponed).reason(None).is_some();
+    let deletions = read_state(&session, &own, Some("deletions")).await.map_err(|error| error.to_string())?;
+    let awaits_api_server = Postponed::stored(&deletions).reason(None).is_some();
     let misplaced_watches = misplaced_watches(config, &session).await.map_err(|error| error.to_string())?;
     let facts = SessionFacts {
         granted,
         leads,
         expired,
         holds,
+        revocations: Revocations::stored(&deletions),
         failures,
         awaits_api_server,
         misplaced_watches,

@@ -1,5 +1,7 @@
 //! Evaluates the facts: a verdict for each check, and a remedy where one is needed. Pure.
 
+mod revocations;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -168,6 +170,7 @@ pub(super) fn ensemble(ensemble: &EnsembleFacts) -> Vec<Check> {
             checks.push(access(acls));
             checks.push(records(&session.record_readers, acls));
             checks.extend(session.holds.iter().map(hold));
+            checks.extend(revocations::check(&session.revocations));
             checks.extend(failing_writes(&session.failures));
         }
         Err(why) => checks.push(Check::new("session", Verdict::Problem, why).remedy(
