@@ -9,6 +9,8 @@ use zoobridge::config::Config;
 use zoobridge::dev::local::RunningBridge;
 use zoobridge_io::zookeeper::CredentialStore;
 
+use crate::operators::Files;
+use crate::scrape::Scraper;
 use crate::sides::Sides;
 use crate::world::{DIRECTORY, annotate, event, eventually, leaves, service, session, slice, until};
 
@@ -19,6 +21,12 @@ async fn start(sides: &Sides, store: &CredentialStore, keys: &str) -> RunningBri
         sides.zookeeper()
     );
     RunningBridge::start(&Config::parse(&yaml).unwrap(), sides.client.clone(), store.clone()).await.unwrap()
+}
+
+fn other_namespace(sides: &Sides) -> kube::Client {
+    let mut config = kube::Config::new(format!("http://{}", sides.kube.address()).parse().unwrap());
+    config.default_namespace = "kube-public".to_owned();
+    kube::Client::try_from(config).unwrap()
 }
 
 /// The last bytes of the providers' addresses.
@@ -90,6 +98,11 @@ async fn a_full_namespace_refuses_a_new_service_and_still_replaces_endpoints() {
     service(client, "carts", &[("dubbo", "a.B")]).await;
     slice(client, "carts", &[9]).await;
     event(client, "carts", "OverBudget", "raise budgets.namespace").await;
+    slice(client, "orders", &[2, 3, 4]).await;
+    until_providers(&eye, "a.A", &[2, 3, 4]).await;
+    // The waiting Service is planned while the next pod starts.
+    annotate(client, "carts", "unknown", Some("")).await;
+    event(client, "carts", "UnknownAnnotation", "").await;
     slice(client, "orders", &[2, 3, 4, 5]).await;
     until_providers(&eye, "a.A", &[2, 3, 4, 5]).await;
     assert_eq!(providers(&eye, "a.B").await, BTreeSet::new());
@@ -117,13 +130,65 @@ async fn one_namespace_leaves_session_capacity_for_the_others() {
     event(client, "big", "OverBudget", "of its namespace").await;
     eventually(async || bridge.status().pending == 0 && bridge.status().znodes > 2_000).await;
 
-    let mut other = kube::Config::new(format!("http://{}", sides.kube.address()).parse().unwrap());
-    other.default_namespace = "kube-public".to_owned();
-    let other = kube::Client::try_from(other).unwrap();
+    let other = other_namespace(&sides);
     service(&other, "orders", &[("curator", "orders")]).await;
     let pods = Vec::from_iter(100..200);
     slice(&other, "orders", &pods).await;
     let expected = Vec::from_iter(pods.iter().map(|last| format!("10.0.0.{last}:8080")));
     until(&eye, DIRECTORY, &Vec::from_iter(expected.iter().map(String::as_str))).await;
+    bridge.stop().await.unwrap();
+}
+
+/// Invariant (publishing): When the sessions are full, what a rollout frees stays with its Service.
+#[tokio::test]
+async fn full_sessions_are_announced_and_a_rollout_keeps_its_capacity() {
+    let sides = Sides::new().await;
+    let client = &sides.client;
+    let other = &other_namespace(&sides);
+    let eye = session(sides.zookeeper()).await;
+    let store = CredentialStore::memory();
+    let bridge = start(&sides, &store, "sessions: {limit: 1}").await;
+    let files = Files::with(&sides.kube, sides.zookeeper(), "sessions: {limit: 1}\nrules: []");
+    let doctor = async || files.run(&["doctor"]).await.1;
+    // The session holds about 280 of these paths.
+    let methods = format!("methods={}", "m".repeat(3_000));
+    let publish = async |client, name, interface| {
+        service(client, name, &[("dubbo", interface), ("dubbo-parameters", &methods)]).await;
+        slice(client, name, &Vec::from_iter(1..=120)).await;
+    };
+    publish(client, "orders", "a.A").await;
+    publish(other, "carts", "a.B").await;
+    eventually(async || bridge.status().znodes == 240).await;
+    let remedy = "maxClientCnxns of the servers to 5 or more, and then sessions.limit to 2";
+    eventually(async || doctor().await.contains(remedy)).await;
+    let scrape = Scraper::new(bridge.monitored()).await.scrape().await;
+    let share =
+        scrape.value("zoobridge_session_used_bytes") / scrape.value("zoobridge_session_capacity_bytes");
+    assert!((0.8..0.9).contains(&share), "{share}");
+
+    publish(other, "late", "a.C").await;
+    event(other, "late", "OverBudget", "all 1 sessions").await;
+    slice(client, "orders", &Vec::from_iter(61..=120)).await;
+    until_providers(&eye, "a.A", &Vec::from_iter(61..=120)).await;
+    // The waiting Service is written while the next pods start.
+    annotate(other, "late", "unknown", Some("")).await;
+    event(other, "late", "UnknownAnnotation", "").await;
+    // The second step replaces pods in one change.
+    for pods in [61..=180, 121..=240].map(Vec::from_iter) {
+        slice(client, "orders", &pods).await;
+        until_providers(&eye, "a.A", &pods).await;
+    }
+
+    // A deleted Service reserves nothing.
+    let services = Api::<k8s_openapi::api::core::v1::Service>::default_namespaced(other.clone());
+    services.delete("carts", &DeleteParams::default()).await.unwrap();
+    eventually(async || bridge.status().services == 2).await;
+    slice(other, "late", &Vec::from_iter(1..=121)).await;
+    until_providers(&eye, "a.C", &Vec::from_iter(1..=121)).await;
+
+    eventually(async || doctor().await.contains(remedy)).await;
+    bridge.stop().await.unwrap();
+    let bridge = start(&sides, &store, "sessions: {limit: 2}").await;
+    eventually(async || !doctor().await.contains("session capacity")).await;
     bridge.stop().await.unwrap();
 }

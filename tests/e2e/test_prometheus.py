@@ -33,6 +33,26 @@ def test_alerts_on_a_recorded_incident(incident):
     run("promtool", "test", "rules", incident)
 
 
+@pytest.mark.parametrize(
+    ("values", "alerts"),
+    [
+        ({"session_used_bytes": 80, "session_capacity_bytes": 100}, ["ZoobridgeSessionsFilling"]),
+        ({"session_used_bytes": 79, "session_capacity_bytes": 100}, []),
+        ({"session_used_bytes": 0, "session_capacity_bytes": 0, "revoked_services": 0}, []),
+        ({"revoked_services": 1}, ["ZoobridgeServicesRevoked"]),
+    ],
+    ids=["filling", "enough-capacity", "standby", "revoked"],
+)
+def test_alerts_on_capacity_and_revocations(tmp_path: Path, values: dict[str, int], alerts: list[str]) -> None:
+    need("promtool", "prometheus")
+    series = [{"series": f"zoobridge_{name}", "values": f"{value}x10"} for name, value in {"leading": 1, **values}.items()]
+    samples = [{"labels": f'{{alertname="{alert}"}}', "value": 1} for alert in alerts]
+    check = {"expr": 'group by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "10m", "exp_samples": samples}
+    test = {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
+    (tmp_path / "test.json").write_text(json.dumps({"rule_files": [f"{MONITORING}/rules.yaml"], "tests": [test]}))
+    run("promtool", "test", "rules", tmp_path / "test.json")
+
+
 def test_alerts_tell_installations_apart(tmp_path: Path) -> None:
     """Each incident is in `sick`, beside a quiet installation, and another ZooKeeper that has the same trouble."""
     need("promtool", "prometheus")

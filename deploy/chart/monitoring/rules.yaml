@@ -179,6 +179,15 @@ groups:
           description: 'To see which: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
           runbook: docs/runbook.md#zoobridgeservicesrevoked
           runbook_url: docs/runbook.md#zoobridgeservicesrevoked
+      - alert: ZoobridgeSessionsFilling
+        expr: zoobridge_session_used_bytes / zoobridge_session_capacity_bytes >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The ZooKeeper sessions are {{ $value | humanizePercentage }} full. At 100%, no further endpoint is published."
+          description: 'To see the settings: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
+          runbook: docs/runbook.md#zoobridgesessionsfilling
+          runbook_url: docs/runbook.md#zoobridgesessionsfilling
       - alert: ZoobridgeImportsStuck
         expr: >-
           (zoobridge_imported_services > 0 and zoobridge_imports_synced == 0)

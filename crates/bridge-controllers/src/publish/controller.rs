@@ -432,6 +432,9 @@ impl Leader {
             (End::Again, Some(received)) => drop(self.received.insert(owner.clone(), received)),
             (_, None) => {}
         }
+        if owner.service().is_some_and(|key| self.store.service(key).is_none()) {
+            outcome.settled.keys().for_each(|leaf| self.pool.cancel_reservation(leaf));
+        }
         let is_written = outcome.end == End::Done;
         self.planner.written(owner, outcome, now, |session| self.pool.owns(session));
         self.reporter.planned(owner, is_written, &mut self.planner, &self.store);
@@ -474,6 +477,7 @@ impl Leader {
         self.planner.observed(held.into_iter().map(Owner::Service));
         self.reporter.holds(&mut self.planner, &self.store, now);
         self.instruments.apply.revoked.set(self.planner.guard.revocations.services.len() as i64);
+        self.pool.update_capacity();
         self.reporter.failing_writes(self.gates.failure());
         let (attached, sessions) = self.pool.attached();
         // While a session is disconnected, it is unknown whether its leaves still exist.

@@ -4,10 +4,11 @@
 //! A Service is measured before its leaves are built. If it is over budget, each publication gets the same share of its
 //! endpoints. Existing leaves of ready endpoints stay, and new leaves are added only while there is capacity.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::iter::Sum;
 use std::ops::Add;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::desired::PlanContext;
 use super::publication::Publication;
@@ -17,6 +18,8 @@ use crate::rules::Budgets;
 
 /// What each leaf counts in addition to its path and data.
 pub const LEAF_OVERHEAD: u64 = 512;
+/// How long freed capacity waits for the next pod of its Service: the default `progressDeadlineSeconds` of a Deployment.
+pub const RESERVE_FOR: Duration = Duration::from_secs(600);
 
 /// The size of some leaves.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -32,6 +35,10 @@ pub struct Size {
 pub struct Usage {
     services: HashMap<ServiceKey, Size>,
     namespaces: HashMap<Arc<str>, Size>,
+    /// The Services that are over budget.
+    refused: HashSet<ServiceKey>,
+    /// The Services that count with an earlier, larger size, and until when.
+    reserved: HashMap<ServiceKey, Duration>,
 }
 
 /// What a Service may have.
@@ -108,6 +115,27 @@ impl Usage {
         let current = self.services.get(key).copied().unwrap_or_default();
         let namespace = self.namespaces.get(&key.namespace).copied().unwrap_or_default();
         Allowance { budgets, others: namespace.without(current), current }
+    }
+
+    /// Records a plan. While another Service of its namespace waits for capacity, a Service that shrinks keeps its size
+    /// for the rest of its rollout. Returns when that ends.
+    pub(crate) fn planned(
+        &mut self,
+        key: &ServiceKey,
+        size: Size,
+        is_refused: bool,
+        now: Duration,
+    ) -> Option<Duration> {
+        self.refused.remove(key);
+        let before = self.services.get(key).copied().unwrap_or_default();
+        let until = self.reserved.remove(key).unwrap_or(now + RESERVE_FOR);
+        let is_reserved = !before.fits_in(size)
+            && now < until
+            && self.refused.iter().any(|other| other.namespace == key.namespace);
+        self.refused.extend(is_refused.then(|| key.clone()));
+        self.reserved.extend(is_reserved.then(|| (key.clone(), until)));
+        self.set(key, if is_reserved { size.max(before) } else { size });
+        is_reserved.then_some(until)
     }
 
     /// Records the size of a Service.

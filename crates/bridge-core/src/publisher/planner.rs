@@ -31,7 +31,7 @@ use super::event::{PoolEvent, RegistrationEvent};
 use super::exports::Exports;
 use super::groups::GroupPlanner;
 use super::guard::{Applied, PublishGuard, Withdrawal};
-use super::ledger::{Counts, Drift, LeafRead, Ledger, OwnerChange};
+use super::ledger::{Counts, Drift, LeafRead, Ledger, OwnerChange, Settled};
 use super::limit::Limits;
 use super::outcome::{End, Outcome};
 use super::owned::{DirtyZnode, InheritedLeaves, LeafLists, ReadResult};
@@ -455,7 +455,8 @@ impl Planner {
         self.update_outage(store, key, &desired, &serving, now);
         let (silent, size_with_silent) =
             service.map(|service| self.keep_silent(store, service, &mut desired, now)).unwrap_or_default();
-        self.usage.set(key, size_with_silent.unwrap_or(size));
+        let is_refused = desired.refusals.iter().any(is_over_budget);
+        let reserved_until = self.usage.planned(key, size_with_silent.unwrap_or(size), is_refused, now);
         let hosts: BTreeSet<_> =
             silent.keys().filter_map(|path| Some(self.roots.endpoint_of(path)?.1)).collect();
         let hold_ends = self.guard.kubelets.planned(key, hosts.len(), now);
@@ -463,7 +464,7 @@ impl Planner {
         self.await_slices(store, key, &slices, &mut desired, now);
         self.guard.record_expiry(key);
         self.record_directories(key, &recorded, &desired);
-        desired.wake = [desired.wake, wake, hold_ends].into_iter().flatten().min();
+        desired.wake = [desired.wake, wake, hold_ends, reserved_until].into_iter().flatten().min();
         self.directories.planned(key, &desired, &serving);
         if let Some(request) = self.unannounced.get_mut(key) {
             request.waits = desired.waits;
@@ -483,6 +484,9 @@ impl Planner {
 
     /// Records the new request of a Service, which may no longer exist.
     fn requested(&mut self, key: &ServiceKey, resolution: Option<&Resolution>) {
+        if resolution.is_none_or(|resolution| resolution.last_good.is_empty()) {
+            self.usage.set(key, Size::default());
+        }
         let wanted = resolution.into_iter().flat_map(Resolution::wanted);
         let directories = wanted.filter_map(|publication| {
             publication.target.directory(self.roots.0.get(&publication.viewed.format)?).ok()
@@ -727,8 +731,12 @@ impl Planner {
             // These changes may have waited for a whole window already.
             self.limits.coalescer.skip_next_delay(owner);
         }
+        // The deletions have freed capacity for the creates that were refused before them.
+        let can_retry =
+            refusals.iter().any(is_over_budget) && settled.values().any(|leaf| *leaf == Settled::Gone);
         listed.iter().for_each(|(directory, names)| self.ledger.directory_listed(directory, names));
         self.ledger.written(owner, shared_znodes, &settled, refusals, failed_at, is_live);
+        self.observed(can_retry.then(|| owner.clone()));
         for (directory, names) in &listed {
             self.directories.listed(directory, names, |path| self.ledger.expects(path.as_str()));
         }
@@ -855,4 +863,8 @@ impl Planner {
         let counts = self.ledger.counts();
         Counts { pending: counts.pending + self.directories.pending(), ..counts }
     }
+}
+
+fn is_over_budget(refusal: &Refusal) -> bool {
+    matches!(refusal, Refusal::OverBudget { .. })
 }

@@ -201,6 +201,22 @@ pub const CATALOGUE: &[Row] = &[
         "if it approaches `sessions.limit`, raise the limit",
     ),
     row_of(
+        "zoobridge_session_used_bytes",
+        Gauge,
+        "bytes",
+        &[],
+        "The size of the paths of all ephemeral znodes of the leader.",
+        "at 80% of the capacity, follow [ZoobridgeSessionsFilling](../runbook.md#zoobridgesessionsfilling)",
+    ),
+    row_of(
+        "zoobridge_session_capacity_bytes",
+        Gauge,
+        "bytes",
+        &[],
+        "The size of the paths that fit in the leader's sessions, including those that it can still open.",
+        "see [Session capacity](limits.md#session-capacity)",
+    ),
+    row_of(
         "zoobridge_sessions_attached",
         Gauge,
         "sessions",

@@ -12,6 +12,8 @@ use zoobridge_core::model::ZnodePath;
 const PREFERRED: usize = 512 * 1024;
 /// The size that a session may reach when no further session may be opened.
 pub const SESSION_CAPACITY: usize = 900 * 1024;
+/// The size that a session may reach with paths that replace others, and may be longer than those.
+const WITH_REPLACEMENTS: usize = 960 * 1024;
 
 /// Paths reserved in one session. A path is reserved before its znode is created. Reserving or releasing a
 /// path twice has no further effect.
@@ -40,11 +42,11 @@ impl Budget {
         }
     }
 
-    /// Releases the capacity reserved for a path.
-    pub(super) fn release(&mut self, path: &ZnodePath, chroot: usize) {
-        if self.paths.remove(path.key()) {
-            self.used -= cost(path.as_str().len(), chroot);
-        }
+    /// Releases the capacity reserved for a path, and returns it.
+    pub(super) fn release(&mut self, path: &ZnodePath, chroot: usize) -> Option<usize> {
+        let cost = self.paths.remove(path.key()).then(|| cost(path.as_str().len(), chroot))?;
+        self.used -= cost;
+        Some(cost)
     }
 
     /// The reserved path with this text. It shares its memory with the reservation.
@@ -96,9 +98,25 @@ pub(super) enum Placement {
     Nowhere,
 }
 
+/// Why a path needs capacity.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Demand {
+    /// Its directory has recently lost a path.
+    Replacement,
+    /// Its directory grows, and must leave this many bytes for replacements.
+    Growth { reserved: usize },
+}
+
 /// Chooses the first session with capacity within the preferred size, attached sessions first. Without one, asks for a
 /// new session; at the limit of sessions, chooses the emptiest one if it stays below the maximum size.
-pub(super) fn place(cost: usize, rooms: &[Room], limit: usize) -> Placement {
+pub(super) fn place(cost: usize, demand: Demand, rooms: &[Room], limit: usize) -> Placement {
+    let needed = cost + rooms.iter().map(|room| room.used).sum::<usize>();
+    let capacity = limit.max(rooms.len()).saturating_mul(SESSION_CAPACITY);
+    let maximum = match demand {
+        Demand::Replacement => WITH_REPLACEMENTS,
+        Demand::Growth { reserved } if needed + reserved > capacity => return Placement::Nowhere,
+        Demand::Growth { .. } => SESSION_CAPACITY,
+    };
     let has_room = |room: &Room| room.fits(cost);
     let attached = rooms.iter().position(|room| room.attached && has_room(room));
     if let Some(index) = attached.or_else(|| rooms.iter().position(has_room)) {
@@ -108,7 +126,7 @@ pub(super) fn place(cost: usize, rooms: &[Room], limit: usize) -> Placement {
         return Placement::Open;
     }
     match rooms.iter().enumerate().min_by_key(|(_, room)| room.used) {
-        Some((index, room)) if room.used + cost <= SESSION_CAPACITY => Placement::Into(index),
+        Some((index, room)) if room.used + cost <= maximum => Placement::Into(index),
         _ => Placement::Nowhere,
     }
 }
@@ -118,6 +136,8 @@ mod tests {
     use zoobridge_core::compact_path::stored_bytes;
 
     use super::*;
+
+    const GROWTH: Demand = Demand::Growth { reserved: 0 };
 
     fn rooms(used: &[usize]) -> Vec<Room> {
         used.iter().map(|&used| Room { used, attached: true }).collect()
@@ -129,7 +149,7 @@ mod tests {
         let mut placed = 0;
         let mut at_open = Vec::new();
         loop {
-            match place(1_024, &rooms(&used), 2) {
+            match place(1_024, GROWTH, &rooms(&used), 2) {
                 Placement::Into(index) => used[index] += 1_024,
                 Placement::Open => {
                     at_open.push(placed);
@@ -145,12 +165,24 @@ mod tests {
     }
 
     #[test]
+    fn reserved_capacity_is_only_for_a_replacement_even_a_longer_one() {
+        let nearly_full = rooms(&[SESSION_CAPACITY, SESSION_CAPACITY - 100]);
+        assert_eq!(place(100, GROWTH, &nearly_full, 2), Placement::Into(1));
+        assert_eq!(place(100, Demand::Growth { reserved: 100 }, &nearly_full, 2), Placement::Nowhere);
+        assert_eq!(place(150, Demand::Replacement, &nearly_full, 2), Placement::Into(1));
+        assert_eq!(place(1, Demand::Replacement, &rooms(&[WITH_REPLACEMENTS]), 1), Placement::Nowhere);
+    }
+
+    #[test]
     fn attached_sessions_are_preferred() {
         let detached = Room { used: 0, attached: false };
         let attached = Room { used: 100, attached: true };
-        assert_eq!(place(10, &[detached, attached], 2), Placement::Into(1));
-        assert_eq!(place(10, &[detached], 1), Placement::Into(0));
-        assert_eq!(place(10, &[detached, Room { used: PREFERRED, ..attached }], 9), Placement::Into(0));
+        assert_eq!(place(10, GROWTH, &[detached, attached], 2), Placement::Into(1));
+        assert_eq!(place(10, GROWTH, &[detached], 1), Placement::Into(0));
+        assert_eq!(
+            place(10, GROWTH, &[detached, Room { used: PREFERRED, ..attached }], 9),
+            Placement::Into(0)
+        );
     }
 
     #[test]
@@ -173,7 +205,7 @@ mod tests {
         (0..100).for_each(|n| budget.reserve(path(n).into(), 0));
         assert_eq!(budget.used(), (0..100).map(|n| path(n).close_bytes()).sum::<usize>());
         assert!(stored_bytes(&budget.paths) < budget.used() / 4);
-        (0..100).for_each(|n| budget.release(&path(n), 0));
+        (0..100).for_each(|n| assert!(budget.release(&path(n), 0).is_some()));
         assert_eq!((budget.used(), budget.paths()), (0, 0));
     }
 }

@@ -1,13 +1,13 @@
 //! Metrics of the session pool.
 
-use prometheus::{IntCounter, Registry};
+use prometheus::{IntCounter, IntGauge, Registry};
 use zk_wire::multi::{MultiResult, WriteOp};
 use zoobridge_core::guard::HoldKind;
 
 use super::error::WriteError;
 use super::exposure::{Exposure, OpenTo};
 use super::failures::FailedWrite;
-use crate::metrics::{CounterBy, GaugeBy, Label, counter, register};
+use crate::metrics::{CounterBy, GaugeBy, Label, counter, gauge, register};
 
 /// Counters of the sessions and of what is written through them.
 #[derive(Debug, Clone)]
@@ -30,6 +30,8 @@ pub struct SessionMetrics {
     pub(super) last_reset: tokio::sync::watch::Sender<Option<tokio::time::Instant>>,
     pub(super) held_deletions: GaugeBy<HoldKind>,
     pub(super) failing_writes: GaugeBy<FailedWrite>,
+    pub(super) used_bytes: IntGauge,
+    pub(super) capacity_bytes: IntGauge,
     directories_open: GaugeBy<OpenTo>,
     leaves_open: GaugeBy<OpenTo>,
 }
@@ -133,6 +135,8 @@ impl Default for SessionMetrics {
             last_reset: tokio::sync::watch::Sender::new(None),
             held_deletions: GaugeBy::new("zoobridge_held_deletions"),
             failing_writes: GaugeBy::new("zoobridge_failing_writes"),
+            used_bytes: gauge("zoobridge_session_used_bytes"),
+            capacity_bytes: gauge("zoobridge_session_capacity_bytes"),
             directories_open: GaugeBy::new("zoobridge_open_directories"),
             leaves_open: GaugeBy::new("zoobridge_open_znodes"),
         }
@@ -149,6 +153,8 @@ impl SessionMetrics {
         register(registry, self.resets.clone());
         self.held_deletions.register(registry);
         self.failing_writes.register(registry);
+        register(registry, self.used_bytes.clone());
+        register(registry, self.capacity_bytes.clone());
         self.directories_open.register(registry);
         self.leaves_open.register(registry);
     }
@@ -162,6 +168,8 @@ impl SessionMetrics {
     pub(super) fn leadership_ended(&self) {
         self.held_deletions.clear();
         self.failing_writes.clear();
+        self.used_bytes.set(0);
+        self.capacity_bytes.set(0);
     }
 
     /// Sets the gauges for directories and leaves that other clients may change, as found in the last round.

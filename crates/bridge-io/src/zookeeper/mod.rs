@@ -13,6 +13,7 @@
 
 mod acls;
 mod budget;
+mod capacity;
 mod config;
 mod credentials;
 mod election;
@@ -46,11 +47,13 @@ mod statics;
 mod survey;
 mod take_over;
 mod tree;
+mod vacancies;
 pub mod watcher;
 
 pub use acls::only_the_bridge;
 pub use acls::{AclTemplates, Acls};
 pub use budget::{OverBudget, SESSION_CAPACITY};
+pub use capacity::CapacityWarning;
 pub use config::PoolConfig;
 pub use credentials::{CredentialError, CredentialStore};
 pub use election::LEADER;

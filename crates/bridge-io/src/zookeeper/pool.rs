@@ -20,7 +20,7 @@ use zoobridge_core::compact_path::{CompactPath, PathKey};
 use zoobridge_core::model::{SharedZnode, ZnodePath};
 use zoobridge_core::publisher::{DirtyZnode, Inherited, InheritedLeaves, LeafLists, PoolEvent, ReadResult};
 
-use super::budget::{OverBudget, Placement, cost, place};
+use super::budget::{Demand, OverBudget, Placement, cost, place};
 use super::config::PoolConfig;
 use super::credentials::CredentialStore;
 use super::election_session::{ElectionSession, Stage};
@@ -202,6 +202,7 @@ impl Pool {
             holds: watch::Sender::default(),
             failures: FailureList::default(),
             slots: Mutex::default(),
+            vacancies: Mutex::default(),
             filling: AtomicUsize::default(),
             opening: tokio::sync::Mutex::default(),
             not_opened: Mutex::default(),
@@ -431,17 +432,31 @@ impl Pool {
     /// Reserves capacity without opening a session. The session of the last leaf is preferred, so that the leaves of
     /// one change share a transaction.
     fn try_place(&self, path: &ZnodePath, limit: usize) -> Result<SessionId, Placement> {
+        let mut vacancies = lock(&self.0.vacancies);
         let slots = lock(&self.0.slots);
         let cost = cost(path.as_str().len(), self.0.chroot());
         let mut index = self.0.filling.load(Ordering::Relaxed);
-        if !slots.get(index).map(|slot| slot.room()).is_some_and(|room| room.attached && room.fits(cost)) {
+        let reserved = vacancies.reserved();
+        let has_room =
+            slots.get(index).map(|slot| slot.room()).is_some_and(|room| room.attached && room.fits(cost));
+        if !has_room || reserved > 0 {
+            let demand = if vacancies.is_replacement(path) {
+                Demand::Replacement
+            } else {
+                Demand::Growth { reserved }
+            };
             let rooms: Vec<_> = slots.iter().map(|slot| slot.room()).collect();
-            index = match place(cost, &rooms, limit) {
+            index = match place(cost, demand, &rooms, limit) {
                 Placement::Into(index) => index,
+                Placement::Nowhere => {
+                    vacancies.refused(Instant::now());
+                    return Err(Placement::Nowhere);
+                }
                 placement => return Err(placement),
             };
             self.0.filling.store(index, Ordering::Relaxed);
         }
+        vacancies.placed(path, cost);
         let mut tenant = lock(&slots[index].tenant);
         tenant.budget.reserve(path.into(), self.0.chroot());
         Ok(tenant.credentials.id)
@@ -468,7 +483,7 @@ impl Sessions for Pool {
         let mut reason = "backing off after a failed attempt".to_owned();
         if !failed_lately {
             match tokio::time::timeout(OPEN_TIMEOUT, self.0.open_another()).await {
-                Ok(Ok(())) => {}
+                Ok(Ok(())) => *lock(&self.0.not_opened) = None,
                 Ok(Err(error)) => reason = format!("{:#}", anyhow::Error::from(error)),
                 Err(_) => {
                     reason =

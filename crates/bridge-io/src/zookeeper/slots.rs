@@ -27,6 +27,7 @@ use super::metrics::SessionMetrics;
 use super::own::OwnZnodes;
 use super::own::history::History;
 use super::state::State;
+use super::vacancies::Vacancies;
 use crate::kubernetes::lease::Leadership;
 
 #[derive(Debug)]
@@ -51,11 +52,13 @@ pub(super) struct Shared {
     pub(super) holds: watch::Sender<ActiveHolds>,
     pub(super) failures: FailureList,
     pub(super) slots: Mutex<Vec<Arc<Slot>>>,
+    /// Locked before the slots.
+    pub(super) vacancies: Mutex<Vacancies>,
     /// The position of the slot that got the last leaf.
     pub(super) filling: AtomicUsize,
     /// Held while a session is opened, so that two concurrent placements open only one.
     pub(super) opening: tokio::sync::Mutex<()>,
-    /// When opening a session last failed.
+    /// When opening a session last failed, unless one was opened since.
     pub(super) not_opened: Mutex<Option<Instant>>,
     /// Signals that the Secret must be written.
     pub(super) credentials_changed: Notify,
@@ -188,7 +191,10 @@ impl Shared {
         if session == SessionId::NONE {
             lock(&self.statics).remove(path.key());
         } else if let Some(slot) = self.slot(session) {
-            lock(&slot.tenant).budget.release(path, self.chroot());
+            let mut vacancies = lock(&self.vacancies);
+            if let Some(cost) = lock(&slot.tenant).budget.release(path, self.chroot()) {
+                vacancies.released(path, cost, Instant::now());
+            }
         }
     }
 

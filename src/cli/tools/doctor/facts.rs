@@ -9,7 +9,7 @@ pub(super) use zoobridge_controllers::publish::Refusals;
 use zoobridge_core::guard::Hold;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publisher::Revocations;
-use zoobridge_io::zookeeper::Access;
+use zoobridge_io::zookeeper::{Access, CapacityWarning};
 
 use crate::config::Permission;
 
@@ -144,6 +144,7 @@ pub(super) struct SessionFacts {
     /// The active holds of the deletion guard.
     pub(super) holds: Vec<Hold>,
     pub(super) revocations: Revocations,
+    pub(super) capacity: Option<CapacityWarning>,
     /// The servers' responses to writes that keep failing.
     pub(super) failures: Vec<String>,
     /// Whether the leader postpones all deletions until the API server responds to it.

@@ -25,7 +25,7 @@ use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publisher::{Postponed, Revocations};
 use zoobridge_core::rules::Policy;
 use zoobridge_io::kubernetes::api_error::{said, with_causes};
-use zoobridge_io::zookeeper::{Access, read_failures, read_holds, read_state};
+use zoobridge_io::zookeeper::{Access, CapacityWarning, read_failures, read_holds, read_state};
 
 use super::super::history::last_expiry;
 use super::super::installation::{Installation, children};
@@ -222,6 +222,9 @@ async fn open(config: &Config) -> Known<(zk_client::Session, SessionFacts)> {
     let failures = failures.into_values().collect();
     let record_readers = record_readers(&session, &own.state()).await?;
     let deletions = read_state(&session, &own, Some("deletions")).await.map_err(|error| error.to_string())?;
+    let capacity = read_state(&session, &own, Some(CapacityWarning::DIRECTORY))
+        .await
+        .map_err(|error| error.to_string())?;
     let awaits_api_server = Postponed::stored(&deletions).reason(None).is_some();
     let misplaced_watches = misplaced_watches(config, &session).await.map_err(|error| error.to_string())?;
     let facts = SessionFacts {
@@ -229,6 +232,7 @@ async fn open(config: &Config) -> Known<(zk_client::Session, SessionFacts)> {
         leads,
         expired,
         holds,
+        capacity: CapacityWarning::stored(&capacity),
         revocations: Revocations::stored(&deletions),
         failures,
         awaits_api_server,

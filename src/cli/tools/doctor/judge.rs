@@ -1,5 +1,6 @@
 //! Evaluates the facts: a verdict for each check, and a remedy where one is needed. Pure.
 
+mod capacity;
 mod revocations;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -171,6 +172,7 @@ pub(super) fn ensemble(ensemble: &EnsembleFacts) -> Vec<Check> {
             checks.push(records(&session.record_readers, acls));
             checks.extend(session.holds.iter().map(hold));
             checks.extend(revocations::check(&session.revocations));
+            checks.extend(session.capacity.map(|warning| capacity::check(warning, needs)));
             checks.extend(failing_writes(&session.failures));
         }
         Err(why) => checks.push(Check::new("session", Verdict::Problem, why).remedy(

@@ -21,6 +21,7 @@ fn healthy() -> EnsembleFacts {
             leads: Some("bridge-0".to_owned()),
             expired: None,
             holds: Vec::new(),
+            capacity: None,
             revocations: Default::default(),
             failures: Vec::new(),
             awaits_api_server: false,
