@@ -1,5 +1,6 @@
 //! The state that the world shares with the workloads: both sides, the time, and what has gone wrong so far.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use crate::conditions::Conditions;
 use crate::kubernetes::Kubernetes;
 use crate::neighbour::Neighbour;
 use crate::scenario::Accident;
+use crate::tally::{Check, KnownLimit, Tally};
 use crate::tree::Tree;
 use crate::zookeeper::{self, ZooKeeper};
 
@@ -19,6 +21,10 @@ pub(super) type Checked = Result<(), String>;
 pub(super) struct Cluster {
     pub(super) now: Duration,
     pub(super) conditions: Conditions,
+    /// How much longer than with an idle API server a change may take. The world lowers it for some checks.
+    pub(super) api_delay: Duration,
+    pub(super) tally: RefCell<Tally>,
+    /// Decides what users do, and the faults.
     pub(super) random: fastrand::Rng,
     pub(super) zookeeper: ZooKeeper,
     pub(super) kubernetes: Kubernetes,
@@ -31,10 +37,14 @@ pub(super) struct Cluster {
     pub(super) recovered: Option<Duration>,
     /// The accidents so far, with their times.
     pub(super) accidents: Vec<(Accident, Duration)>,
+    /// When each of them ends.
+    pub(super) repairs: Vec<(Accident, Duration)>,
+    /// The last time at which the bridge had to be healthy.
+    pub(super) last_healthy: Duration,
     /// The offset of the replicas' wall clock.
     pub(super) skew_ms: i64,
-    /// The paths of the holds that were stored when that clock stepped forward.
-    overtaken_holds: Vec<String>,
+    /// The paths of the holds that were stored when that clock stepped forward, with the time of the step.
+    overtaken_holds: Vec<(String, Duration)>,
     /// The latest events, for the message of a failure.
     pub(super) log: VecDeque<String>,
 }
@@ -46,8 +56,10 @@ pub(super) struct Health {
     pub(super) first_commit: Option<Duration>,
     /// Since when it has been running and able to reach ZooKeeper.
     pub(super) connected: Option<Duration>,
-    /// When one of its connections to ZooKeeper last began to hang.
-    pub(super) hung: Option<Duration>,
+    /// The last time at which a fault affected it.
+    pub(super) disturbed: Duration,
+    /// It must have seen all changes before this time, and completed the writes that it had planned earlier.
+    pub(super) caught_up: Duration,
     /// Since when the API server has been unavailable to it.
     pub(super) api_unavailable: Option<Duration>,
     /// The last time at which its watches lagged.
@@ -65,6 +77,8 @@ impl Cluster {
         Cluster {
             now: Duration::ZERO,
             conditions,
+            api_delay: conditions.api_delay(),
+            tally: RefCell::default(),
             random,
             zookeeper: ZooKeeper::new(conditions.has_old_multi),
             kubernetes: Kubernetes::new(conditions),
@@ -73,6 +87,8 @@ impl Cluster {
             replicas: vec![Health::default(); replicas],
             recovered: Some(STARTUP),
             accidents: Vec::new(),
+            repairs: Vec::new(),
+            last_healthy: Duration::ZERO,
             skew_ms: 0,
             overtaken_holds: Vec::new(),
             log: VecDeque::new(),
@@ -87,8 +103,21 @@ impl Cluster {
     /// Whether a healthy bridge has had more than `limit` to propagate a change that happened at `since`. A busy API
     /// server extends the limit.
     pub(super) fn is_overdue(&self, since: Duration, limit: Duration) -> bool {
-        let limit = limit + self.conditions.api_delay();
-        self.recovered.is_some_and(|recovered| self.now > recovered.max(since) + limit)
+        let recovered = self.recovered.map(|recovered| recovered + self.conditions.api_delay());
+        recovered.is_some_and(|recovered| self.now > recovered.max(since + self.api_delay) + limit)
+    }
+
+    /// Counts that a check applies.
+    pub(super) fn count(&self, check: Check) {
+        *self.tally.borrow_mut().checks.entry(check).or_default() += 1;
+    }
+
+    /// Returns `applies`, and counts the excuse if so. Call it only for a violation.
+    pub(super) fn excuses(&self, limit: KnownLimit, applies: bool) -> bool {
+        if applies {
+            *self.tally.borrow_mut().excuses.entry(limit).or_default() += 1;
+        }
+        applies
     }
 
     /// The number of write requests to the API servers, except for Leases.
@@ -104,20 +133,24 @@ impl Cluster {
 
     /// Whether this accident has happened, and the bridge may not have recovered from it yet.
     pub(super) fn is_recovering_from(&self, accident: Accident) -> bool {
-        self.time_of(accident).is_some() && !self.is_healthy()
+        self.time_of(accident).is_some_and(|time| time >= self.last_healthy)
     }
 
-    /// Steps the replicas' wall clock by up to three hours.
-    pub(super) fn step_clock(&mut self) {
-        let step_ms = self.random.i64(-10_000_000..10_000_000);
+    /// Whether a replica may still act on what it saw during this accident.
+    pub(super) fn may_still_see(&self, replica: usize, accident: Accident) -> bool {
+        self.repairs.iter().any(|&(kind, end)| kind == accident && self.replicas[replica].caught_up < end)
+    }
+
+    /// Steps the replicas' wall clock.
+    pub(super) fn step_clock(&mut self, step_ms: i64) {
         self.skew_ms += step_ms;
         let holds = self.tree.below("/zoobridge/test/state/holds").filter(|_| step_ms > 0);
-        self.overtaken_holds.extend(holds.map(|(path, _)| path.clone()));
+        self.overtaken_holds.extend(holds.map(|(path, _)| (path.clone(), self.now)));
     }
 
     /// Whether the hold whose id ends with this name may seem expired to a new leader.
     pub(super) fn may_have_expired(&self, name: &str) -> bool {
-        !self.is_healthy() && self.overtaken_holds.iter().any(|path| path.ends_with(name))
+        self.overtaken_holds.iter().any(|(path, time)| path.ends_with(name) && *time >= self.last_healthy)
     }
 
     /// The ops that create a directory and its parents, if they are missing.

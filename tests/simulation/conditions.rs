@@ -42,20 +42,14 @@ impl Conditions {
     pub(super) fn random(seed: u64) -> Conditions {
         // The world's generator has the same seed, and must not repeat these choices.
         let mut random = fastrand::Rng::with_seed(!seed);
-        let mut conditions = Conditions {
+        Conditions {
             session_seconds: random.choice([10, 30, 30, 120]).unwrap(),
             page_size: random.choice([3, 500]).unwrap(),
             latency_ms: random.choice([0, 0, 200, 2_000]).unwrap(),
             throttles_every: random.choice([None, None, Some(4), Some(8)]).unwrap(),
             has_old_multi: random.bool(),
             ..Conditions::default()
-        };
-        // A throttled bridge sends about two requests at a time. At 2 s each, that is less than the workloads cause, so no
-        // deadline would hold.
-        if conditions.latency_ms == 2_000 {
-            conditions.throttles_every = None;
         }
-        conditions
     }
 
     pub(super) fn session_timeout(&self) -> Duration {
@@ -68,7 +62,12 @@ impl Conditions {
 
     /// How much longer anything may take than with an idle API server.
     pub(super) fn api_delay(&self) -> Duration {
-        self.round_trips * (self.latency() + self.throttles_every.map_or(Duration::ZERO, |_| RETRY_AFTER))
+        self.round_trips * self.request_delay()
+    }
+
+    /// The same for one request.
+    pub(super) fn request_delay(&self) -> Duration {
+        self.latency() + self.throttles_every.map_or(Duration::ZERO, |_| RETRY_AFTER)
     }
 
     /// The time in which the bridge must recover from any faults, with an idle API server.

@@ -63,6 +63,7 @@ struct State {
     access: Access,
     /// Whether the watch of EndpointSlices is about to end with 410 Gone.
     is_compacted: bool,
+    is_overloaded: bool,
 }
 
 /// The retry interval of a blocked request.
@@ -122,6 +123,11 @@ impl Kubernetes {
         self.routes.lock().unwrap().entry(replica).or_default().access = access;
     }
 
+    /// Answers one in four requests of this replica with 429, or stops doing so.
+    pub(super) fn set_overloaded(&self, replica: usize, is_overloaded: bool) {
+        self.routes.lock().unwrap().entry(replica).or_default().is_overloaded = is_overloaded;
+    }
+
     /// Makes this replica relist EndpointSlices soon.
     pub(super) fn expire_watch(&self, replica: usize) {
         self.routes.lock().unwrap().entry(replica).or_default().is_compacted = true;
@@ -157,7 +163,8 @@ impl Kubernetes {
                 uri.replace("limit=500", &format!("limit={}", conditions.page_size)).parse().unwrap();
             let count = counts.entry(request.uri().path().to_owned()).or_default();
             *count += 1;
-            let is_throttled = conditions.throttles_every.is_some_and(|every| count.is_multiple_of(every));
+            let throttles_every = conditions.throttles_every.or(route.state().is_overloaded.then_some(4));
+            let is_throttled = throttles_every.is_some_and(|every| count.is_multiple_of(every));
             route.clone().answer(request, is_throttled)
         };
         Client::new(tower::service_fn(answer), "default")

@@ -4,12 +4,13 @@
 //! - Foreign znodes are not changed, except those of bindings.
 //! - No session with published znodes ends while a replica can keep it, unless two faults follow each other.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use zk_wire::ids::SessionId;
 
 use crate::cluster::{Checked, Cluster, Health};
+use crate::tally::{Check, KnownLimit};
 use crate::tree::{Change, Commit, Tree};
 
 #[derive(Debug, Default)]
@@ -18,6 +19,10 @@ pub(super) struct Leadership {
     leader: Option<(usize, Duration)>,
     /// Sessions that a restore has brought back. Their owners may have forgotten them.
     restored: BTreeSet<SessionId>,
+    /// When a replica last resumed each session.
+    resumed: BTreeMap<SessionId, Duration>,
+    /// The replica and the session of each connection that began to hang, with that time.
+    pub(super) hung: Vec<(usize, SessionId, Duration)>,
     /// Each leader so far, with the time of its takeover.
     pub(super) takeovers: Vec<(usize, Duration)>,
     /// Sessions with published znodes that expired because no replica could keep them.
@@ -42,7 +47,7 @@ fn needs_fence(path: &str) -> bool {
 }
 
 /// The sessions that have published znodes.
-fn publishers(tree: &Tree) -> impl Iterator<Item = SessionId> {
+pub(super) fn publishers(tree: &Tree) -> impl Iterator<Item = SessionId> {
     tree.below("").filter(|(path, znode)| znode.is_published(path)).filter_map(|(_, znode)| znode.owner)
 }
 
@@ -62,18 +67,19 @@ impl Leadership {
 
     /// A replica reads the fence after opening the connection, so it must have seen a fence that existed before.
     pub(super) fn resumes(
-        &self,
+        &mut self,
         replica: usize,
         session: SessionId,
         opened_at: Duration,
-        tree: &Tree,
+        cluster: &Cluster,
     ) -> Checked {
+        self.resumed.insert(session, cluster.now);
+        if publishers(&cluster.tree).all(|publisher| publisher != session) {
+            return Ok(());
+        }
+        cluster.count(Check::Resume);
         match self.leader {
-            Some((leader, since))
-                if leader != replica
-                    && since < opened_at
-                    && publishers(tree).any(|publisher| publisher == session) =>
-            {
+            Some((leader, since)) if leader != replica && since < opened_at => {
                 Err(format!("replica {replica} takes session {session} from the leader, replica {leader}"))
             }
             _ => Ok(()),
@@ -89,11 +95,21 @@ impl Leadership {
             return if had_published { self.closed(commit.by, session, cluster) } else { Ok(()) };
         }
         let Some(by) = commit.by else { return Ok(()) };
+        // A replica that writes through a session knows it.
+        for session in commit
+            .changes
+            .iter()
+            .filter(|change| change.before.is_none())
+            .filter_map(|change| change.after.as_ref()?.owner)
+        {
+            self.restored.remove(&session);
+        }
         if creates_fence(commit) {
             self.takeovers.push((by, cluster.now));
             self.leader = Some((by, cluster.now));
         }
         for Change { path, before, .. } in commit.changes.iter().filter(|change| needs_fence(&change.path)) {
+            cluster.count(Check::Fence);
             if self.leader() != Some(by) {
                 return Err(format!("replica {by} writes {path} without the fence"));
             }
@@ -114,25 +130,23 @@ impl Leadership {
         let session_timeout = cluster.conditions.session_timeout();
         let could_keep =
             |health: &Health| health.connected.is_some_and(|since| cluster.now - since > session_timeout);
-        // A session outlasts one failover, but not always two.
-        let has_failed_again = self.takeovers.iter().any(|&(leader, time)| {
-            cluster.now - time < session_timeout
-                && cluster.replicas[leader].connected.is_none_or(|since| since > time)
-        });
-        // A hung connection has used up part of the timeout if its leader fails before it notices.
-        let has_failed_while_hung = self.takeovers.iter().any(|&(leader, _)| {
-            let Health { hung, connected, .. } = cluster.replicas[leader];
-            hung.is_some_and(|time| {
-                cluster.now - time < session_timeout + EXPIRY_TICK
-                    && connected.is_none_or(|since| since > time)
-            })
-        });
-        let is_double_fault = has_failed_again || has_failed_while_hung;
-        match cluster.replicas.iter().position(could_keep) {
-            Some(replica) if !is_double_fault && !self.restored.contains(&session) => {
-                Err(format!("session {session} expires, and replica {replica} could have kept it"))
-            }
-            _ => Ok(()),
+        cluster.count(Check::Expiry);
+        let Some(replica) = cluster.replicas.iter().position(could_keep) else { return Ok(()) };
+        // Whether a replica has failed since this time, and nobody has resumed the session.
+        let has_failed_since = |replica: usize, time: Duration| {
+            cluster.now - time < session_timeout + EXPIRY_TICK
+                && cluster.replicas[replica].connected.is_none_or(|since| since > time)
+                && self.resumed.get(&session).is_none_or(|resumed| *resumed <= time)
+        };
+        let has_failed_again = self.takeovers.iter().any(|&(leader, time)| has_failed_since(leader, time));
+        let has_hung =
+            self.hung.iter().any(|&(leader, hung, time)| hung == session && has_failed_since(leader, time));
+        if cluster.excuses(KnownLimit::RestoredSession, self.restored.remove(&session))
+            || cluster.excuses(KnownLimit::SecondFailover, has_failed_again)
+            || cluster.excuses(KnownLimit::HungSession, has_hung)
+        {
+            return Ok(());
         }
+        Err(format!("session {session} expires, and replica {replica} could have kept it"))
     }
 }

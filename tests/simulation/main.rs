@@ -10,16 +10,20 @@
 //! after the last fault everything must have converged, and when the users stop, nothing may be written or listed any
 //! more. The seed also chooses the conditions of `conditions.rs`, such as the session timeout and a busy API server.
 //!
+//! `tally.rs` lists the known limits that excuse a violation. The suite prints how often each did, and fails if a check
+//! never applied. Any change of the bridge changes what a random seed does, so a history that matters is a script in
+//! `scripts.yaml`.
+//!
 //! On Linux a seed decides everything, also the order in hash maps and in `select!`. Tokio mixes the number of earlier
 //! runtimes into the latter, so each run has a process of its own.
 //!
 //! ```sh
-//! ZOOBRIDGE_SIMULATIONS=1000 cargo test --test simulation invariants_hold        # fresh seeds
+//! ZOOBRIDGE_SIMULATIONS=1000 cargo test --test simulation -- --nocapture         # fresh seeds
 //! ZOOBRIDGE_SEED=17 cargo test --test simulation invariants_hold -- --nocapture  # one seed, with the replicas' log
 //! ```
 //!
-//! With a seed, `ZOOBRIDGE_SCENARIO` selects `ordinary`, `moves` or a scenario of `bugs.yaml`, and `ZOOBRIDGE_FAILPOINT` injects a
-//! bug.
+//! With a seed, `ZOOBRIDGE_SCENARIO` selects `random`, `ordinary`, `moves`, `staged` or a script, and `ZOOBRIDGE_FAILPOINT`
+//! injects a bug.
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // A failed unwrap is a failed test.
 
 mod cluster;
@@ -30,6 +34,7 @@ mod neighbour;
 mod replica;
 mod runner;
 mod scenario;
+mod tally;
 mod tree;
 mod wire;
 mod workloads;
@@ -40,63 +45,34 @@ use serde::Deserialize;
 
 use runner::{CHILD, Run, headline, in_parallel};
 use scenario::Scenario;
+use tally::Tally;
 
-/// These seeds always run. Together they have every accident, the fleet and churn.
-const SEEDS: &[u64] = &[341, 582, 670, 999];
-/// Seeds with a rare order of events.
-const REGRESSIONS: &[u64] = &[
-    // The wall clock steps, a hold begins, and the leader changes.
-    439_896_802_153,
-    // The first term after a wipe ends before the holds of imports are stored.
-    613_378_521_808,
-    // A node recovers and fails again while a write of its group hangs.
-    1_662_369,
-    // Kubelets fall silent while the outcome of a create is unknown.
-    8_201_582,
-    // A new leader needs three slow requests to replace the Secret.
-    1_537_816,
-    // A former leader in a partition sees the imports of its successor.
-    1_898_425,
-    // A static znode is deleted between a takeover and the first plan.
-    4_981_757,
-    // A Lease changes hands just before the sessions reach a restored ensemble.
-    7_153_116,
-    // The leader is partitioned while the connection of one session hangs.
-    299_611_321_967,
-    // A re-created path loses its few keys while the bridge fills it.
-    890_583_680_278,
-    // The leader is killed before its first write to a re-created ConfigMap, which is then edited.
-    919_885_911_749,
-    // A restore brings back an expired session with the Lease's earlier holder.
-    803_593_392_741,
-    // The breaker trips while a wrong list is in flight.
-    659_906_043_318,
-    // A team rolls back to a ConfigMap whose values are still in its former path.
-    49_956_977_965,
-];
 /// The name of the scenario with all controllers and random faults.
 const RANDOM: &str = "random";
 /// The name of the scenario without accidents.
 const ORDINARY: &str = "ordinary";
 /// The name of the scenario with two clusters, in which providers move.
 const MOVES: &str = "moves";
-/// A bug counts as missed after this many seeds.
-const ATTEMPTS: u64 = 20;
+/// The name of the scenario with staged registrations and readiness gates.
+const STAGED: &str = "staged";
+/// A script leaves the timing to the seed. A bug counts as missed after this many.
+const ATTEMPTS: u64 = 8;
 
-/// An entry of `bugs.yaml`.
+/// An entry of `scripts.yaml`.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Bug {
-    failpoint: String,
-    /// A part of the message with which the run must fail.
-    violation: String,
-    /// The first seed to try.
-    seed: u64,
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct Script {
+    name: String,
+    /// A part of the message with which the run must fail if the failpoint of the same name is active.
+    violation: Option<String>,
+    /// Whether plain `cargo test` also runs it without a failpoint.
+    #[serde(default)]
+    is_quick: bool,
     scenario: Scenario,
 }
 
-fn bugs() -> Vec<Bug> {
-    let yaml = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/simulation/bugs.yaml"));
+fn scripts() -> Vec<Script> {
+    let yaml = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/simulation/scripts.yaml"));
     serde_saphyr::from_str(&yaml.unwrap()).unwrap()
 }
 
@@ -110,7 +86,10 @@ fn run_here(seed: u64) {
         Ok(name) if name == RANDOM => Scenario::random(seed),
         Ok(name) if name == ORDINARY => Scenario::ordinary(seed),
         Ok(name) if name == MOVES => Scenario::moves(seed),
-        Ok(name) => bugs().into_iter().find(|bug| bug.failpoint == name).expect("bugs.yaml has it").scenario,
+        Ok(name) if name == STAGED => Scenario::staged(seed),
+        Ok(name) => {
+            scripts().into_iter().find(|script| script.name == name).expect("it is a script").scenario
+        }
         Err(_) => Scenario::random(seed),
     };
     let run = || seeded_entropy::with_seed(seed, || world::run(seed, &scenario));
@@ -119,10 +98,10 @@ fn run_here(seed: u64) {
     }
     tracing_subscriber::fmt().with_max_level(tracing::Level::DEBUG).with_timer(replica::Clock).init();
     println!("{:?}", scenario.conditions);
-    println!("{}", run().unwrap_or_else(|violation| panic!("{violation}")));
+    println!("{:#?}", run().unwrap_or_else(|violation| panic!("{violation}")));
 }
 
-/// `ZOOBRIDGE_SIMULATIONS` adds fresh seeds, and the scenarios of the bugs without their bugs.
+/// `ZOOBRIDGE_SIMULATIONS` adds fresh seeds.
 ///
 /// Invariant (failures): The deletion guard does not hold ordinary failures.
 ///
@@ -132,26 +111,43 @@ fn invariants_hold_through_faults() {
     if let Some(seed) = number("ZOOBRIDGE_SEED") {
         return run_here(seed);
     }
-    let bugs = bugs();
+    let scripts = scripts();
     // The smallest cluster, and the largest one with a slow API server.
-    let mut runs = vec![Run::new(ORDINARY, 0), Run::new(ORDINARY, 17), Run::new(MOVES, 1)];
-    runs.extend(SEEDS.iter().map(|seed| Run::new(RANDOM, *seed)));
-    runs.push(Run::new("keeps-backoff", 1));
-    if let Some(count) = number("ZOOBRIDGE_SIMULATIONS") {
-        runs.extend(REGRESSIONS.iter().map(|seed| Run::new(RANDOM, *seed)));
-        runs.extend(bugs.iter().map(|bug| Run::new(&bug.failpoint, bug.seed)));
-        for (scenario, count) in [(RANDOM, count), (ORDINARY, count / 4), (MOVES, count / 4)] {
-            runs.extend((0..count).map(|_| Run::new(scenario, fastrand::u64(1_000..1 << 40))));
-        }
+    let mut runs = vec![Run::new(ORDINARY, 0), Run::new(ORDINARY, 17)];
+    let selected = scripts.iter().filter(|script| script.is_quick);
+    runs.extend(selected.map(|script| Run::new(&script.name, 1)));
+    for (scenario, one_in) in [(RANDOM, 1), (ORDINARY, 4), (MOVES, 4), (STAGED, 4)] {
+        let count = number("ZOOBRIDGE_SIMULATIONS").unwrap_or_default() / one_in;
+        runs.extend((0..count).map(|_| Run::new(scenario, fastrand::u64(1_000..1 << 40))));
     }
+    let tallies = all_pass(&runs);
+    assert_eq!(tally::unapplied(&tallies), [], "these checks never applied");
+}
+
+#[test]
+#[ignore = "slow; .ci/long runs it"]
+fn the_other_scripts_pass() {
+    let scripts = scripts();
+    let others = scripts.iter().filter(|script| !script.is_quick);
+    all_pass(&Vec::from_iter(others.map(|script| Run::new(&script.name, 1))));
+}
+
+/// Prints and returns the counts of these runs, or panics with all their failures.
+fn all_pass(runs: &[Run<'_>]) -> Vec<Tally> {
+    let mut tallies = Vec::new();
     let mut failures = Vec::new();
-    for (run, result) in runs.iter().zip(in_parallel(&runs, Run::execute)) {
-        if let Err(failure) = result {
-            println!("{failure}\n");
-            failures.push(format!("{}\n  {run}", headline(&failure)));
+    for (run, result) in runs.iter().zip(in_parallel(runs, Run::execute)) {
+        match result {
+            Ok(tally) => tallies.push(tally),
+            Err(failure) => {
+                println!("{failure}\n");
+                failures.push(format!("{}\n  {run}", headline(&failure)));
+            }
         }
     }
+    println!("{}", tally::report(&tallies));
     assert!(failures.is_empty(), "{} of {} runs fail:\n{}", failures.len(), runs.len(), failures.join("\n"));
+    tallies
 }
 
 #[cfg(target_os = "linux")]
@@ -163,11 +159,13 @@ fn two_runs_of_a_seed_make_the_same_transactions() {
 
 #[test]
 fn each_injected_bug_is_found() {
-    let missed = in_parallel(&bugs(), |Bug { failpoint, violation, seed, .. }| {
-        let run = |seed| Run { failpoint: Some(failpoint), ..Run::new(failpoint, seed) };
-        let mut failures = (*seed..seed + ATTEMPTS).filter_map(|seed| run(seed).execute().err());
-        let is_found = failures.any(|failure| headline(&failure).contains(violation));
-        (!is_found).then(|| run(*seed).to_string())
+    let missed = in_parallel(&scripts(), |Script { name, violation, .. }| {
+        let violation = violation.as_ref()?;
+        let run = |seed| Run { failpoint: Some(name), ..Run::new(name, seed) };
+        let finds =
+            |seed: &u64| run(*seed).execute().is_err_and(|failure| headline(&failure).contains(violation));
+        let found = (1..=ATTEMPTS).find(finds).inspect(|seed| println!("{name}: found with seed {seed}"));
+        found.is_none().then(|| run(1).to_string())
     });
     let missed: Vec<_> = missed.into_iter().flatten().collect();
     assert!(missed.is_empty(), "these bugs do not cause their violations:\n{}", missed.join("\n"));

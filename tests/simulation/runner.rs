@@ -4,6 +4,8 @@ use std::fmt;
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
+use crate::tally::Tally;
+
 /// The variable that marks a child process.
 pub(super) const CHILD: &str = "ZOOBRIDGE_SIMULATION_CHILD";
 
@@ -20,8 +22,8 @@ impl<'a> Run<'a> {
         Run { scenario, seed, failpoint: None }
     }
 
-    /// Returns its statistics, or the invariant that it violates.
-    pub(super) fn execute(&self) -> Result<String, String> {
+    /// Returns its counts, or the invariant that it violates.
+    pub(super) fn execute(&self) -> Result<Tally, String> {
         let mut child = Command::new(std::env::current_exe().unwrap());
         child.args(["--exact", "invariants_hold_through_faults", "--nocapture"]);
         let output = child.env(CHILD, "").envs(self.variables()).output().unwrap();

@@ -18,6 +18,9 @@ pub(super) struct Scenario {
     /// Whether one Service has a list that is large enough, and changes often enough, to be coalesced.
     #[serde(default)]
     pub(super) has_churn: bool,
+    /// Whether users make only the changes of the script.
+    #[serde(default)]
+    pub(super) is_scripted: bool,
     /// Faults at fixed times: the second at which each begins, and how many seconds it lasts. They hit the leader.
     pub(super) script: Vec<(f64, Fault, f64)>,
     /// Whether the seed draws further faults.
@@ -34,6 +37,8 @@ pub(super) enum Controller {
         nodes: usize,
         services: usize,
     },
+    /// Publishing of staged registrations, with readiness gates.
+    Registrations,
     Groups,
     Imports,
     /// Publishing and imports at one root, in two clusters.
@@ -58,17 +63,48 @@ pub(super) enum Fault {
     ApiForAll(Access),
     /// The watch of EndpointSlices ends with 410 Gone.
     WatchExpired,
+    /// The API server throttles all replicas.
+    Overload,
     ZookeeperDown,
     /// The next multi of each replica is lost, with its connection.
     Lose(Loss),
     /// One connection to ZooKeeper drops all traffic.
     Hang,
+    /// The connections of all sessions with published znodes do so.
+    HangPublishers,
     /// All connections of a replica to ZooKeeper are reset.
     Reset,
-    ClockStep,
+    /// The wall clock steps by this many minutes.
+    ClockStep(i64),
     /// Another client deletes a published znode.
     DeleteZnode,
+    /// Another client deletes a persistent one.
+    DeleteStatic,
     Accident(Accident),
+    /// A step of a script that is no fault, and so suspends no deadline.
+    User(Action),
+}
+
+/// A change that users make.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Action {
+    /// Each published Service gets other pods in one step.
+    ReplacePods,
+    /// The Lease changes hands, and the leader of the imported election resigns.
+    ReplaceLeader,
+    /// The first node fails, or recovers.
+    ToggleNode,
+    /// All kubelets fall silent, and the first tenant loses its grant after a typo.
+    FailTenants,
+    /// Each ConfigMap and bound path gets a new value.
+    Edit,
+    /// Each team creates a ConfigMap with a new name.
+    Release,
+    /// The same, and all ask for one key.
+    Overlap,
+    /// Each team deletes its ConfigMaps and creates them again, both times the newest first.
+    Restore,
 }
 
 /// An operator's error, or a mass failure.
@@ -107,7 +143,7 @@ impl Accident {
 
 impl Scenario {
     /// Only ordinary events. The seed selects one to three nodes and Services, and whether the API server is slow for a
-    /// while and the leader is replaced.
+    /// while and the leader is replaced. Half of the later seeds add random faults.
     pub(super) fn ordinary(seed: u64) -> Scenario {
         let failures =
             Controller::Failures { nodes: 1 + seed as usize % 3, services: 1 + seed as usize / 3 % 3 };
@@ -123,14 +159,35 @@ impl Scenario {
                 _ => Conditions::random(seed),
             },
             script,
-            is_random: false,
+            is_random: seed >= 18 && seed / 18 % 2 == 1,
             ..Scenario::random(1)
         }
+        .with_limited_overload()
     }
 
     /// Providers move between VMs and two clusters, with random faults.
     pub(super) fn moves(seed: u64) -> Scenario {
-        Scenario { controllers: vec![Controller::Moves], script: Vec::new(), ..Scenario::random(seed) }
+        Scenario::without_accidents(Controller::Moves, seed)
+    }
+
+    /// Pods register below the staging root, with random faults.
+    pub(super) fn staged(seed: u64) -> Scenario {
+        Scenario::without_accidents(Controller::Registrations, seed)
+    }
+
+    fn without_accidents(controller: Controller, seed: u64) -> Scenario {
+        let mut scenario = Scenario { controllers: vec![controller], ..Scenario::random(seed) };
+        scenario.script.retain(|(_, fault, _)| !matches!(fault, Fault::Accident(_)));
+        scenario
+    }
+
+    /// A throttled bridge sends about two requests at a time. At 2 s each, that is less than the workloads cause, so no
+    /// deadline can hold. Such throttling is therefore a fault, during which only safety is checked.
+    fn with_limited_overload(mut self) -> Scenario {
+        if self.conditions.latency_ms >= 2_000 && self.conditions.throttles_every.take().is_some() {
+            self.script.insert(0, (24.0, Fault::Overload, 90.0));
+        }
+        self
     }
 
     /// All controllers, with random faults. Each of the seed's last three digits selects an accident, or none with 9.
@@ -157,7 +214,9 @@ impl Scenario {
             has_fleet,
             has_churn: seed.is_multiple_of(3),
             script,
+            is_scripted: false,
             is_random: true,
         }
+        .with_limited_overload()
     }
 }

@@ -14,6 +14,7 @@ use crate::leadership::Leadership;
 use crate::neighbour::NEIGHBOUR;
 use crate::replica::Replica;
 use crate::scenario::Scenario;
+use crate::tally::{KnownLimit, Tally};
 use crate::workloads::{self, Workload};
 use crate::zookeeper::{EPOCH_MS, Seen};
 use faults::Faults;
@@ -26,6 +27,9 @@ struct World {
     faults: Faults,
     config: Config,
     processes: Vec<Process>,
+    /// Decides the order of processes and the disk's delays. How often that happens depends on the bridge, and must not
+    /// change what users do.
+    scheduler: fastrand::Rng,
     next_check: Duration,
     /// Transactions of replicas that changed a znode.
     transactions: usize,
@@ -49,6 +53,8 @@ const BUSY_STEP: Duration = Duration::from_millis(2);
 pub(super) const IDLE_STEP: Duration = Duration::from_millis(100);
 /// The interval of the workloads' ticks and convergence checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// The time in which an undisturbed replica notices a hung connection, and catches up.
+const CATCH_UP: Duration = Duration::from_secs(30);
 
 /// The phases of a run. Both sides are backed up after the first one.
 const WARM_UP: Duration = Duration::from_secs(10);
@@ -59,11 +65,11 @@ const CHANGES: Duration = Duration::from_secs(20);
 const REST: Duration = Duration::from_secs(45);
 const QUIET: Duration = Duration::from_secs(40);
 
-/// Runs a scenario, and returns its statistics.
+/// Runs a scenario, and returns its counts.
 ///
 /// # Errors
 /// An invariant was violated: which one, and the preceding events.
-pub(super) fn run(seed: u64, scenario: &Scenario) -> Result<String, String> {
+pub(super) fn run(seed: u64, scenario: &Scenario) -> Result<Tally, String> {
     fastrand::seed(seed);
     let mut world = World::new(seed, scenario);
     if let Err(violation) = world.play(scenario.is_random) {
@@ -73,14 +79,15 @@ pub(super) fn run(seed: u64, scenario: &Scenario) -> Result<String, String> {
     let Leadership { takeovers, expiries, .. } = world.leadership;
     let takeovers = takeovers.len();
     let accidents: Vec<_> = world.cluster.accidents.iter().map(|(accident, _)| accident).collect();
-    Ok(format!(
+    let summary = format!(
         "{} faults, {takeovers} takeovers, {expiries} expiries, {} transactions, {} API writes, trace {:x}, {accidents:?}, {:?}",
         world.faults.count,
         world.transactions,
         world.cluster.kubernetes.requests(),
         world.trace.finish(),
         scenario.conditions,
-    ))
+    );
+    Ok(Tally { summary, ..world.cluster.tally.take() })
 }
 
 /// The configuration for these workloads. With a typo, the rules match no namespace.
@@ -95,16 +102,35 @@ fn config(workloads: &[(Box<dyn Workload>, Duration)], conditions: &Conditions, 
     Config::parse(&format!("{{cluster: test, zookeeper: {zookeeper}, {keys} rules: [{rules}]}}")).unwrap()
 }
 
+/// Checks that no change is overdue, first as if the API server were idle.
+fn check_deadlines(workload: &dyn Workload, cluster: &mut Cluster) -> Checked {
+    let conditions = cluster.conditions;
+    cluster.api_delay = Duration::ZERO;
+    let mut checked = workload.converged(cluster);
+    if checked.is_err() {
+        cluster.api_delay =
+            workload.round_trips().unwrap_or(conditions.round_trips) * conditions.request_delay();
+        checked = workload.converged(cluster);
+        cluster.excuses(KnownLimit::SlowApiServer, checked.is_ok());
+    }
+    cluster.api_delay = conditions.api_delay();
+    checked
+}
+
 impl World {
     fn new(seed: u64, scenario: &Scenario) -> World {
         let mut random = fastrand::Rng::with_seed(seed);
         let replicas = if scenario.is_random { random.usize(2..=3) } else { 2 };
         kube_dev::set_clock(EPOCH_MS / 1_000);
         let mut cluster = Cluster::new(random, replicas, scenario.conditions);
-        let warm_up = WARM_UP + scenario.conditions.api_delay();
-        let workloads: Vec<_> =
-            workloads::start(scenario, &mut cluster).into_iter().map(|world| (world, warm_up)).collect();
+        let first_change =
+            if scenario.is_scripted { Duration::MAX } else { WARM_UP + scenario.conditions.api_delay() };
+        let workloads: Vec<_> = workloads::start(scenario, &mut cluster)
+            .into_iter()
+            .map(|workload| (workload, first_change))
+            .collect();
         World {
+            scheduler: cluster.random.fork(),
             cluster,
             config: config(&workloads, &scenario.conditions, false),
             workloads,
@@ -159,25 +185,28 @@ impl World {
         let now = self.cluster.now;
         kube_dev::set_clock(EPOCH_MS / 1_000 + i64::try_from(now.as_secs()).unwrap());
         self.advance_faults();
+        if self.cluster.is_healthy() {
+            self.cluster.last_healthy = now;
+        }
         self.observe()?;
         for (workload, next) in self.workloads.iter_mut().filter(|(_, next)| has_changes && now >= *next) {
             workload.change(&mut self.cluster);
             *next = now + self.cluster.seconds(0.1..8.0);
         }
-        let first = self.cluster.random.usize(..self.processes.len());
+        let first = self.scheduler.usize(..self.processes.len());
         for n in 0..self.processes.len() {
             self.run_process((first + n) % self.processes.len());
         }
         if let Some(neighbour) = &mut self.cluster.neighbour {
             neighbour.run_until(now, &self.config, &self.cluster.zookeeper);
         }
-        self.cluster.zookeeper.step(now, &mut self.cluster.random);
+        self.cluster.zookeeper.step(now, &mut self.scheduler);
         self.observe()?;
         if now >= self.next_check {
             self.next_check = now + CHECK_INTERVAL;
             for (workload, _) in &mut self.workloads {
                 if self.cluster.is_healthy() {
-                    workload.converged(&self.cluster)?;
+                    check_deadlines(&**workload, &mut self.cluster)?;
                 }
                 workload.tick(&mut self.cluster);
             }
@@ -204,7 +233,7 @@ impl World {
                 Seen::Resumes(NEIGHBOUR, ..) => continue,
                 Seen::Committed(by, txn) => cluster.tree.apply(by, &txn),
                 Seen::Resumes(replica, session, opened_at) => {
-                    leadership.resumes(replica, session, opened_at, &cluster.tree)?;
+                    leadership.resumes(replica, session, opened_at, cluster)?;
                     continue;
                 }
             };
@@ -230,7 +259,7 @@ impl World {
     }
 
     fn run_process(&mut self, index: usize) {
-        let Cluster { now, zookeeper, kubernetes, replicas, skew_ms, .. } = &mut self.cluster;
+        let Cluster { now, zookeeper, kubernetes, replicas, skew_ms, conditions, .. } = &mut self.cluster;
         let now = *now;
         let process = &mut self.processes[index];
         let health = &mut replicas[index];
@@ -262,6 +291,13 @@ impl World {
         health.connected = is_connected.then(|| health.connected.unwrap_or(now));
         let is_unavailable = !matches!(access, Access::Open | Access::Lagging);
         health.api_unavailable = is_unavailable.then(|| health.api_unavailable.unwrap_or(now));
+        if !is_connected || access != Access::Open {
+            health.disturbed = now;
+        }
+        let settled = now.saturating_sub(CATCH_UP + conditions.api_delay());
+        if health.disturbed < settled {
+            health.caught_up = settled;
+        }
         if access == Access::Lagging {
             health.lagged = Some(now);
         }

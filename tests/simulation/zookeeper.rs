@@ -68,6 +68,8 @@ struct Connection {
     sent: Vec<u8>,
     opened_at: Duration,
     has_connected: bool,
+    /// Known from the request to resume it, or else from the response.
+    session: Option<SessionId>,
     /// The server has closed it.
     ends: bool,
     /// All traffic is dropped, and neither end is notified.
@@ -250,12 +252,15 @@ impl ZooKeeper {
         self.take_outputs(None, false);
     }
 
-    /// Silently drops all traffic on one connection of this replica, chosen by `which`.
-    pub(super) fn hang(&mut self, replica: usize, which: usize) {
-        let mut its: Vec<_> =
-            self.connections.values_mut().filter(|connection| connection.replica == replica).collect();
-        let count = its.len().max(1);
-        if let Some(connection) = its.get_mut(which % count) {
+    /// The connections of a replica, each with its session.
+    pub(super) fn connections_of(&self, replica: usize) -> Vec<(u64, SessionId)> {
+        let connections = self.connections.iter().filter(|(_, connection)| connection.replica == replica);
+        connections.map(|(id, connection)| (*id, connection.session.unwrap_or(SessionId::NONE))).collect()
+    }
+
+    /// Silently drops all traffic on a connection.
+    pub(super) fn hang(&mut self, id: u64) {
+        if let Some(connection) = self.connections.get_mut(&id) {
             connection.is_dead = true;
         }
     }
@@ -316,6 +321,7 @@ impl ZooKeeper {
                 sent: Vec::new(),
                 opened_at: now,
                 has_connected: false,
+                session: None,
                 ends: false,
                 is_dead: false,
             };
@@ -382,6 +388,7 @@ impl ZooKeeper {
             && let Ok(request) = Reader::new(frame).read::<ConnectRequest>()
             && request.body.session_id != SessionId::NONE
         {
+            connection.session = Some(request.body.session_id);
             self.users.insert(request.body.session_id, replica);
             self.seen.push(Seen::Resumes(replica, request.body.session_id, connection.opened_at));
         }
@@ -409,6 +416,8 @@ impl ZooKeeper {
                 }
                 Output::Reply(id, frame) | Output::Notify(id, frame) if !is_lost => {
                     if let Some(connection) = self.connections.get_mut(&id.0) {
+                        // In the first response, the session follows the length, the version and the timeout.
+                        connection.session.get_or_insert_with(|| SessionId((&frame[12..]).get_i64()));
                         connection.sent.extend_from_slice(&frame);
                     }
                 }

@@ -1,7 +1,7 @@
 //! Bindings: users edit ConfigMaps and their znodes. There is one binding for each direction, and no value is used twice.
 //!
 //! - No value is lost: the bridge overwrites or deletes only a value that a user has replaced or deleted. With one
-//!   direction, the source also wins after an accident.
+//!   direction, the source also wins after an accident of its own.
 //! - No accident deletes a key on the other side.
 //! - The source of a binding with one direction is never written.
 //! - Both sides are equal in the end, except for conflicts, which users resolve.
@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 use super::Workload;
 use crate::cluster::{Checked, Cluster};
 use crate::kubernetes::Write;
-use crate::scenario::Accident;
+use crate::scenario::{Accident, Action};
+use crate::tally::{Check, KnownLimit};
 use crate::tree::{Commit, Znode};
 use crate::zookeeper::{create, delete, set};
 
@@ -39,6 +40,10 @@ struct Binding {
     /// The keys that a re-created ConfigMap lacked when it was edited. A new leader cannot tell whether the edit has
     /// removed them, and reports conflicts.
     unconfirmed: BTreeSet<&'static str>,
+    /// The last edit that an accident may undo, and why.
+    reverted: Option<(usize, KnownLimit)>,
+    /// Whether the ConfigMap was re-created or restored.
+    has_old_config_map: bool,
     edits: usize,
     edited: Duration,
     /// Whether an accident is in progress. Its changes are not edits, and users make none.
@@ -67,6 +72,11 @@ pub(super) fn is_held(binding: &str, cluster: &Cluster) -> bool {
             && znode.data.contains(&format!(r#""kind":"binding","subject":"{binding}""#))
     };
     cluster.tree.below("/zoobridge").any(is_hold)
+}
+
+/// The number of the edit that a value comes from.
+pub(super) fn edit_number(value: &str) -> usize {
+    value.rsplit('=').next().unwrap().parse().unwrap()
 }
 
 fn is_value_of(key: &str, value: &str) -> bool {
@@ -158,6 +168,9 @@ impl Binding {
     /// Sets or deletes one key, if the side exists.
     fn edit(&mut self, side: Side, key: &str, value: Option<&String>, cluster: &mut Cluster) {
         let Some(from) = self.read(side, cluster) else { return };
+        if side == Side::Kubernetes && cluster.is_recovering_from(Accident::Recreated) {
+            self.unconfirmed.extend(KEYS.iter().filter(|key| !from.contains_key(**key)));
+        }
         let mut to = from.clone();
         to.remove(key);
         to.extend(value.map(|value| (key.to_owned(), value.clone())));
@@ -181,6 +194,23 @@ impl Binding {
         values.filter(|(_, [one, other])| one != other).collect()
     }
 
+    /// Records that an accident has replaced the content of a side.
+    fn revert(&mut self, side: Side, accident: Accident) {
+        if self.sources == [side] {
+            self.reverted = Some((self.edits, KnownLimit::RevertedSource));
+        } else if self.sources == BOTH && side == Side::Kubernetes {
+            self.has_old_config_map |= matches!(accident, Accident::Recreated | Accident::EtcdRestored);
+        } else if self.has_old_config_map && accident == Accident::ZookeeperRestored {
+            self.reverted = Some((self.edits, KnownLimit::RevertedTwice));
+        }
+    }
+
+    fn may_lose(&self, side: Side, key: &str, value: &str, cluster: &Cluster) -> bool {
+        let Some((last_edit, limit)) = self.reverted else { return false };
+        let is_target = self.sources != BOTH || side == Side::Zookeeper;
+        cluster.excuses(limit, is_target && edit_number(value) <= last_edit && self.contested.contains(key))
+    }
+
     /// Checks the change of one key.
     fn changed(
         &mut self,
@@ -198,25 +228,25 @@ impl Binding {
         if by.is_none() && !self.is_damaged && before.is_none() && after.is_some() {
             self.replaced.extend(self.deleted.iter().filter(|value| is_value_of(key, value)).cloned());
         }
-        // A restored ZooKeeper is updated from the ConfigMap, even if that was re-created or restored since the backup.
-        let is_before_restore = |accident| {
-            let times = cluster.time_of(accident).zip(cluster.time_of(Accident::ZookeeperRestored));
-            times.is_some_and(|(reverted, restored)| reverted < restored)
-        };
-        let is_reverted = side == Side::Zookeeper
-            && (is_before_restore(Accident::Recreated) || is_before_restore(Accident::EtcdRestored));
-        let may_lose = is_reverted || self.sources != BOTH && !cluster.accidents.is_empty();
         let Some(value) = before.filter(|_| before != after) else { return Ok(()) };
+        if by.is_some() {
+            let is_after_accident = self.sources != BOTH && !cluster.accidents.is_empty();
+            cluster.count(if is_after_accident { Check::OverwriteAfterAccident } else { Check::Overwrite });
+        }
         if by.is_none() && self.is_damaged {
             self.deleted.push(value.to_owned());
             self.has_lost_keys = true;
         } else if by.is_none()
-            || after.is_none() && self.unguarded.remove(key).is_some_and(|deleted| deleted == value)
+            || after.is_none()
+                && cluster.excuses(
+                    KnownLimit::FewKeys,
+                    self.unguarded.remove(key).is_some_and(|deleted| deleted == value),
+                )
         {
             self.replaced.insert(value.to_owned());
         } else if after.is_none() && !key.ends_with("optional") {
             return Err(format!("binding {name} deletes the key {key} in {side:?} after an accident"));
-        } else if !self.replaced.contains(value) && !may_lose {
+        } else if !self.replaced.contains(value) && !self.may_lose(side, key, value, cluster) {
             return Err(format!("binding {name} loses the value {value} in {side:?} to {after:?}"));
         }
         Ok(())
@@ -254,10 +284,6 @@ impl Workload for Bindings {
         if binding.editors(key) == BOTH && !cluster.is_overdue(binding.edited, SYNC) {
             binding.contested.insert(key);
         }
-        if side == Side::Kubernetes && cluster.is_recovering_from(Accident::Recreated) {
-            let values = binding.read(side, cluster).unwrap_or_default();
-            binding.unconfirmed.extend(KEYS.iter().filter(|key| !values.contains_key(**key)));
-        }
         let value = (!key.ends_with("optional") || cluster.one_in(2)).then(|| binding.new_value(key));
         binding.edit(side, key, value.as_ref(), cluster);
     }
@@ -277,6 +303,7 @@ impl Workload for Bindings {
                 binding.write(side, binding.read(side, cluster).as_ref(), Some(&values), cluster);
             } else if cluster.is_overdue(binding.edited, SYNC) {
                 binding.contested = binding.differences(cluster).into_iter().map(|(key, _)| key).collect();
+                binding.unconfirmed.retain(|key| binding.contested.contains(key));
                 let values: Values = binding
                     .contested
                     .clone()
@@ -293,6 +320,13 @@ impl Workload for Bindings {
         }
     }
 
+    fn act(&mut self, action: Action, cluster: &mut Cluster) {
+        for binding in self.0.iter_mut().filter(|_| action == Action::Edit) {
+            let value = binding.new_value(KEYS[0]);
+            binding.edit(binding.sources[0], KEYS[0], Some(&value), cluster);
+        }
+    }
+
     fn accident(&mut self, accident: Accident, cluster: &mut Cluster) {
         use Accident::{Deleted, InvalidAnnotation, KeysDeleted, KubeletsDisconnected, Recreated, RuleTypo};
         if matches!(accident, RuleTypo | InvalidAnnotation | KubeletsDisconnected) {
@@ -301,7 +335,12 @@ impl Workload for Bindings {
         for binding in &mut self.0 {
             binding.contested = KEYS.into();
             binding.is_damaged = true;
-            let side = cluster.choose(BOTH).unwrap();
+            let side = match accident {
+                Accident::EtcdRestored => Side::Kubernetes,
+                Accident::ZookeeperRestored | Accident::ZookeeperWiped => Side::Zookeeper,
+                _ => cluster.choose(BOTH).unwrap(),
+            };
+            binding.revert(side, accident);
             let Some(from) =
                 binding.read(side, cluster).filter(|_| matches!(accident, Deleted | Recreated | KeysDeleted))
             else {
@@ -351,6 +390,7 @@ impl Workload for Bindings {
 
     fn converged(&self, cluster: &Cluster) -> Checked {
         for binding in self.0.iter().filter(|entry| cluster.is_overdue(entry.edited, SYNC)) {
+            cluster.count(Check::BindingDeadline);
             for (key, values) in binding.differences(cluster) {
                 let was_deleted = binding.deleted.iter().any(|value| is_value_of(key, value));
                 // The hold of an accident also covers the keys that users delete before it ends.
@@ -374,8 +414,9 @@ impl Workload for Bindings {
                         values.iter().all(Option::is_some)
                             || key.ends_with("optional")
                             || is_held
-                            || binding.unconfirmed.contains(key)
                             || was_deleted && cluster.time_of(Accident::KeysDeleted).is_some()
+                            || cluster
+                                .excuses(KnownLimit::UnconfirmedWrite, binding.unconfirmed.contains(key))
                     }
                 };
                 if !(may_stay && (is_held || binding.contested.contains(key))) {

@@ -10,12 +10,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Workload;
-use super::publishing::apply_pod;
+use super::publishing::{apply_pod, apply_slice};
 use crate::cluster::{Checked, Cluster, PROMPT};
-use crate::scenario::Accident;
+use crate::scenario::{Accident, Action};
+use crate::tally::Check;
 use crate::tree::Commit;
 
 pub(super) struct Failures {
@@ -25,8 +26,6 @@ pub(super) struct Failures {
     created: usize,
     /// Until then, events also happen between the calls of `change`.
     busy_until: Duration,
-    /// Whether a fault has hit the bridge, so that it may have missed the start of an outage.
-    is_disturbed: bool,
     /// When the bridge must have repaired a restore of ZooKeeper, which has been back for 3 s by then.
     restored: Option<Duration>,
 }
@@ -51,7 +50,7 @@ struct Tenant {
     changed: Duration,
     /// Whether it had a ready pod after its last change.
     was_serving: bool,
-    /// Whether it was published when it lost its last ready pod.
+    /// Whether it was published when it lost its last ready pod, and the bridge has been healthy since.
     must_be_held: bool,
 }
 
@@ -135,16 +134,7 @@ impl Tenant {
                 "targetRef": {"kind": "Pod", "namespace": "default", "name": pod.name, "uid": uid},
             }));
         }
-        let labels = json!({
-            "kubernetes.io/service-name": self.name,
-            "endpointslice.kubernetes.io/managed-by": "endpointslice-controller.k8s.io",
-        });
-        cluster.kubernetes.apply(&json!({
-            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
-            "metadata": {"namespace": "default", "name": self.name, "labels": labels},
-            "endpoints": Value::from(endpoints),
-            "ports": [{"name": "http", "port": 8080, "protocol": "TCP"}],
-        }));
+        apply_slice(cluster, &self.name, endpoints.into());
         let is_serving = !self.ready().is_empty();
         if std::mem::replace(&mut self.was_serving, is_serving) {
             self.must_be_held = !is_serving && cluster.is_overdue(self.changed, PROMPT);
@@ -174,7 +164,6 @@ impl Failures {
             nodes: vec![Kubelet::Reporting; nodes],
             created: 0,
             busy_until: Duration::ZERO,
-            is_disturbed: false,
             restored: None,
         };
         for index in 0..services {
@@ -323,7 +312,8 @@ impl Workload for Failures {
     }
 
     fn tick(&mut self, cluster: &mut Cluster) {
-        self.is_disturbed |= cluster.recovered.is_none();
+        // A fault can hide the start of an outage from the bridge, or end its sessions.
+        self.tenants.iter_mut().for_each(|tenant| tenant.must_be_held &= cluster.is_healthy());
         if cluster.now < self.busy_until && cluster.one_in(6) {
             self.happen(cluster);
         }
@@ -335,7 +325,19 @@ impl Workload for Failures {
         self.report(cluster);
     }
 
-    fn accident(&mut self, _: Accident, _: &mut Cluster) {}
+    fn act(&mut self, action: Action, cluster: &mut Cluster) {
+        if action == Action::FailTenants {
+            self.nodes.fill(Kubelet::Lost);
+            let tenant = &mut self.tenants[0];
+            tenant.has_typo = true;
+            tenant.is_revoked = true;
+            tenant.write_service(cluster);
+        }
+    }
+
+    fn accident(&mut self, _: Accident, _: &mut Cluster) {
+        self.restored = None;
+    }
 
     fn recover(&mut self, accident: Accident, cluster: &mut Cluster) {
         self.restored = (accident == Accident::ZookeeperRestored).then_some(cluster.now);
@@ -345,11 +347,12 @@ impl Workload for Failures {
         let is_late =
             |tenant: &&Tenant| self.restored.is_some_and(|at| cluster.now > at.max(tenant.changed + PROMPT));
         for tenant in self.tenants.iter().filter(is_late) {
+            cluster.count(Check::Restore);
             if let Some(path) = tenant.ready().difference(&tenant.published(cluster)).next() {
                 return Err(format!("{path} is still missing after the restore"));
             }
         }
-        for tenant in self.tenants.iter().filter(|tenant| tenant.must_be_held && !self.is_disturbed) {
+        for tenant in self.tenants.iter().filter(|tenant| tenant.must_be_held) {
             let silent = tenant.protected();
             let removed =
                 commit.changes.iter().find(|change| change.after.is_none() && silent.contains(&change.path));
@@ -366,6 +369,11 @@ impl Workload for Failures {
             let published = tenant.published(cluster);
             let ready = tenant.ready();
             let silent = self.holdable(tenant);
+            if tenant.is_revoked {
+                cluster.count(Check::Revocation);
+            } else if tenant.must_be_held && !tenant.protected().is_empty() {
+                cluster.count(Check::SilentKubelets);
+            }
             let violation = if published.is_empty() && ready.is_empty() && !tenant.must_be_held {
                 continue;
             } else if tenant.is_revoked && !published.is_empty() {
@@ -378,8 +386,7 @@ impl Workload for Failures {
                 continue;
             } else if !published.is_empty() && cluster.tree.get(HOLD).is_none() {
                 "keeps endpoints without a hold"
-            } else if tenant.must_be_held && !self.is_disturbed && !published.is_superset(&tenant.protected())
-            {
+            } else if tenant.must_be_held && !published.is_superset(&tenant.protected()) {
                 "lacks endpoints of silent kubelets"
             } else {
                 continue;

@@ -13,7 +13,8 @@ use zk_wire::ids::SessionId;
 
 use super::{Workload, removed};
 use crate::cluster::{Checked, Cluster, PROMPT};
-use crate::scenario::Accident;
+use crate::scenario::{Accident, Action};
+use crate::tally::{Check, KnownLimit};
 use crate::tree::Commit;
 use crate::world::IDLE_STEP;
 use crate::zookeeper::EPOCH_MS;
@@ -135,15 +136,20 @@ impl Groups {
 
     fn change_holder(&mut self, cluster: &mut Cluster) {
         let path = self.holder.clone();
-        let holder = self.members.get_mut(&path).unwrap();
+        let holder = &self.members[&path];
         if holder.status == Status::Alive && cluster.one_in(2) {
             let status = if cluster.one_in(2) { Status::Failed } else { Status::Gone };
             self.set(&path, status, cluster);
         } else if holder.status != Status::Failed || cluster.one_in(3) {
-            holder.status = Status::Gone;
-            holder.since = cluster.now;
-            self.join(HOLDERS, cluster);
+            self.replace_holder(cluster);
         }
+    }
+
+    fn replace_holder(&mut self, cluster: &mut Cluster) {
+        let holder = self.members.get_mut(&self.holder).unwrap();
+        holder.status = Status::Gone;
+        holder.since = cluster.now;
+        self.join(HOLDERS, cluster);
     }
 
     /// Whether the bridge may remove this member now.
@@ -202,6 +208,18 @@ impl Workload for Groups {
         }
     }
 
+    fn act(&mut self, action: Action, cluster: &mut Cluster) {
+        if action == Action::ReplaceLeader {
+            self.replace_holder(cluster);
+        } else if action == Action::ToggleNode {
+            let path = format!("{NODES}/m000");
+            let node = self.members.get_mut(&path).unwrap();
+            node.removable.take_if(|time| *time > cluster.now);
+            let status = if node.status == Status::Alive { Status::Failed } else { Status::Alive };
+            self.set(&path, status, cluster);
+        }
+    }
+
     fn accident(&mut self, accident: Accident, cluster: &mut Cluster) {
         if accident == Accident::KubeletsDisconnected {
             for (_, node) in self.members.iter_mut().filter(|(path, _)| path.starts_with(NODES)) {
@@ -224,16 +242,30 @@ impl Workload for Groups {
         let Some(by) = commit.by else { return Ok(()) };
         let sessions = cluster.tree.below(HOLDERS).filter_map(|(_, znode)| znode.owner);
         let holders = sessions.filter(|session| !self.expired.contains(session)).count();
-        if holders > 1 && commit.changes.iter().any(|change| change.path.starts_with(HOLDERS)) {
-            return Err("the Lease's group has two holders".to_owned());
+        if commit.changes.iter().any(|change| change.path.starts_with(HOLDERS)) {
+            cluster.count(Check::Succession);
+            if holders > 1 {
+                return Err("the Lease's group has two holders".to_owned());
+            }
         }
-        // A lagging watch hides heartbeats, and a restored etcd has old members.
         let has_lagged = cluster.replicas[by].lagged.is_some_and(|time| cluster.now < time + GRACE);
-        let is_misinformed = has_lagged || cluster.is_recovering_from(Accident::EtcdRestored);
-        match removed(commit, "/groups/", cluster)?.iter().find(|path| !self.may_remove(path, cluster)) {
-            Some(path) if !is_misinformed => Err(format!("the member {path} is removed too early")),
-            _ => Ok(()),
+        let is_restored = cluster.may_still_see(by, Accident::EtcdRestored);
+        for path in removed(commit, "/groups/", cluster)? {
+            cluster.count(Check::MemberRemoval);
+            // Any view of a node that has always been ready is correct.
+            let has_changed = path.starts_with(HOLDERS) || !self.members[path].since.is_zero();
+            if !self.may_remove(path, cluster)
+                && !cluster.excuses(KnownLimit::LaggingWatch, has_changed && has_lagged)
+                && !cluster.excuses(KnownLimit::RestoredEtcd, has_changed && is_restored)
+            {
+                return Err(format!("the member {path} is removed too early"));
+            }
         }
+        Ok(())
+    }
+
+    fn round_trips(&self) -> Option<u32> {
+        Some(super::WATCH_ROUND_TRIPS)
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {

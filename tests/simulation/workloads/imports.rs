@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 use super::Workload;
 use crate::cluster::{Checked, Cluster, PROMPT};
 use crate::kubernetes::Write;
-use crate::scenario::{Accident, Scenario};
+use crate::scenario::{Accident, Action, Scenario};
+use crate::tally::{Check, KnownLimit};
 use crate::tree::Commit;
 use crate::zookeeper::{create, create_ephemeral, delete};
 
@@ -45,6 +46,8 @@ struct Instance {
     path: String,
     /// Whether its process runs. It then registers again if ZooKeeper has lost its znode.
     is_live: bool,
+    /// When a wipe or a restore last lost its znode.
+    lost: Option<Duration>,
 }
 
 const SERVICES: [&str; 3] = ["billing", SLOW, ELECTION];
@@ -168,8 +171,12 @@ impl Imports {
         let number = self.instances.len();
         let address = format!("{network}.{}.{}", number / 100, 100 + number % 100);
         let root = if service == ELECTION { "/leaders" } else { "/legacy" };
-        let instance =
-            Instance { service, path: format!("{root}/{service}/latch-{number:010}"), is_live: true };
+        let instance = Instance {
+            service,
+            path: format!("{root}/{service}/latch-{number:010}"),
+            is_live: true,
+            lost: None,
+        };
         instance.register(&address, lifetime, cluster);
         self.instances.insert(address, instance);
     }
@@ -206,21 +213,25 @@ impl Imports {
         if let Some(address) = after.iter().find(|address| !is_allowed(address)) {
             return Err(format!("{address} is imported into {service}, which is not allowed"));
         }
-        let Some(address) = before.difference(&after).find(|instance| self.instances[**instance].is_live)
-        else {
-            return Ok(());
-        };
-        if !DATA_LOSSES.iter().any(|loss| cluster.is_recovering_from(*loss)) {
-            return Err(format!("{address} is removed from {service}, and is registered"));
-        }
         // Only a process that has seen the earlier data can detect a wipe.
-        let times = cluster.replicas[by].first_commit.zip(cluster.time_of(Accident::ZookeeperWiped));
-        let has_seen_wipe = times.is_some_and(|(first_commit, wipe)| first_commit < wipe);
-        if has_seen_wipe && service != ELECTION && after.is_empty() && !cluster.may_have_expired("legacy") {
-            Err(format!("{service} loses its last endpoints to a wipe"))
-        } else {
-            Ok(())
+        let wiped = cluster.time_of(Accident::ZookeeperWiped);
+        let is_wipe_unseen = cluster.replicas[by].first_commit.is_none_or(|first| Some(first) >= wiped);
+        for address in before.difference(&after) {
+            cluster.count(Check::ImportRemoval);
+            let Instance { is_live: true, lost, .. } = self.instances[*address] else { continue };
+            if !cluster.excuses(KnownLimit::LostRegistration, lost >= Some(cluster.last_healthy)) {
+                return Err(format!("{address} is removed from {service}, and is registered"));
+            }
+            if wiped.is_some()
+                && service != ELECTION
+                && after.is_empty()
+                && !cluster.excuses(KnownLimit::UnseenWipe, is_wipe_unseen)
+                && !cluster.excuses(KnownLimit::ClockAhead, cluster.may_have_expired("legacy"))
+            {
+                return Err(format!("{service} loses its last endpoints to a wipe"));
+            }
         }
+        Ok(())
     }
 }
 
@@ -280,11 +291,25 @@ impl Workload for Imports {
         }
     }
 
+    fn act(&mut self, action: Action, cluster: &mut Cluster) {
+        if action == Action::ReplaceLeader
+            && let Some((_, leader)) = self.live(ELECTION).next()
+        {
+            cluster.zookeeper.write(vec![delete(&leader.path)]);
+        }
+    }
+
     fn accident(&mut self, accident: Accident, cluster: &mut Cluster) {
         if accident == Accident::Deleted {
             cluster.kubernetes.delete("Service", "billing");
         } else if DATA_LOSSES.contains(&accident) {
             self.slow_until = FOREVER;
+            // In an election, the loss or the return of any candidate can displace another.
+            for instance in self.instances.values_mut() {
+                if instance.service == ELECTION || !instance.is_registered(cluster) {
+                    instance.lost = Some(cluster.now);
+                }
+            }
         }
     }
 
@@ -324,6 +349,7 @@ impl Workload for Imports {
         for service in
             SERVICES.into_iter().filter(|service| cluster.is_overdue(self.changed[service], PROMPT))
         {
+            cluster.count(Check::ImportDeadline);
             let limit = if service == ELECTION { 1 } else { usize::MAX };
             let wanted: BTreeSet<_> =
                 self.live(service).take(limit).map(|(address, _)| address.as_str()).collect();

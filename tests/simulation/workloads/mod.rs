@@ -6,13 +6,14 @@ mod groups;
 mod imports;
 mod moves;
 mod publishing;
+mod registrations;
 mod requests;
 
 use std::time::Duration;
 
 use crate::cluster::{Checked, Cluster};
 use crate::kubernetes::Write;
-use crate::scenario::{Accident, Controller, Scenario};
+use crate::scenario::{Accident, Action, Controller, Scenario};
 use crate::tree::Commit;
 use crate::world::IDLE_STEP;
 
@@ -25,6 +26,9 @@ pub(super) trait Workload {
 
     /// Does periodic work, such as heartbeats and repairs.
     fn tick(&mut self, cluster: &mut Cluster);
+
+    /// Makes its part of a scripted change.
+    fn act(&mut self, _action: Action, _cluster: &mut Cluster) {}
 
     /// Applies its part of an accident.
     fn accident(&mut self, accident: Accident, cluster: &mut Cluster);
@@ -40,6 +44,11 @@ pub(super) trait Workload {
         Ok(())
     }
 
+    /// The requests that a change waits for, if they are fewer than `round_trips` of the conditions.
+    fn round_trips(&self) -> Option<u32> {
+        None
+    }
+
     /// Checks that no change is overdue. It is called periodically while the bridge must be healthy.
     fn converged(&self, cluster: &Cluster) -> Checked;
 }
@@ -52,6 +61,7 @@ pub(super) fn start(scenario: &Scenario, cluster: &mut Cluster) -> Vec<Box<dyn W
             Controller::Failures { nodes, services } => {
                 Box::new(failures::Failures::new(*nodes, *services, cluster))
             }
+            Controller::Registrations => Box::new(registrations::Registrations::new(cluster)),
             Controller::Groups => Box::new(groups::Groups::new(cluster)),
             Controller::Imports => Box::new(imports::Imports::new(scenario, cluster)),
             Controller::Moves => Box::new(moves::Moves::new(cluster)),
@@ -61,6 +71,9 @@ pub(super) fn start(scenario: &Scenario, cluster: &mut Cluster) -> Vec<Box<dyn W
     };
     scenario.controllers.iter().map(start).collect()
 }
+
+/// A change that only a watch has to deliver waits at most for the renewal of that watch, and one retry.
+const WATCH_ROUND_TRIPS: u32 = 2;
 
 /// After this long without a response, a leader knows that the API server is unavailable, and its writes in flight have
 /// arrived.

@@ -16,6 +16,7 @@ use crate::cluster::{Checked, Cluster, PROMPT};
 use crate::kubernetes::{Kubernetes, Write};
 use crate::neighbour::Neighbour;
 use crate::scenario::Accident;
+use crate::tally::Check;
 use crate::tree::Commit;
 use crate::zookeeper::{create_ephemeral, delete};
 
@@ -252,6 +253,9 @@ impl Workload for Moves {
             for change in commit.changes.iter().filter(|change| change.path.starts_with(&directory)) {
                 let publisher = if commit.by.is_some() { Site::Home } else { Site::Neighbour };
                 let is_published = change.after.is_some() && !change.path.contains("/vm-");
+                if is_published {
+                    cluster.count(Check::Loop);
+                }
                 if is_published && self.sites[address(&change.path)] != publisher {
                     return Err(format!(
                         "a loop: {publisher:?} publishes {}, which is not its pod",

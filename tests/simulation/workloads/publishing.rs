@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 
 use super::{Workload, removed};
 use crate::cluster::{Checked, Cluster, PROMPT};
-use crate::scenario::{Accident, Scenario};
+use crate::scenario::{Accident, Action, Scenario};
+use crate::tally::{Check, KnownLimit};
 use crate::tree::Commit;
 use crate::zookeeper::create;
 
@@ -39,6 +40,9 @@ struct Pod {
     /// When its desired znode last changed. A coalesced removal may coincide with a later phase.
     since: Duration,
     was_ready: bool,
+    was_published: bool,
+    /// When it stopped being ready.
+    left: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,6 +104,20 @@ pub(super) fn apply_pod<const N: usize>(
     }));
 }
 
+/// Creates or updates the slice of a Service, which has the same name.
+pub(super) fn apply_slice(cluster: &mut Cluster, service: &str, endpoints: Value) {
+    let labels = json!({
+        "kubernetes.io/service-name": service,
+        "endpointslice.kubernetes.io/managed-by": "endpointslice-controller.k8s.io",
+    });
+    cluster.kubernetes.apply(&json!({
+        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+        "metadata": {"namespace": "default", "name": service, "labels": labels},
+        "endpoints": endpoints,
+        "ports": [{"name": "http", "port": 8080, "protocol": "TCP"}],
+    }));
+}
+
 impl Publishing {
     pub(super) fn new(scenario: &Scenario, cluster: &mut Cluster) -> Self {
         let further = [scenario.has_fleet.then_some(FLEET), scenario.has_churn.then_some(CHURN)];
@@ -128,8 +146,24 @@ impl Publishing {
         let since = cluster.now;
         let address = format!("10.0.{}.{}", self.pods.len() / 200, self.pods.len() % 200 + 1);
         let path = path_of(service, &address);
-        apply_pod(cluster, &address, service, []);
-        self.pods.insert(path, Pod { service, address, phase, since, was_ready: phase == Phase::Ready });
+        apply_pod(
+            cluster,
+            &address,
+            service,
+            ["ContainersReady", "Ready"].map(|condition| (condition, phase == Phase::Ready)),
+        );
+        self.pods.insert(
+            path,
+            Pod {
+                service,
+                address,
+                phase,
+                since,
+                was_ready: phase == Phase::Ready,
+                was_published: false,
+                left: None,
+            },
+        );
     }
 
     fn write_slice(&self, service: &str, cluster: &mut Cluster) {
@@ -144,16 +178,7 @@ impl Publishing {
         };
         let pods = self.pods.values().filter(|pod| pod.service == service && pod.phase != Phase::Gone);
         let endpoints: Value = pods.map(endpoint).collect();
-        let labels = json!({
-            "kubernetes.io/service-name": service,
-            "endpointslice.kubernetes.io/managed-by": "endpointslice-controller.k8s.io",
-        });
-        cluster.kubernetes.apply(&json!({
-            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
-            "metadata": {"namespace": "default", "name": format!("{service}-1"), "labels": labels},
-            "endpoints": endpoints,
-            "ports": [{"name": "http", "port": 8080, "protocol": "TCP"}],
-        }));
+        apply_slice(cluster, service, endpoints);
     }
 
     /// Advances the lifecycle of a Service's pods. This produces rolling updates, among other changes.
@@ -178,6 +203,9 @@ impl Publishing {
             if pod.phase != Phase::Terminating || service == DRAINING {
                 pod.since = cluster.now;
             }
+            if pod.phase == Phase::Ready {
+                pod.left = Some(cluster.now);
+            }
             pod.phase = next;
             is_first = false;
             pod.was_ready |= next == Phase::Ready;
@@ -190,6 +218,39 @@ impl Publishing {
             pods.iter().filter(|(_, pod)| matches!(pod.phase, Phase::Starting | Phase::Ready)).count();
         (coming..=usual).for_each(|_| self.start_pod(service, Phase::Starting, cluster));
         self.write_slice(service, cluster);
+    }
+
+    fn check_removal(&self, path: &str, by: usize, cluster: &Cluster) -> Checked {
+        let old = &self.pods[path];
+        let may_be_absent = |pod: &Pod| {
+            let is_in_backup = pod.since.is_zero();
+            let holds = [("rules", Accident::RuleTypo), ("not-ready", Accident::KubeletsDisconnected)];
+            let has_expired =
+                |(hold, cause)| cluster.may_have_expired(hold) && cluster.may_still_see(by, cause);
+            cluster.excuses(
+                KnownLimit::RestoredEtcd,
+                !is_in_backup && cluster.may_still_see(by, Accident::EtcdRestored),
+            ) || cluster.excuses(KnownLimit::ClockAhead, holds.into_iter().any(has_expired))
+        };
+        cluster.count(Check::Removal);
+        if old.phase == Phase::Ready && !may_be_absent(old) {
+            return Err(format!("{path} is removed, and its pod is ready"));
+        }
+        // A successor was ready in the same version of the slice, or before. None is while the kubelets are disconnected.
+        let left = old.left.filter(|_| !cluster.may_still_see(by, Accident::KubeletsDisconnected));
+        let is_next =
+            |pod: &Pod| pod.service == old.service && pod.phase == Phase::Ready && Some(pod.since) <= left;
+        for (next, pod) in self.pods.iter().filter(|(_, pod)| is_next(pod)) {
+            if !cluster.is_healthy() && Some(pod.since) == left {
+                cluster.count(Check::OrderDuringFaults);
+            }
+            // A fault may have deleted a znode that the bridge did create first.
+            let is_missing = !pod.was_published || cluster.is_healthy() && cluster.tree.get(next).is_none();
+            if is_missing && !may_be_absent(pod) {
+                return Err(format!("{path} is removed before its successor {next} is published"));
+            }
+        }
+        Ok(())
     }
 
     fn report_pods(&mut self, kubelets_report: bool, cluster: &mut Cluster) {
@@ -226,6 +287,23 @@ impl Workload for Publishing {
         }
     }
 
+    fn act(&mut self, action: Action, cluster: &mut Cluster) {
+        if action != Action::ReplacePods {
+            return;
+        }
+        for pod in self.pods.values_mut().filter(|pod| pod.phase == Phase::Ready && pod.service != UNGRANTED)
+        {
+            pod.phase = Phase::Gone;
+            pod.since = cluster.now;
+            pod.left = Some(cluster.now);
+            cluster.kubernetes.delete("Pod", &pod.address);
+        }
+        for (service, usual) in self.services.clone() {
+            (0..usual).for_each(|_| self.start_pod(service, Phase::Ready, cluster));
+            self.write_slice(service, cluster);
+        }
+    }
+
     fn accident(&mut self, accident: Accident, cluster: &mut Cluster) {
         match accident {
             // A wipe loses the last known good annotations.
@@ -255,35 +333,28 @@ impl Workload for Publishing {
     }
 
     fn committed(&mut self, commit: &Commit, cluster: &Cluster) -> Checked {
-        for change in commit.changes.iter().filter(|change| commit.by.is_some() && change.after.is_some()) {
+        let Some(by) = commit.by else { return Ok(()) };
+        for change in commit.changes.iter().filter(|change| change.after.is_some()) {
             let path = &change.path;
             let is_instance = path.strip_prefix("/services/").is_some_and(|rest| rest.contains('/'))
                 || path.starts_with(PROVIDERS);
-            if is_instance
-                && !self.pods.get(path).is_some_and(|pod| pod.was_ready && pod.service != UNGRANTED)
-            {
-                return Err(format!("{path} is published, and was never ready or granted"));
+            match self.pods.get_mut(path) {
+                Some(pod) if pod.was_ready && pod.service != UNGRANTED => {
+                    cluster.count(Check::Publication);
+                    pod.was_published = true;
+                }
+                _ if is_instance => {
+                    return Err(format!("{path} is published, and was never ready or granted"));
+                }
+                _ => {}
             }
         }
         let paths = [removed(commit, "/services/", cluster)?, removed(commit, PROVIDERS, cluster)?].concat();
-        // A restored etcd reports ready pods as absent.
-        let is_excused = cluster.is_recovering_from(Accident::EtcdRestored)
-            || ["rules", "not-ready"].into_iter().any(|hold| cluster.may_have_expired(hold));
-        for path in paths.into_iter().filter(|_| !is_excused) {
-            let old = &self.pods[path];
-            if old.phase == Phase::Ready {
-                return Err(format!("{path} is removed, and its pod is ready"));
-            }
-            // The successor was ready in the same version of the slice, or before.
-            let is_next =
-                |pod: &Pod| pod.service == old.service && pod.phase == Phase::Ready && pod.since <= old.since;
-            let missing =
-                self.pods.iter().find(|(next, pod)| is_next(pod) && cluster.tree.get(next).is_none());
-            if let Some((next, _)) = missing.filter(|_| cluster.is_healthy()) {
-                return Err(format!("{path} is removed before its successor {next} is published"));
-            }
-        }
-        Ok(())
+        paths.into_iter().try_for_each(|path| self.check_removal(path, by, cluster))
+    }
+
+    fn round_trips(&self) -> Option<u32> {
+        Some(super::WATCH_ROUND_TRIPS)
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {
@@ -291,6 +362,7 @@ impl Workload for Publishing {
             return Err("the foreign znode is missing".to_owned());
         }
         for (path, pod) in self.pods.iter().filter(|(_, pod)| cluster.is_overdue(pod.since, PROMPT)) {
+            cluster.count(Check::PodDeadline);
             let is_wanted = pod.phase == Phase::Ready && pod.service != UNGRANTED;
             let drains = pod.phase == Phase::Terminating && pod.service == DRAINING;
             if !drains && cluster.tree.get(path).is_some() != is_wanted {

@@ -4,7 +4,7 @@
 //! - After every transaction, the keys of a team in a path are those of one whole version of one of its ConfigMaps.
 //! - The bridge writes only a granted key, with a value that a labelled ConfigMap had while it asked for that path.
 //! - It never writes a ConfigMap.
-//! - Without an accident or a rollback, a value is never replaced by an older one.
+//! - Without a restore or a rollback, a value is never replaced by an older one.
 //! - Of bindings that overlap, only one writes.
 //! - The ConfigMap that a team wants is synced in the end, unless it overlaps another one or is held.
 
@@ -14,10 +14,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::Workload;
-use super::bindings::is_held;
+use super::bindings::{edit_number, is_held};
 use crate::cluster::{Checked, Cluster};
 use crate::kubernetes::Write;
-use crate::scenario::Accident;
+use crate::scenario::{Accident, Action};
+use crate::tally::{Check, KnownLimit};
 use crate::tree::Commit;
 
 pub(super) struct Requests {
@@ -86,11 +87,6 @@ fn is_labelled(object: &Value) -> bool {
     object["metadata"]["labels"]["zoobridge.io/bind"] == "true"
 }
 
-/// The number of the edit that a value comes from.
-fn edit(value: &str) -> usize {
-    value.rsplit('=').next().unwrap().parse().unwrap()
-}
-
 impl Team {
     fn objects(&self, cluster: &Cluster) -> Vec<Value> {
         let is_ours = |object: &&Value| name(object).starts_with(self.name);
@@ -114,10 +110,9 @@ impl Team {
         }
     }
 
-    /// Plans to delete all its ConfigMaps and to create them again, in any order.
-    fn restore(&mut self, cluster: &mut Cluster) {
-        let mut objects = self.objects(cluster);
-        cluster.random.shuffle(&mut objects);
+    /// Plans to delete all its ConfigMaps and to create them again, in the reverse of the orders that `arrange` makes.
+    fn restore(&mut self, mut objects: Vec<Value>, mut arrange: impl FnMut(&mut [Value])) {
+        arrange(&mut objects);
         let exported = objects.iter().cloned().map(|mut object| {
             let old = object["metadata"].take();
             object["metadata"] = json!({
@@ -126,7 +121,7 @@ impl Team {
             Step::Create(object)
         });
         self.steps = exported.collect();
-        cluster.random.shuffle(&mut objects);
+        arrange(&mut objects);
         self.steps.extend(objects.iter().map(|object| Step::Delete(name(object).to_owned())));
     }
 }
@@ -163,9 +158,16 @@ impl Requests {
 
     /// Creates a ConfigMap with a new name, usually for the path of the last one.
     fn release(&mut self, index: usize, cluster: &mut Cluster) {
-        let team = &mut self.teams[index];
+        let team = &self.teams[index];
         let last = cluster.kubernetes.get("ConfigMap", &team.wanted);
         let path = last.map(|last| annotation(last, PATH).to_owned()).filter(|_| !cluster.one_in(4));
+        let path = path.unwrap_or_else(|| cluster.choose(&PATHS).unwrap().to_owned());
+        let keys = team.keys(cluster);
+        self.release_at(index, &path, &keys, cluster);
+    }
+
+    fn release_at(&mut self, index: usize, path: &str, keys: &str, cluster: &mut Cluster) {
+        let team = &mut self.teams[index];
         team.releases += 1;
         team.wanted = format!("{}-{}", team.name, team.releases);
         let object = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {
@@ -173,8 +175,8 @@ impl Requests {
             "name": team.wanted,
             "labels": {"zoobridge.io/bind": "true"},
             "annotations": {
-                PATH: path.or_else(|| cluster.choose(&PATHS).map(str::to_owned)),
-                KEYS: team.keys(cluster),
+                PATH: path,
+                KEYS: keys,
                 NAME: format!("{}{}", team.name, team.suffix),
             },
         }});
@@ -190,6 +192,7 @@ impl Requests {
     }
 
     fn check_version(&self, team: &str, path: &str, cluster: &Cluster) -> Checked {
+        cluster.count(Check::WholeVersion);
         let found = cluster.tree.below(path).map(|(znode, found)| (&znode[path.len() + 1..], &found.data));
         let found: BTreeMap<_, _> = found.filter(|(key, _)| key.starts_with(team)).collect();
         let is_version = |value: &&String| {
@@ -259,7 +262,7 @@ impl Workload for Requests {
                 self.rollbacks.insert(value(former).to_owned());
                 return self.rearrange(index, ROLLBACK, cluster);
             }
-            6 | 7 if is_synced => return team.restore(cluster),
+            6 | 7 if is_synced => return team.restore(objects, |objects| cluster.random.shuffle(objects)),
             5..12 => {
                 self.release(index, cluster);
                 // Several new ConfigMaps would be ambiguous.
@@ -287,6 +290,29 @@ impl Workload for Requests {
                 None => continue,
             }
             self.rearrange(index, SYNC, cluster);
+        }
+    }
+
+    fn act(&mut self, action: Action, cluster: &mut Cluster) {
+        for index in 0..self.teams.len() {
+            let team = &mut self.teams[index];
+            match action {
+                Action::Release | Action::Overlap => {
+                    let keys =
+                        format!("{}.*, {}", team.name, if action == Action::Overlap { COMMON } else { "" });
+                    self.release_at(index, PATHS[0], &keys, cluster);
+                    self.rearrange(index, SYNC, cluster);
+                }
+                Action::Restore => team.restore(team.objects(cluster), |_| {}),
+                Action::Edit => {
+                    let Some(object) = cluster.kubernetes.get("ConfigMap", &team.wanted).cloned() else {
+                        continue;
+                    };
+                    team.changed = cluster.now;
+                    self.apply(index, object, cluster);
+                }
+                _ => {}
+            }
         }
     }
 
@@ -323,14 +349,22 @@ impl Workload for Requests {
             }
             let team = value.split('=').next().unwrap();
             if key != COMMON {
-                let is_older = change.before.as_ref().is_some_and(|before| edit(&before.data) > edit(value));
-                if is_older && cluster.accidents.is_empty() && !self.rollbacks.contains(value) {
+                let is_older = change
+                    .before
+                    .as_ref()
+                    .is_some_and(|before| edit_number(&before.data) > edit_number(value));
+                let is_damaged = self.teams.iter().any(|other| other.name == team && other.is_damaged);
+                if is_older
+                    && !self.rollbacks.contains(value)
+                    && !cluster.excuses(KnownLimit::RevertedSource, is_damaged)
+                {
                     return Err(format!("{path} lacks the intended version: it goes back to {value}"));
                 }
-            } else if cluster.is_overdue(self.rearranged, SYNC)
-                && self.writers.entry(path.clone()).or_insert_with(|| team.to_owned()) != team
-            {
-                return Err(format!("two bindings write {path}"));
+            } else if cluster.is_overdue(self.rearranged, SYNC) {
+                cluster.count(Check::SingleWriter);
+                if self.writers.entry(path.clone()).or_insert_with(|| team.to_owned()) != team {
+                    return Err(format!("two bindings write {path}"));
+                }
             }
         }
         written.into_iter().try_for_each(|(team, path)| self.check_version(team, path, cluster))

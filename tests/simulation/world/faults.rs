@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{World, config};
 use crate::kubernetes::Access;
+use crate::leadership::publishers;
 use crate::scenario::{Accident, Fault, Scenario};
 use crate::tree::Tree;
 use crate::zookeeper::{Link, Loss, OPEN, delete};
@@ -124,7 +125,7 @@ impl World {
             12 => vec![Fault::ZookeeperDown],
             13 => vec![Fault::Lose(cluster.choose(&[Loss::Request, Loss::Response]).unwrap())],
             14 => vec![Fault::Hang, Fault::DeleteZnode],
-            15 => vec![Fault::ClockStep, Fault::DeleteZnode],
+            15 => vec![Fault::ClockStep(cluster.random.i64(-180..180)), Fault::DeleteZnode],
             _ => vec![Fault::Reset, Fault::DeleteZnode],
         };
         let duration = cluster.seconds(0.05..45.0);
@@ -132,8 +133,10 @@ impl World {
     }
 
     fn inject(&mut self, fault: Fault, replica: usize, duration: Duration) {
-        self.faults.active.push((self.cluster.now + duration, fault, replica));
-        self.cluster.recovered = None;
+        if !matches!(fault, Fault::User(_)) {
+            self.faults.active.push((self.cluster.now + duration, fault, replica));
+            self.cluster.recovered = None;
+        }
         self.begin(fault, replica, duration);
     }
 
@@ -160,14 +163,27 @@ impl World {
             Fault::WatchExpired => cluster.kubernetes.expire_watch(replica),
             Fault::ZookeeperDown => cluster.zookeeper.stop(),
             Fault::Lose(loss) => cluster.zookeeper.losses = all.map(|replica| (replica, loss)).collect(),
-            Fault::Hang => {
-                cluster.zookeeper.hang(replica, cluster.random.usize(..64));
-                cluster.replicas[replica].hung = Some(cluster.now);
+            Fault::Overload => all.for_each(|replica| cluster.kubernetes.set_overloaded(replica, true)),
+            Fault::Hang | Fault::HangPublishers => {
+                let mut connections = cluster.zookeeper.connections_of(replica);
+                if matches!(fault, Fault::Hang) {
+                    connections = Vec::from_iter(cluster.choose(&connections));
+                } else {
+                    connections
+                        .retain(|(_, session)| publishers(&cluster.tree).any(|owner| owner == *session));
+                }
+                for (connection, session) in connections {
+                    cluster.zookeeper.hang(connection);
+                    self.leadership.hung.push((replica, session, cluster.now));
+                }
+                cluster.replicas[replica].disturbed = cluster.now;
             }
             Fault::Reset => cluster.zookeeper.reset(replica),
-            Fault::ClockStep => cluster.step_clock(),
-            Fault::DeleteZnode => {
+            Fault::ClockStep(minutes) => cluster.step_clock(minutes * 60_000),
+            Fault::DeleteZnode | Fault::DeleteStatic => {
                 let published = cluster.tree.below("").filter(|(path, znode)| znode.is_published(path));
+                let published = published
+                    .filter(|(_, znode)| matches!(fault, Fault::DeleteZnode) || znode.owner.is_none());
                 let paths: Vec<_> = published.map(|(path, _)| path.clone()).collect();
                 if let Some(path) = cluster.choose(&paths) {
                     cluster.zookeeper.write(vec![delete(&path)]);
@@ -175,6 +191,9 @@ impl World {
                 }
             }
             Fault::Accident(accident) => self.cause(accident, duration),
+            Fault::User(action) => {
+                self.workloads.iter_mut().for_each(|(workload, _)| workload.act(action, cluster))
+            }
         }
     }
 
@@ -188,6 +207,7 @@ impl World {
             Fault::ApiForAll(_) => {
                 all.for_each(|replica| cluster.kubernetes.set_access(replica, Access::Open))
             }
+            Fault::Overload => all.for_each(|replica| cluster.kubernetes.set_overloaded(replica, false)),
             Fault::ZookeeperDown if !cluster.zookeeper.serves() => cluster.zookeeper.start(),
             Fault::Accident(accident) => {
                 self.workloads.iter_mut().for_each(|(workload, _)| workload.recover(accident, cluster));
@@ -202,6 +222,7 @@ impl World {
     fn cause(&mut self, accident: Accident, duration: Duration) {
         let cluster = &mut self.cluster;
         cluster.accidents.push((accident, cluster.now));
+        cluster.repairs.push((accident, cluster.now + duration));
         // A restored side is back shortly before its clients have noticed.
         let outage = duration.saturating_sub(Duration::from_secs(3));
         match accident {

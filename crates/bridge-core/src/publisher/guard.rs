@@ -170,7 +170,10 @@ impl PublishGuard {
     pub fn follow_clock(&mut self, now: Duration, now_ms: i64) -> Vec<ServiceKey> {
         let step_ms = now_ms.saturating_sub(ms_after(self.began_ms, now));
         // Inherited expiries were written before the step.
-        if step_ms.unsigned_abs() < MIN_CLOCK_STEP_MS || !self.inherited.is_empty() {
+        if step_ms.unsigned_abs() < MIN_CLOCK_STEP_MS
+            || !self.inherited.is_empty()
+            || failpoints::is_active("ignores-clock-step")
+        {
             return Vec::new();
         }
         self.began_ms = self.began_ms.saturating_add(step_ms);

@@ -380,6 +380,9 @@ impl Ledger {
     /// A directory is watched and has these children. A persistent leaf that was deleted between the takeover and the
     /// watch is in no event and in no session's list.
     pub(super) fn directory_listed(&mut self, directory: &ZnodePath, names: &[String]) {
+        if failpoints::is_active("trusts-inherited-statics") {
+            return;
+        }
         let persistent =
             ours_in(&self.leaves, directory).filter(|(_, owned)| owned.session == SessionId::NONE);
         let paths: Vec<_> = persistent.map(|(path, _)| path.expand()).collect();

@@ -230,6 +230,7 @@ impl Planner {
     /// sessions are.
     pub fn members_changed(&mut self, source: &MemberSource, store: &impl StoreView, is_attached: bool) {
         match source {
+            MemberSource::Nodes if failpoints::is_active("ignores-recovery") => {}
             MemberSource::Nodes => self.groups.forget_recovered(store),
             MemberSource::Lease(_) if !is_attached => self.ledger.require_lists(),
             MemberSource::Lease(_) => {}

@@ -1,0 +1,362 @@
+# Histories that matter, each with a scenario (see scenario.rs). All must pass. One with a `violation` must also fail with
+# that message when the failpoint of its name injects the bug that its comment describes.
+#
+# A step is [second, fault, duration in seconds]. Spell out what a bug needs, so that nearly every seed finds it.
+
+# A former leader closes its sessions.
+- name: closes-sessions
+  violation: closes session
+  scenario: {controllers: [publishing], script: [[10, stop, 1]]}
+
+# Deletes come before creates.
+- name: deletes-first
+  violation: before its successor
+  scenario:
+    controllers: [publishing]
+    is-scripted: true
+    script: [[10, {user: replace-pods}, 0]]
+
+# Objects that are not listed yet are treated as missing.
+- name: unknown-is-empty
+  violation: its pod is ready
+  scenario:
+    controllers: [publishing]
+    script: [[10, {api-for-all: refused}, 40], [10, stop, 1], [25, stop, 1]]
+
+# Deletes continue while the API server is unavailable.
+- name: deletes-blindly
+  violation: while the API server is unavailable
+  scenario: {controllers: [publishing, groups], script: [[10, {api-for-all: refused}, 30]]}
+
+# Only responses about the Lease show that the API server is available, so it is an outage if their requests time out.
+- name: health-from-lease
+  violation: publishing has not converged
+  scenario: {controllers: [publishing], conditions: {latency-ms: 4000}, script: []}
+
+# A request that got 429 is not sent again, so a list starts over at its first page.
+- name: no-retry-after-429
+  violation: groups have not converged
+  scenario: {controllers: [groups], conditions: {page-size: 1, throttles-every: 3}, script: []}
+
+# Writes do not check the fence. A delayed create arrives before the next leader has resumed the sessions.
+- name: no-fence
+  violation: without the fence
+  scenario:
+    controllers: [publishing]
+    is-scripted: true
+    script:
+      - [15, {partition: {up: false, down: true}}, 17]
+      - [15, {user: replace-pods}, 0]
+      - [15, pause-next-leader, 20]
+      - [18, stop, 1]
+
+# The sessions' passwords are not stored in ZooKeeper.
+- name: no-passwords
+  violation: could have kept it
+  scenario: {controllers: [publishing], script: [[10, {api-for-all: refused}, 45], [10, kill, 1]]}
+
+# A leader resumes sessions without reading its fence.
+- name: no-fence-read
+  violation: from the leader
+  scenario: {controllers: [publishing], script: [[10, pause, 22]]}
+
+# No znode is read back after a resume, and a lost response is treated as a success.
+- name: lost-is-done
+  violation: publishing has not converged
+  scenario:
+    controllers: [publishing]
+    is-scripted: true
+    script: [[10, {lose: request}, 2], [10, delete-znode, 2]]
+
+# No znode is read back after a session is resumed.
+- name: no-read-after-resume
+  violation: publishing has not converged
+  scenario:
+    controllers: [publishing]
+    is-scripted: true
+    script: [[10, {partition: {up: false, down: false}}, 1], [10, delete-static, 1], [10, reset, 1]]
+
+# Changes that wait to be coalesced are written only with the next change.
+- name: forgets-coalesced
+  violation: publishing has not converged
+  scenario: {controllers: [publishing], has-churn: true, script: []}
+
+# Pods that have failed their probes stay beside a ready one, if they are the majority.
+- name: holds-unready-majority
+  violation: keeps dead endpoints
+  scenario: {controllers: [{failures: {nodes: 3, services: 1}}], script: []}
+
+# While one Service has no ready endpoint, the failed pods of all others stay too.
+- name: holds-all-tenants
+  violation: keeps dead endpoints
+  scenario: {controllers: [{failures: {nodes: 3, services: 3}}], script: []}
+
+# A Service with an invalid annotation keeps its znodes when it loses its grant.
+- name: keeps-revoked
+  violation: has lost its grant
+  is-quick: true
+  scenario:
+    controllers: [{failures: {nodes: 3, services: 3}}]
+    is-scripted: true
+    script: [[15, {user: fail-tenants}, 0]]
+
+# Sessions wait for their backoff although ZooKeeper is back from a long restore.
+- name: keeps-backoff
+  violation: still missing after the restore
+  is-quick: true
+  scenario:
+    controllers: [{failures: {nodes: 3, services: 3}}]
+    script:
+      - [20, {accident: zookeeper-restored}, 43]
+      - [80, {accident: zookeeper-restored}, 47]
+      - [140, {accident: zookeeper-restored}, 51]
+
+# The election session resumes with its last seen zxid, which a wiped server never reaches.
+- name: resumes-with-old-zxid
+  violation: groups have not converged
+  scenario: {controllers: [groups], script: [[10, {accident: zookeeper-wiped}, 4]]}
+
+# A node leaves its group at its first lost heartbeat.
+- name: no-keep-for
+  violation: is removed too early
+  scenario: {controllers: [groups], script: [[10, {accident: kubelets-disconnected}, 10]]}
+
+# Members that wait to be read back after a reconnect are deleted.
+- name: deletes-dirty-members
+  violation: is removed too early
+  scenario: {controllers: [groups], script: [[10, reset, 1]]}
+
+# The new holder of a Lease is created before the old one is deleted.
+- name: no-succession
+  violation: two holders
+  scenario:
+    controllers: [groups]
+    is-scripted: true
+    script: [[10, {user: replace-leader}, 0]]
+
+# An import trusts a registry that was wiped.
+- name: no-import-hold
+  violation: loses its last endpoints
+  scenario: {controllers: [imports], script: [[10, {accident: zookeeper-wiped}, 4]]}
+
+# An import takes the many interfaces of one application for many hosts.
+- name: counts-endpoints-as-hosts
+  violation: one application has 0 instances
+  scenario: {controllers: [imports], has-fleet: true, script: []}
+
+# An election's Service gets the next leader in the write that removes the last one.
+- name: swaps-leaders
+  violation: in one write
+  scenario:
+    controllers: [imports]
+    is-scripted: true
+    script: [[10, {user: replace-leader}, 0]]
+
+# A binding copies the deletion of all its keys.
+- name: no-binding-hold
+  violation: deletes the key
+  scenario:
+    controllers: [bindings]
+    is-scripted: true
+    script: [[15, {accident: keys-deleted}, 10]]
+
+# A binding treats a restored ConfigMap as an edit.
+- name: accidents-are-edits
+  violation: loses the value
+  scenario: {controllers: [bindings], script: [[25, {accident: etcd-restored}, 4]]}
+
+# An edit's new values are written while its deletions are held.
+- name: edits-are-split
+  violation: a configuration that nobody wrote
+  scenario: {controllers: [requests], script: [[200, kill, 1]]}
+
+# Of the ConfigMaps that a restore creates, the newest is bound.
+- name: age-decides
+  violation: lacks the intended version
+  scenario:
+    controllers: [requests]
+    is-scripted: true
+    script:
+      - [10, {user: release}, 0]
+      - [20, {user: release}, 0]
+      - [30, {user: release}, 0]
+      - [40, {user: release}, 0]
+      - [50, {user: release}, 0]
+      - [65, {user: restore}, 0]
+
+# A ConfigMap is bound again as soon as its successor is deleted.
+- name: predecessor-returns
+  violation: lacks the intended version
+  scenario:
+    controllers: [requests]
+    is-scripted: true
+    script:
+      - [10, {user: release}, 0]
+      - [20, {user: release}, 0]
+      - [30, {user: release}, 0]
+      - [40, {user: release}, 0]
+      - [50, {user: release}, 0]
+      - [65, {user: restore}, 0]
+
+# Labelled ConfigMaps are bound although their keys overlap.
+- name: overlaps-run
+  violation: two bindings write
+  is-quick: true
+  scenario:
+    controllers: [requests]
+    is-scripted: true
+    script: [[10, {user: overlap}, 0], [25, {user: edit}, 0]]
+
+# The bridge's slices of a Service that was taken over stay as they are.
+- name: freezes-released
+  violation: at Home
+  scenario: {controllers: [moves], script: [[150, kill, 1]]}
+
+# An imported Service does not reach the pods that the bridge publishes.
+- name: skips-published-pods
+  violation: reaches
+  scenario: {controllers: [moves], script: [[150, kill, 1]]}
+
+# The slices of imports are published with a Service that was taken over.
+- name: publishes-imports
+  violation: a loop
+  is-quick: true
+  scenario: {controllers: [moves], script: [[150, kill, 1]]}
+
+# Old pods are deleted while the creates of another plan are pending: after a failover, and after a lost request.
+- name: ignores-pending-creates
+  violation: before its successor
+  is-quick: true
+  scenario:
+    controllers: [publishing]
+    is-scripted: true
+    script: [[10, kill, 1], [10, {user: replace-pods}, 0], [40, hang-publishers, 1], [40, {user: replace-pods}, 0]]
+
+# A hold is stored with the time from before a step of the wall clock, so the next leader ends it.
+- name: ignores-clock-step
+  violation: its pod is ready
+  scenario:
+    controllers: [publishing]
+    is-scripted: true
+    script: [[10, {clock-step: 60}, 1], [15, {accident: rule-typo}, 30], [20, stop, 1]]
+
+# A static znode that is deleted between a takeover and the first plan is not noticed.
+- name: trusts-inherited-statics
+  violation: publishing has not converged
+  scenario:
+    controllers: [publishing]
+    is-scripted: true
+    script: [[10, {api-for-all: refused}, 30], [10, kill, 1], [38, delete-static, 1]]
+
+# A node that recovers and fails again while a write of its group hangs keeps its first deadline.
+- name: ignores-recovery
+  violation: is removed too early
+  scenario:
+    controllers: [groups]
+    is-scripted: true
+    script:
+      - [10, hang-publishers, 1]
+      - [10, {user: toggle-node}, 0]
+      - [13, {user: toggle-node}, 0]
+      - [16, {user: toggle-node}, 0]
+
+# A Lease changes hands just before the sessions reach a restored ensemble, which has an earlier holder.
+- name: holder-after-restore
+  scenario:
+    controllers: [groups]
+    is-scripted: true
+    script:
+      - [12, {user: replace-leader}, 0]
+      - [14, {user: replace-leader}, 0]
+      - [16, {user: replace-leader}, 0]
+      - [20, {accident: zookeeper-restored}, 10]
+      - [26.9, {user: replace-leader}, 0]
+
+# A restore brings back an expired session with the Lease's earlier holder.
+- name: expired-session-restored
+  is-quick: true
+  scenario:
+    controllers: [groups]
+    is-scripted: true
+    script:
+      - [12, {user: replace-leader}, 0]
+      - [15, kill, 70]
+      - [40, kill, 45]
+      - [50, {user: replace-leader}, 0]
+      - [100, {accident: zookeeper-restored}, 10]
+
+# The first term after a wipe ends before the holds of imports are stored.
+- name: short-term-after-wipe
+  scenario:
+    controllers: [imports]
+    is-scripted: true
+    script: [[10, {accident: zookeeper-wiped}, 4], [10, pause-next-leader, 30]]
+
+# Kubelets fall silent while the outcome of a create is unknown.
+- name: silent-during-create
+  scenario:
+    controllers: [publishing]
+    is-scripted: true
+    script:
+      - [10, {partition: {up: true, down: false}}, 2]
+      - [10, {user: replace-pods}, 0]
+      - [11, {accident: kubelets-disconnected}, 20]
+      - [11.5, reset, 1]
+
+# A new leader needs three slow requests to replace the Secret.
+- name: slow-secret
+  scenario:
+    controllers: [publishing]
+    conditions: {latency-ms: 2000, session-seconds: 10}
+    is-scripted: true
+    script: [[10, {accident: zookeeper-wiped}, 4], [10, kill, 1]]
+
+# A former leader in a partition sees the imports of its successor.
+- name: partitioned-importer
+  scenario:
+    controllers: [imports]
+    script: [[10, {partition: {up: false, down: false}}, 45]]
+
+# The leader is partitioned while the connection of a session hangs.
+- name: second-fault
+  scenario:
+    controllers: [publishing]
+    is-scripted: true
+    script: [[10, hang-publishers, 1], [27, {partition: {up: false, down: false}}, 30]]
+
+# A re-created side loses its few keys before the bridge has filled it.
+- name: few-keys-deleted
+  scenario:
+    controllers: [bindings]
+    is-scripted: true
+    script: [[15, {accident: recreated}, 10], [15, {accident: keys-deleted}, 10]]
+
+# The leader is killed before its first write to a re-created ConfigMap, which is then edited.
+- name: edit-before-first-write
+  scenario:
+    controllers: [bindings]
+    is-scripted: true
+    script: [[15, {accident: recreated}, 1], [15, kill, 1], [18, {user: edit}, 0]]
+
+# A rollout with staged registrations and readiness gates continues through a failover and an outage of ZooKeeper.
+- name: staged-rollout
+  is-quick: true
+  scenario:
+    controllers: [registrations]
+    script: [[20, kill, 1], [50, zookeeper-down, 10]]
+
+# All controllers meet each accident.
+- name: all-accidents
+  is-quick: true
+  scenario:
+    controllers: [publishing, groups, imports, bindings, requests]
+    script:
+      - [15, {accident: rule-typo}, 10]
+      - [35, {accident: invalid-annotation}, 10]
+      - [55, {accident: kubelets-disconnected}, 10]
+      - [75, {accident: deleted}, 10]
+      - [95, {accident: keys-deleted}, 10]
+      - [115, {accident: zookeeper-restored}, 10]
+      - [135, {accident: recreated}, 10]
+      - [155, {accident: etcd-restored}, 10]
+      - [175, {accident: zookeeper-wiped}, 10]

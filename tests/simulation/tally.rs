@@ -1,0 +1,125 @@
+//! Counts the checks that applied in a run, and the violations that a known limit excused.
+
+use std::collections::BTreeMap;
+use std::fmt::{Debug, Write as _};
+
+use serde::{Deserialize, Serialize};
+
+/// Defines an enum with the list of its variants, each with a text.
+macro_rules! listed {
+    ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident: $text:literal,)* }) => {
+        $(#[$doc])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        pub(super) enum $name { $($(#[$variant_doc])* $variant,)* }
+
+        impl $name {
+            pub(super) const ALL: &[($name, &str)] = &[$(($name::$variant, $text),)*];
+        }
+    };
+}
+
+listed! {
+    /// A check, with the event to which it applies.
+    Check {
+        Fence: "a replica writes a znode that needs the fence",
+        Resume: "a replica resumes a session with published znodes",
+        Expiry: "a session with published znodes expires",
+        Publication: "a pod is published",
+        Removal: "a pod is removed",
+        OrderDuringFaults: "a pod with a new successor is removed before the bridge has recovered",
+        PodDeadline: "the change of a pod is due",
+        SilentKubelets: "the endpoints of silent kubelets must be held",
+        Revocation: "a Service has lost its grant",
+        Restore: "endpoints are due after a restore of ZooKeeper",
+        Gate: "a readiness gate opens",
+        Registration: "the registrations of a pod are due",
+        MemberRemoval: "a member is removed",
+        Succession: "the holder of the Lease changes",
+        ImportRemoval: "an imported endpoint is removed",
+        ImportDeadline: "the change of a registry is due",
+        Loop: "a cluster publishes in an imported directory",
+        Overwrite: "a binding overwrites a value",
+        OverwriteAfterAccident: "a binding with one direction does so after an accident",
+        BindingDeadline: "the edit of a binding is due",
+        WholeVersion: "a labelled binding writes",
+        SingleWriter: "a labelled binding writes the key that all may ask for",
+    }
+}
+
+listed! {
+    /// A limit of the product, with the section of the manual that states it. Nothing else excuses a violation.
+    KnownLimit {
+        /// A deadline is missed by the time of the requests that the change needs.
+        SlowApiServer: "operations/api-server.md#api-priority-and-fairness",
+        /// A session expires within one timeout of a takeover, whose leader failed before it resumed that session.
+        SecondFailover: "concepts/high-availability.md#limits",
+        /// A session expires within one timeout after its own connection began to hang, and the leader failed meanwhile.
+        HungSession: "concepts/high-availability.md#limits",
+        /// A session that a restore has brought back expires, before any replica has used it.
+        RestoredSession: "reference/deletion-guard.md#wipes-and-restores",
+        /// A pod or member that has changed since the backup of etcd is removed, until the replica has caught up.
+        RestoredEtcd: "reference/deletion-guard.md#wipes-and-restores",
+        /// A hold during which the clock stepped forward ends early, until the replica has caught up with the repair.
+        ClockAhead: "reference/deletion-guard.md#holds",
+        /// A member whose heartbeats a lagging watch has hidden is removed, within its `keepFor`.
+        LaggingWatch: "guides/cluster-state.md",
+        /// An instance whose znode ZooKeeper has lost leaves its Service, until the bridge has recovered.
+        LostRegistration: "reference/imports.md#deletion-guard",
+        /// A process that has never seen the data from before a wipe does not hold such instances.
+        UnseenWipe: "reference/imports.md#deletion-guard",
+        /// A value from before an accident of the source is overwritten, until both sides have been equal.
+        RevertedSource: "reference/bindings.md#restores-and-re-created-objects",
+        /// The same with both directions, if ZooKeeper is restored after the ConfigMap was reverted.
+        RevertedTwice: "reference/bindings.md#restores-and-re-created-objects",
+        /// A key that a re-created ConfigMap lacked when it was edited is a conflict, until users resolve it.
+        UnconfirmedWrite: "reference/bindings.md#restores-and-re-created-objects",
+        /// An accident deletes too few keys for the deletion guard, and each deletion is copied once.
+        FewKeys: "reference/bindings.md#deletion-guard",
+    }
+}
+
+/// The counts of one run.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Tally {
+    /// Its faults, takeovers and writes, and their hash.
+    pub(super) summary: String,
+    pub(super) checks: BTreeMap<Check, usize>,
+    pub(super) excuses: BTreeMap<KnownLimit, usize>,
+}
+
+/// The checks that applied in none of these runs.
+pub(super) fn unapplied(runs: &[Tally]) -> Vec<Check> {
+    let all = Check::ALL.iter().map(|(check, _)| *check);
+    all.filter(|check| runs.iter().all(|run| !run.checks.contains_key(check))).collect()
+}
+
+/// Tables with the share of the runs in which each check applied, and each limit excused something.
+pub(super) fn report(runs: &[Tally]) -> String {
+    table("CHECK", Check::ALL, runs, |run| &run.checks)
+        + &table("KNOWN LIMIT", KnownLimit::ALL, runs, |run| &run.excuses)
+}
+
+fn table<K: Ord + Debug>(
+    title: &str,
+    rows: &[(K, &str)],
+    runs: &[Tally],
+    counts: fn(&Tally) -> &BTreeMap<K, usize>,
+) -> String {
+    let mut text = format!("\n{title:<24}{:>10}{:>10}\n", format!("{} RUNS", runs.len()), "TIMES");
+    for (key, note) in rows {
+        let counted: Vec<_> = runs.iter().filter_map(|run| counts(run).get(key).copied()).collect();
+        let percent = 100.0 * counted.len() as f64 / runs.len() as f64;
+        let times: usize = counted.iter().sum();
+        writeln!(text, "{:<24}{percent:>9.1}%{times:>10}  {note}", format!("{key:?}")).unwrap();
+    }
+    text
+}
+
+#[test]
+fn each_known_limit_names_a_section_of_the_manual() {
+    for (limit, link) in KnownLimit::ALL {
+        let (page, anchor) = link.split_once('#').unwrap_or((link, ""));
+        let text = std::fs::read_to_string(format!("{}/docs/{page}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        assert!(text.to_lowercase().replace(' ', "-").contains(&format!("#-{anchor}")), "{limit:?}: {link}");
+    }
+}
