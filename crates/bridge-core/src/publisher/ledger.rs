@@ -473,7 +473,7 @@ impl Ledger {
     /// read finds counts as unreported.
     fn unreported(&mut self, path: &dyn PathKey, mark: impl FnOnce(&mut Self)) {
         let is_quiet = |leaf: &TrackedLeaf| !leaf.dirty && !leaf.writing && !leaf.reading;
-        let is_audited = self.leaves.get(path).is_some_and(|leaf| is_quiet(leaf));
+        let is_audited = self.leaves.get(path).is_some_and(|leaf| leaf.is_audited || is_quiet(leaf));
         mark(self);
         if is_audited && let Some(leaf) = self.leaves.get_mut(path) {
             leaf.is_audited = true;
