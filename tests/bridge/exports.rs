@@ -248,7 +248,8 @@ async fn a_withheld_interface_closes_the_gate_and_fails_verify() {
     shop.pod(|pod| gate(pod) == Some("False") && pod.to_string().contains("payload")).await;
     assert!(fails_with("the interface is withheld").await);
 
-    let _corrected = shop.register("/staging/dubbo", &pod, "shop.B", "").await;
+    // The rules omit this parameter, and the interface is published without it.
+    let _corrected = shop.register("/staging/dubbo", &pod, "shop.B", "loadbalance=leastactive").await;
     shop.pod(|pod| gate(pod) == Some("True")).await;
     let (code, text) = files.run(&["verify", "default/orders"]).await;
     assert_eq!(code, 0, "{text}");

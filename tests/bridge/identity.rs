@@ -313,6 +313,18 @@ async fn records_of_a_restricted_registry_are_restricted() {
     let anonymous = Files::with(&sides.kube, sides.zookeeper(), rules);
     let (code, status) = anonymous.run(&["status"]).await;
     assert!(code == 0 && status.contains("no permission to read the bridge's records"), "{status}");
+    let own_acl = vec!["auth::cdrwa".parse().unwrap()];
+    owner.create("/zoobridge/test/state/holds", "", own_acl, CreateMode::Persistent).await.unwrap();
+    assert_eq!(files.run(&["confirm"]).await, (0, "no deletions are held\n".to_owned()));
+    for (words, expected, part) in [
+        (&["confirm"][..], 1, "the holds are unknown"),
+        (&["confirm", "rules"], 1, "the holds are unknown"),
+        (&["status"], 0, "unknown, because this identity may not read them"),
+        (&["status", "--output", "json"], 0, "\"holds\": null"),
+    ] {
+        let (code, text) = anonymous.run(words).await;
+        assert!(code == expected && text.contains(part), "{words:?}: {code} {text}");
+    }
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 mod accidents;
 mod dubbo;
 mod moves;
+mod ownership;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

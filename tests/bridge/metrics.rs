@@ -267,6 +267,7 @@ async fn no_label_has_a_user_supplied_value() {
             "zoobridge_refused_imports reason",
             &[
                 "AddressNotAllowed",
+                "EndpointsIncomplete",
                 "HasSelector",
                 "HeadlessDiffers",
                 "HostName",
@@ -276,6 +277,7 @@ async fn no_label_has_a_user_supplied_value() {
                 "NotOurs",
                 "NotPermitted",
                 "OnlyTagged",
+                "OtherBridge",
                 "PortNotAllowed",
                 "Rejected",
                 "Reverted",

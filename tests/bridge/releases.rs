@@ -260,10 +260,32 @@ async fn publications_and_names_stay(release: Release) {
 }
 
 #[tokio::test]
-async fn imports_continue_without_a_write() {
+async fn imports_keep_their_services_ports_and_endpoints() {
     for release in SINCE_0_2 {
         println!("release {}", release.0);
         imports_continue(release).await;
+    }
+}
+
+/// Removes the fields that an upgrade may add or change in slices and `Endpoints`.
+fn keep_routing(value: &mut Value) {
+    const ADDED: [&str; 8] = [
+        "labels",
+        "annotations",
+        "managedFields",
+        "resourceVersion",
+        "generation",
+        "serving",
+        "terminating",
+        "appProtocol",
+    ];
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|name, value| !ADDED.contains(&name.as_str()) && value != "");
+            fields.values_mut().for_each(keep_routing);
+        }
+        Value::Array(items) => items.iter_mut().for_each(keep_routing),
+        _ => {}
     }
 }
 
@@ -271,11 +293,18 @@ async fn imports_continue(release: Release) {
     let (sides, yaml) = release.restore().await;
     let client = &sides.client;
     let objects = async || {
-        (list::<Service>(client).await, list::<EndpointSlice>(client).await, list::<Endpoints>(client).await)
+        let mut routes = json!([list::<EndpointSlice>(client).await, list::<Endpoints>(client).await]);
+        keep_routing(&mut routes);
+        (list::<Service>(client).await, routes)
     };
     let before = objects().await;
     let bridge = upgrade(client, &yaml).await;
     assert_eq!(objects().await, before);
+    let slices =
+        list::<EndpointSlice>(client).await.into_iter().filter(|slice| slice.name_any() != "orders-1");
+    for conditions in slices.flat_map(|slice| slice.endpoints).map(|endpoint| endpoint.conditions.unwrap()) {
+        assert_eq!(conditions.serving, conditions.ready);
+    }
     let status = bridge.imports();
     assert_eq!((status.imported, status.endpoints, status.refused), (10, 14, 0));
 

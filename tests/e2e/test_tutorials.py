@@ -28,8 +28,9 @@ from e2e.applications import (
 from e2e.registry import DUBBO, dubbo_urls
 from framework.kubernetes import items, kubectl
 from framework.network import ip, listens
+from framework.pages import BLOCK
 from framework.process import TIMEOUT, eventually, run
-from framework.programs import java, kubernetes_program, need
+from framework.programs import ROOT, java, kubernetes_program, need
 from framework.zookeeper import children, connect
 
 pytestmark = pytest.mark.long(name="tutorials")
@@ -239,11 +240,9 @@ def test_provider_moves_to_pods_in_both_ways_and_back_without_a_failed_call(zook
 
     vms = set(machines.values())
     wait_for_calls(vms)
-    for namespace, there, back in [
-        ("shop", "Publish pods of another namespace", "Move back"),
-        ("legacy", "Take over the Service", "Move back again"),
-    ]:
-        *start_pods, stop_vms = tutorial.blocks(there)
+    *publish, stop_vms = tutorial.blocks("Publish the pods")
+    take_over = BLOCK.findall((ROOT / pages.IMPORT_DETAILS).read_text())
+    for namespace, start_pods in [("shop", publish), ("legacy", take_over)]:
         for block in start_pods:
             tutorial.run_block(*block)
         pods = {pod["status"]["podIP"] for pod in items("pods", namespace, "app=billing")}
@@ -251,10 +250,17 @@ def test_provider_moves_to_pods_in_both_ways_and_back_without_a_failed_call(zook
         wait_for_calls(vms | pods)
         tutorial.run_block(*stop_vms)
         wait_for_calls(pods)
-        tutorial.run_blocks(back)
+        if namespace == "shop":
+            tutorial.run_blocks("Move back")
+        else:
+            tutorial.run_block("sh", "on vm1 vm2", "systemctl start billing")
+            wait_for_calls(vms | pods)
+            kubectl("scale", "deployment/billing", "--replicas=0", namespace=namespace)
         eventually("the pods are gone", lambda namespace=namespace: not items("pods", namespace, "app=billing"))
         wait_for_calls(vms)
     (after,) = items("services", "legacy")
     assert (after["metadata"]["uid"], after["spec"]["clusterIP"]) == (service["metadata"]["uid"], service["spec"]["clusterIP"])
     assert not after["metadata"].get("labels")
     assert [event["message"] for event in items("events", "legacy") if event["reason"] in ("NotOurs", "UnknownAnnotation")] == []
+    tutorial.run_blocks("End the dependency on ZooKeeper")
+    assert [one["spec"]["type"] for one in items("services", "legacy")] == ["ExternalName"]

@@ -92,10 +92,10 @@ services:
 imports:
   - reason: NotOurs
     meaning: A Service or `Endpoints` of that name exists, and does not belong to the bridge.
-    remedy: "Rename or delete it, or [add the instances to it](../guides/import.md#take-over-a-service)."
+    remedy: "Rename or delete it, or [add the instances to it](../reference/imports.md#released-services)."
   - reason: HasSelector
-    meaning: The imported Service was taken over, and none of its ports matches some instances.
-    remedy: Give a port the number of the instances, or the name of their protocol.
+    meaning: The imported Service was taken over or edited, and none of its ports matches some instances.
+    remedy: Give a port the number of the instances as its `targetPort`, or the name of their protocol.
   - reason: NameTaken
     meaning: >-
       Two registries have a service of this name. The import in the label `zoobridge.io/import` keeps the Service while
@@ -139,6 +139,14 @@ imports:
   - reason: Reverted
     meaning: The same write was needed five times in a row, because a mutating webhook or a controller reverts it.
     remedy: Exempt imported Services from that webhook or controller.
+  - reason: OtherBridge
+    meaning: >-
+      The Service or its EndpointSlices belong to another installation of the bridge, and cannot be
+      [adopted](../reference/imports.md#services-of-another-bridge). If that one is gone, the endpoints are frozen.
+    remedy: Stop the other bridge, and run the command in the Event. Or let the two import into different namespaces.
+  - reason: EndpointsIncomplete
+    meaning: The import writes `Endpoints`, but the Service has a selector, so they contain only its pods.
+    remedy: Remove the selector, and [publish the pods](../tutorials/move-to-pods.md) through another Service.
   - reason: RuleNotEvaluated
     meaning: >-
       A [Dubbo rule](../guides/import.md#dubbo) is unreadable or cannot be applied to a Service, which may thus reach

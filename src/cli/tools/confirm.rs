@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use serde::Serialize;
+use zk_client::Session;
 use zoobridge_core::format::printable;
 use zoobridge_core::guard::{ActiveHold, HoldStatus};
-use zoobridge_io::zookeeper::{confirm, read_holds};
+use zoobridge_io::zookeeper::{Own, Tree, confirm, read_holds};
 
 use super::observed::session;
 use super::table::table;
@@ -32,6 +33,7 @@ struct ConfirmOutcome {
     holds: Vec<HoldStatus>,
 }
 
+pub(super) const UNKNOWN_HOLDS: &str = "unknown, because this identity may not read them; use the bridge's identity, or add this one to zookeeper.acls.own";
 /// The timeout for the leader to release the hold.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -47,7 +49,9 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     };
     let code = args.common.each(&meant, of, human).await?;
     match id {
-        Some(id) if !is_found.get() => bail!("there is no hold {id:?}; it may have ended already"),
+        Some(id) if !is_found.get() && code == ExitCode::SUCCESS => {
+            bail!("there is no hold {id:?}; it may have ended already")
+        }
         _ => Ok(code),
     }
 }
@@ -55,7 +59,8 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
 async fn at_ensemble(config: &Config, id: Option<&str>) -> anyhow::Result<ConfirmOutcome> {
     let session = session(config).await?;
     let own = config.own()?;
-    let read = async || read_holds(&session, &own).await.context("cannot read the holds");
+    let read =
+        async || known_holds(&session, &own).await?.with_context(|| format!("the holds are {UNKNOWN_HOLDS}"));
     let mut holds = read().await?;
     let chosen = holds.iter().find(|active| Some(&*active.hold.id()) == id).cloned();
     if let Some(chosen) = &chosen {
@@ -77,6 +82,14 @@ async fn at_ensemble(config: &Config, id: Option<&str>) -> anyhow::Result<Confir
         confirmed: chosen.map(|pending| pending.hold.id()),
         holds: holds.iter().map(ActiveHold::status).collect(),
     })
+}
+
+/// The active holds; `None` if this identity may not read them.
+pub(super) async fn known_holds(session: &Session, own: &Own) -> anyhow::Result<Option<Vec<ActiveHold>>> {
+    let read =
+        tokio::try_join!(read_holds(session, own), Tree::read(session, own.state().child("holds").ok()));
+    let (holds, tree) = read.context("cannot read the holds")?;
+    Ok(tree.unreadable.is_empty().then_some(holds))
 }
 
 fn human(ConfirmOutcome { confirmed, holds }: &ConfirmOutcome) -> std::io::Result<()> {

@@ -7,11 +7,11 @@ use anyhow::Context;
 use kube::Client;
 use serde::Serialize;
 use zk_wire::ids::SessionId;
-use zoobridge_controllers::import::{ImportDryRun, PlannedImport};
+use zoobridge_controllers::import::{ImportDryRun, OMITTED_PODS, PlannedImport};
 use zoobridge_core::import::{Caveat, ProblemKind};
 use zoobridge_core::model::{ServiceKey, ZnodePath, is_label};
 use zoobridge_core::publish::Refused;
-use zoobridge_io::zookeeper::{FailedWrite, read_failures};
+use zoobridge_io::zookeeper::{FailedWrite, read_failures, read_state};
 
 use super::observed::{Registry, session};
 use crate::config::Config;
@@ -27,6 +27,10 @@ pub(super) struct Imports {
     pub(super) rootless: Vec<String>,
     /// The addresses of the hosts that are registered by name.
     pub(super) hosts: BTreeMap<String, BTreeSet<IpAddr>>,
+    /// The instances that are or were the pods of their Service.
+    pub(super) omitted_pods: BTreeMap<ServiceKey, BTreeSet<IpAddr>>,
+    /// The Services that belong to another bridge.
+    pub(super) contested: BTreeSet<ServiceKey>,
 }
 
 /// One imported Service.
@@ -117,18 +121,36 @@ async fn read(
     let ours = ours.clone();
     let statics = tree.statics.clone();
     let is_ours = move |path: &ZnodePath, owner: SessionId| ours.contains(&owner) || statics.contains(path);
-    let read = ImportDryRun::read_about(only, importing, &session, client, is_ours).await;
-    let dry_run = read.context("cannot plan the imports")?;
+    let records =
+        read_state(&session, &config.own()?, Some(OMITTED_PODS)).await.context("cannot read ZooKeeper")?;
+    let read = ImportDryRun::read_about(only, &records, importing, &session, client, is_ours).await;
+    let mut dry_run = read.context("cannot plan the imports")?;
     let failures = read_failures(&session, &config.own()?).await.context("cannot read the failing writes")?;
     let failures = failures.into_iter().filter(|((kind, _), _)| *kind == FailedWrite::Import);
-    let failures = failures.map(|((_, service), answer)| (service, answer)).collect();
+    let mut failures: BTreeMap<_, _> = failures.map(|((_, service), answer)| (service, answer)).collect();
     let _ = session.close().await;
     let rootless: Vec<_> = dry_run.unknown().map(str::to_owned).collect();
     for import in &rootless {
         tracing::info!(import, "its root does not exist or is not readable; its Services are left unchanged");
     }
     let hosts = dry_run.hosts().map(|(name, addresses)| (name.to_owned(), addresses.clone())).collect();
-    Ok(Imports { caveats: dry_run.caveats(), services: dry_run.settle(), failures, rootless, hosts })
+    let caveats = dry_run.caveats();
+    let services = dry_run.simulate();
+    for (key, failure) in dry_run.contested() {
+        failures
+            .entry(key.to_string())
+            .or_insert_with(|| format!("{}: {}", failure.kind.name(), failure.message));
+    }
+    let contested = dry_run.contested().keys().cloned().collect();
+    Ok(Imports {
+        services,
+        failures,
+        caveats,
+        rootless,
+        hosts,
+        omitted_pods: dry_run.omitted_pods().clone(),
+        contested,
+    })
 }
 
 impl std::ops::Deref for Imports {

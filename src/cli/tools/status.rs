@@ -14,10 +14,11 @@ use zoobridge_controllers::publish::{ImportCounts, Summary};
 use zoobridge_core::guard::{ActiveHold, HoldStatus};
 use zoobridge_core::publish::{KeptStatus, Reason, Refusal};
 use zoobridge_io::kubernetes::api_error::with_causes;
-use zoobridge_io::zookeeper::{LEADER, read_holds};
+use zoobridge_io::zookeeper::LEADER;
 
 use super::ToolResult;
 use super::bindings::{self, Bound};
+use super::confirm::{UNKNOWN_HOLDS, known_holds};
 use super::history::last_expiry;
 use super::installation::Installation;
 use super::kept;
@@ -84,8 +85,8 @@ struct Leads {
     session_timeout: SessionTimeout,
     /// When a session with endpoints last expired, according to the latest history records.
     last_expiry: Option<String>,
-    /// The active holds of the deletion guard.
-    holds: Vec<HoldStatus>,
+    /// The active holds of the deletion guard; `null` if this identity may not read them.
+    holds: Option<Vec<HoldStatus>>,
 }
 
 /// Numbers that need both sides.
@@ -231,13 +232,13 @@ async fn leads(config: &Config, reader: &zk_client::Session) -> anyhow::Result<L
     }
     let last_expiry = last_expiry(reader, &config.own()?.history).await.with_context(cannot_read)?;
     let last_expiry = last_expiry.map(|time| time.to_string());
-    let holds = read_holds(reader, &config.own()?).await.context("cannot read the holds")?;
+    let holds = known_holds(reader, &config.own()?).await?;
     Ok(Leads {
         leads,
         fence,
         session_timeout,
         last_expiry,
-        holds: holds.iter().map(ActiveHold::status).collect(),
+        holds: holds.map(|holds| holds.iter().map(ActiveHold::status).collect()),
     })
 }
 
@@ -361,7 +362,8 @@ fn human(Status { cluster, leader, ensemble, counts, bindings }: &Status) -> std
         );
         let held =
             |hold: &HoldStatus| format!("{}, since {}: {}; {}", hold.id, hold.since, hold.cause, hold.remedy);
-        rows.extend(holds.iter().map(|hold| ("deletions held", held(hold))));
+        rows.extend(holds.is_none().then(|| ("holds", UNKNOWN_HOLDS.to_owned())));
+        rows.extend(holds.iter().flatten().map(|hold| ("deletions held", held(hold))));
     }
     if let Some(counts) = counts {
         let Counts { refused_services, foreign_services, self_registered, skipped, .. } = counts;

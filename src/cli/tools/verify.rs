@@ -2,19 +2,19 @@
 //! reads ZooKeeper with another client than the bridge's, which shares only the connection with it, and decodes leaves as
 //! the format's consumers do.
 
+mod callers;
+mod imports;
 mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use kube::Client;
 use registry_reader::{Directory, Reader};
 use serde::Serialize;
-use zoobridge_controllers::import::PlannedImport;
 use zoobridge_core::format::{Format, printable};
-use zoobridge_core::import::Import;
 use zoobridge_core::model::{RequiredContent, ServiceKey, SharedZnode, ZnodePath};
 use zoobridge_core::publish::{Reason, Roots};
 
@@ -67,6 +67,9 @@ struct Verified {
     /// Why the Service is not published, or not completely.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     unpublished: BTreeSet<String>,
+    /// Where an imported Service differs, and what could not be compared.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
 }
 
 /// The result of `verify`. Its JSON output has only the list of directories.
@@ -128,6 +131,7 @@ async fn verify_within(
     let (observed, verified, refused) = loop {
         let observed = ObservedState::read_without_holds(config, client, namespace).await?;
         let mut verified = verify(&args.some, config, &observed, &mut reader).await?;
+        verified.extend(imports::verify(&args.some, config, client, &observed, &mut reader).await?);
         let services::Problems { failed, refused } = services::problems(&args.some, &observed);
         verified.extend(failed.into_iter().map(|(key, unpublished)| Verified {
             services: vec![key.to_string()],
@@ -236,103 +240,7 @@ async fn verify(
         }
         verified.push(of);
     }
-    verified.extend(verify_imports(args, config, observed, reader).await);
     Ok(verified)
-}
-
-/// Compares the endpoints that pods see with the instances that consumers in ZooKeeper see, for each imported directory.
-async fn verify_imports(
-    args: &SomeArgs,
-    config: &Config,
-    observed: &ObservedState,
-    reader: &mut Reader,
-) -> Vec<Verified> {
-    let chroot = config.zookeeper.connect.chroot();
-    let mut directories: BTreeMap<(&ZnodePath, &str), Vec<(&ServiceKey, &PlannedImport)>> = BTreeMap::new();
-    for (key, import) in observed.imports.iter() {
-        if let (Some(source), Some(name)) = (&import.source, &import.import) {
-            directories.entry((&source.directory, name)).or_default().push((key, import));
-        }
-    }
-    directories.retain(|_, services| services.iter().any(|(key, _)| args.is_about(key)));
-    let mut verified = Vec::new();
-    for ((path, name), services) in directories {
-        let mut of = Verified {
-            directory: path.to_string(),
-            services: services.iter().map(|(key, _)| key.to_string()).collect(),
-            import: Some(name.to_owned()),
-            ..Verified::default()
-        };
-        let import = config.imports.iter().find(|import| import.name == name);
-        let instances = match import.map(|import| import.format) {
-            // Foreign writers have no common layout, so there is no typical consumer.
-            Some(format @ Format::Hostport) => decoded(reader, format, &format!("{chroot}{path}")).await,
-            Some(format) => instances(reader, Some(format), format!("{chroot}{path}")).await,
-            None => Err("its import is no longer in the configuration".to_owned()),
-        };
-        match instances {
-            Err(error) => of.unreadable = Some(error),
-            Ok(instances) => {
-                let denied: BTreeSet<_> = services
-                    .iter()
-                    .flat_map(|(_, import)| &import.denied)
-                    .map(|(path, _)| path.name())
-                    .collect();
-                let is_ours = |owner: i64, name: &str| {
-                    observed.ours.iter().any(|id| id.0 == owner)
-                        || path.child(name).is_ok_and(|leaf| observed.tree.statics.contains(&leaf))
-                };
-                let wanted = services.iter().flat_map(|(_, import)| &import.wanted);
-                let wanted: BTreeMap<_, _> =
-                    wanted.map(|(address, ready)| (address.to_string(), *ready)).collect();
-                // The reader knows neither the tags nor the rules of Dubbo.
-                let has_rules = import.is_some_and(Import::has_dubbo_rules);
-                let mut refused = BTreeSet::new();
-                let mut offered = BTreeSet::new();
-                for (name, instance) in instances.into_iter().filter(|(_, instance)| instance.offered) {
-                    if denied.contains(name.as_str()) {
-                        refused.insert(canonical(&instance.address));
-                        continue;
-                    }
-                    let addresses = resolved(&instance.address, import, &observed.imports.hosts).into_iter();
-                    offered.extend(addresses.filter(|address| match wanted.get(address) {
-                        Some(ready) => *ready || !has_rules,
-                        // Published pods alone have no Service.
-                        None => !is_ours(instance.owner, &name),
-                    }));
-                }
-                let existing = services.iter().flat_map(|(_, import)| &import.there);
-                let existing: BTreeSet<_> =
-                    existing.filter(|(_, ready)| **ready).map(|(address, _)| address.to_string()).collect();
-                of.seen = offered.intersection(&existing).count();
-                of.missing = offered.difference(&existing).cloned().collect();
-                of.stale = existing.difference(&offered).cloned().collect();
-                of.foreign = refused;
-                // Instances that the plan of a Service refuses are not a difference.
-                if services.iter().any(|(_, import)| !import.refused.is_empty()) {
-                    of.foreign.append(&mut of.missing);
-                }
-            }
-        }
-        verified.push(of);
-    }
-    verified
-}
-
-/// The addresses that an import admits for `host:port`.
-fn resolved(
-    address: &str,
-    import: Option<&Import>,
-    hosts: &BTreeMap<String, BTreeSet<IpAddr>>,
-) -> Vec<String> {
-    let by_name = || {
-        let (host, port) = address.rsplit_once(':')?;
-        let port = port.parse().ok()?;
-        let ips = hosts.get(&host.trim_end_matches('.').to_ascii_lowercase())?.iter();
-        let admitted = ips.filter(|ip| import.is_some_and(|import| import.check_address(**ip).is_ok()));
-        Some(admitted.map(|ip| SocketAddr::new(*ip, port).to_string()).collect())
-    };
-    by_name().unwrap_or_else(|| vec![canonical(address)])
 }
 
 /// The address of a leaf, unless the leaf asks for no traffic.
@@ -397,6 +305,7 @@ fn human(
             }
             details.extend(of.unreadable.clone());
             details.extend(of.registration_differs.clone());
+            details.extend(of.notes.clone());
             let verdict = if of.differs() { "DIFFERS" } else { "ok" };
             let directory = match &of.import {
                 Some(import) => format!("{} (import {import})", of.directory),

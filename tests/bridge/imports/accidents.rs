@@ -89,6 +89,37 @@ async fn a_registry_restored_from_a_backup_loses_no_address() {
     assert_eq!(addresses(&world).await, before);
 }
 
+#[tokio::test]
+async fn a_restore_that_only_the_election_session_detects_is_held() {
+    let mut config = config(ROOT, "");
+    config.zookeeper.session_timeout = Duration::from_secs(40);
+    let world = Imports::new(config).await;
+    let address = world.local.zookeeper();
+    world.register("carts", "10.1.0.1:80").await;
+    world.until("carts", Some(&["10.1.0.1:80"])).await;
+    world.until_status(|status| status.known && status.pending == 0).await;
+    let backup = tempfile::tempdir().unwrap();
+    let mut copy = std::process::Command::new("cp");
+    assert!(copy.arg("-R").arg(world.dir.path().join(".")).arg(backup.path()).status().unwrap().success());
+    futures::future::try_join_all((0..600).map(|_| world.eye.set("/", "", -1))).await.unwrap();
+    // The repair checks the fence, so the election session sees the later zxid. The import's session stays idle.
+    world.slices().delete("carts-ipv4-80-0", &DeleteParams::default()).await.unwrap();
+    world.until("carts", Some(&["10.1.0.1:80"])).await;
+
+    let Imports { local: Local { server, kube, client, bridge }, config, .. } = world;
+    server.stop().await.unwrap();
+    let server = server_at(address, backup.path()).await;
+    let eye = session(address).await;
+    let world = Imports { local: Local { server, kube, client, bridge }, eye, config, dir: backup };
+    world.register("orders", "10.1.0.2:80").await;
+    world.until("orders", Some(&["10.1.0.2:80"])).await;
+    // As when the restored session expires.
+    let _ = world.eye.delete("/registry/carts/10.1.0.1:80", -1).await;
+    let scraper = Scraper::new(world.local.bridge.monitored()).await;
+    eventually(async || scraper.scrape().await.value(HELD) == 1.0).await;
+    assert_eq!(world.endpoints("carts").await.unwrap(), ["10.1.0.1:80"]);
+}
+
 /// Invariant (imports): Imports converge by themselves after a wipe of ZooKeeper or a restore of etcd.
 #[tokio::test]
 async fn after_a_wipe_of_zookeeper_the_last_endpoints_are_held_until_instances_return() {

@@ -10,16 +10,16 @@ fn shared(more: &str) -> Config {
 
 impl Imports {
     /// Gives an imported Service a selector, as the team of a provider that moves to pods does.
-    async fn take_over(&self, name: &str) {
+    pub(super) async fn take_over(&self, name: &str) {
         self.patch(name, json!({"spec": {"selector": {"app": name}}})).await;
     }
 
-    async fn patch(&self, name: &str, patch: serde_json::Value) {
+    pub(super) async fn patch(&self, name: &str, patch: serde_json::Value) {
         self.services().patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.unwrap();
     }
 
     /// Writes the slice that Kubernetes has for a Service with a selector.
-    async fn pods(&self, name: &str, hosts: &[u8]) {
+    pub(super) async fn pods(&self, name: &str, hosts: &[u8]) {
         let labels = json!({
             "kubernetes.io/service-name": name,
             "endpointslice.kubernetes.io/managed-by": "endpointslice-controller.k8s.io",
@@ -33,7 +33,7 @@ impl Imports {
     }
 
     /// The labels and annotations of a Service that mention the bridge.
-    async fn marks(&self, name: &str) -> Vec<String> {
+    pub(super) async fn marks(&self, name: &str) -> Vec<String> {
         let service = self.services().get(name).await.unwrap();
         let all = service.labels().iter().chain(service.annotations());
         all.filter(|(name, value)| name.starts_with("zoobridge") || *value == "zoobridge")

@@ -12,7 +12,7 @@ use kube::Client;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use zoobridge_core::guard::{DEFAULT_HOLD, HoldKind};
-use zoobridge_core::import::{Import, ImportPlanner, RegistryEvent};
+use zoobridge_core::import::{Import, ImportPlanner, ObjectEvent, PodSlice, RegistryEvent};
 use zoobridge_core::model::ServiceKey;
 use zoobridge_core::queue::Deadlines;
 use zoobridge_core::rules::Rules;
@@ -21,13 +21,14 @@ use zoobridge_io::zookeeper::{Ensemble, Pool};
 
 use super::history::note;
 use super::imported::{Imported, ImportedError};
+use super::leases::adoption_obstacle;
 use super::metrics::ImportInstruments;
 use super::objects::ImportOwner;
-use super::observe::{Observation, observations};
-use super::report;
+use super::observe::{Observation, observations, pod_slices};
 use super::resolver::{LookupResult, Resolver};
 use super::watch::{EarlierReads, watch_registries};
 use super::write::{WriteOutcome, write};
+use super::{records, report};
 use crate::driver::{Driver, Ended, Reconciler, leading, received};
 use crate::report::{Direction, Events, HoldReporter, Problems, ReportMetrics};
 
@@ -153,6 +154,10 @@ enum Event {
     Leftovers(Result<Imported, ImportedError>),
     Registry(RegistryEvent),
     Cluster(Box<Observation>),
+    /// An event of Kubernetes' own slices in this namespace.
+    Pods(String, ObjectEvent<PodSlice>),
+    /// Another bridge's Lease, and what prevents the adoption of its Services.
+    LeaseChecked(String, Option<String>),
     Resolved(Box<LookupResult>),
     Written(WriteOutcome),
     HoldsChanged,
@@ -214,6 +219,8 @@ impl Reconciler<'_> for Controller {
                 }
             }
             Event::Cluster(observation) => self.planner.observed(observation.decode(&importing.owner)),
+            Event::Pods(namespace, event) => self.planner.observed_pods(&namespace, event),
+            Event::LeaseChecked(lease, obstacle) => self.planner.lease_checked(&lease, obstacle),
             Event::Resolved(resolution) => {
                 if let Some((name, lookup)) = self.resolver.resolved(*resolution, driver.now()) {
                     self.planner.looked_up(&name, &lookup);
@@ -239,6 +246,16 @@ impl Reconciler<'_> for Controller {
         self.planner.advance_to(now);
         self.planner.set_hold_for(self.importer.hold_for());
         self.start_writes(driver);
+        if self.planner.take_pod_watch_request() {
+            self.list_pods(driver);
+        }
+        while let Some(check) = self.planner.next_lease_check() {
+            let client = self.importer.client.clone();
+            driver.spawn(async move {
+                let obstacle = adoption_obstacle(client, &check).await;
+                Event::LeaseChecked(check.lease, obstacle)
+            });
+        }
         if self.planner.take_relist_request() {
             self.deadlines.no_later_than(Timer::Relist, self.relisted + RELIST_AFTER_CONFLICTS);
         }
@@ -255,6 +272,7 @@ impl Reconciler<'_> for Controller {
             self.importer.instruments.refused.set(obstacle, count);
         }
         if let Some((pool, holds)) = &self.leader {
+            records::store(&mut self.planner, pool);
             report::report(
                 &mut self.planner,
                 pool,
@@ -306,10 +324,12 @@ impl Controller {
             resets < pool.resets() && pool.last_reset().is_some_and(|time| time.elapsed() < hold_for);
         let newest_ms = instruments.newest_ms.load(Ordering::Relaxed);
         self.before_reset = is_reset.then_some(BeforeReset { resets, newest_ms });
-        let past = EarlierReads { is_reset, newest_ms: Arc::clone(&instruments.newest_ms) };
+        let past =
+            EarlierReads { is_reset, resets: pool.resets(), newest_ms: Arc::clone(&instruments.newest_ms) };
         let (sender, receiver) = mpsc::channel(FINDINGS);
         let watcher = watch_registries(
             ensemble.clone(),
+            pool.clone(),
             importing.imports.clone(),
             importing.audit,
             past,
@@ -326,6 +346,7 @@ impl Controller {
         // A standby has no deadline, so the planner's time may be old. Inherited holds count from it.
         self.planner.advance_to(driver.now());
         self.planner.set_hold_for(hold_for);
+        records::inherit(&mut self.planner, &importing.owner, &pool);
         report::inherit(&mut self.planner, &holds);
         self.planner.lead(Box::new(move |path, session| pool.has_published(path, session)));
     }
@@ -348,6 +369,15 @@ impl Controller {
     fn list(&self, driver: &mut Driver<'_, Event>) {
         let observations = observations(&self.importer.client, &self.importer.importing.imports);
         driver.watch("cluster", observations.map(Box::new).map(Event::Cluster));
+        self.list_pods(driver);
+    }
+
+    fn list_pods(&self, driver: &mut Driver<'_, Event>) {
+        let namespaces = self.planner.pod_namespaces();
+        if !namespaces.is_empty() {
+            let events = pod_slices(&self.importer.client, namespaces);
+            driver.watch("pods", events.map(|(namespace, event)| Event::Pods(namespace, event)));
+        }
     }
 
     fn expired(&mut self, timer: Timer, driver: &mut Driver<'_, Event>) {
@@ -376,8 +406,16 @@ impl Controller {
         {
             let note =
                 pool.keeps_records().then(|| note(&key, &self.planner.state(&key), &changes, &self.by));
-            let write =
-                write(client.clone(), importing.owner.clone(), pool.clone(), key, changes, note.flatten());
+            let details = self.planner.cluster().details(&key).clone();
+            let write = write(
+                client.clone(),
+                importing.owner.clone(),
+                pool.clone(),
+                key,
+                changes,
+                details,
+                note.flatten(),
+            );
             driver.spawn(write.map(Event::Written));
         }
     }

@@ -18,18 +18,21 @@ use serde_json::{Value, json};
 use zk_client::{RequestError, Session};
 use zk_wire::ids::SessionId;
 use zoobridge_core::import::{
-    Caveat, Denied, IMPORT_ANNOTATION, Import, ImportPlanner, ImportRefusal, Lookup, ObjectChange,
-    ObservedService, Ports, RegistryEvent, Source, State, Version, ZnodeKind,
+    Caveat, ClusterEvent, Denied, IMPORT_ANNOTATION, Import, ImportPlanner, ImportRefusal, Lookup,
+    ObjectChange, ObjectEvent, ObservedService, Ports, ProblemKind, RegistryEvent, Source, State, Version,
+    WatchedObject, WriteFailure, ZnodeKind,
 };
 use zoobridge_core::model::{HostName, ServiceKey, ZnodePath};
 use zoobridge_io::kubernetes::api_error::said;
 use zoobridge_io::kubernetes::decode::{MANAGED_BY, OUR_SLICES};
+use zoobridge_io::zookeeper::Records;
 
 use super::controller::Importing;
 use super::objects::ImportOwner;
-use super::observe::Observation;
+use super::observe::{KUBERNETES_SLICES, Observation, decode_pods};
 use super::read::{Reading, read_all};
 use super::read_rules::read_rules;
+use super::records::omitted_pods;
 use super::resolver::look_up_all;
 use super::write::Answer;
 
@@ -41,6 +44,8 @@ pub struct ImportDryRun {
     hosts: BTreeMap<HostName, Lookup>,
     /// The number of simulated writes.
     writes: u64,
+    /// Why the Services of other bridges are not adopted.
+    contested: BTreeMap<ServiceKey, WriteFailure>,
 }
 
 /// What the importer would do about one Service.
@@ -103,13 +108,14 @@ impl ImportDryRun {
         client: &Client,
         ours: impl Fn(&ZnodePath, SessionId) -> bool + Send + Sync + 'static,
     ) -> Result<Self, DryRunError> {
-        Self::read_about(None, importing, session, client, ours).await
+        Self::read_about(None, &Records::new(), importing, session, client, ours).await
     }
 
     /// Like [`ImportDryRun::read`]. With `only`, it reads less, and only the plan of that Service is meaningful.
     #[doc(hidden)]
     pub async fn read_about(
         only: Option<&ServiceKey>,
+        records: &Records,
         importing: Importing,
         session: &Session,
         client: &Client,
@@ -123,20 +129,28 @@ impl ImportDryRun {
         }
         let mut planner = ImportPlanner::new(imports.clone(), Arc::clone(&owner.elsewhere));
         planner.use_for_dry_run();
+        planner.set_bridge(owner.id(), BTreeSet::new());
+        planner.inherit_omitted_pods(omitted_pods(records));
         // Without imports, only the Services of former ones matter.
         let mut services = if imports.is_empty() {
             ListParams::default().labels(&owner.selector())
         } else {
             ListParams::default()
         };
-        let mut slices = format!("{MANAGED_BY}={OUR_SLICES}");
         if let Some(key) = only {
             services = services.fields(&format!("metadata.name={}", key.name));
-            slices += &format!(",kubernetes.io/service-name={}", key.name);
         }
-        list::<Service>(api(client, only), services, &mut planner, &owner, Observation::Service).await?;
-        let slices = ListParams::default().labels(&slices);
-        list::<EndpointSlice>(api(client, only), slices, &mut planner, &owner, Observation::Slice).await?;
+        let of_service =
+            only.map(|key| format!(",kubernetes.io/service-name={}", key.name)).unwrap_or_default();
+        let slices =
+            |manager: &str| ListParams::default().labels(&format!("{MANAGED_BY}={manager}{of_service}"));
+        let mut observe = |observation: Observation| planner.observed(observation.decode(&owner));
+        list::<Service>(api(client, only), services, &mut |event| observe(Observation::Service(event)))
+            .await?;
+        list::<EndpointSlice>(api(client, only), slices(OUR_SLICES), &mut |event| {
+            observe(Observation::Slice(event))
+        })
+        .await?;
         let source = only.and_then(|key| match planner.state(key).service? {
             ObservedService::Ours(service) => service.source,
             _ => None,
@@ -157,7 +171,14 @@ impl ImportDryRun {
         planner.handle(RegistryEvent::Complete);
         let hosts = look_up_all(planner.wanted_names().unwrap_or_default()).await;
         hosts.iter().for_each(|(name, lookup)| planner.looked_up(name, lookup));
-        Ok(ImportDryRun { planner, owner, hosts, writes: 0 })
+        for namespace in planner.expected_pod_namespaces() {
+            let api = Api::namespaced(client.clone(), &namespace);
+            list(api, slices(KUBERNETES_SLICES), &mut |event| {
+                planner.observed_pods(&namespace, decode_pods(event))
+            })
+            .await?;
+        }
+        Ok(ImportDryRun { planner, owner, hosts, writes: 0, contested: BTreeMap::new() })
     }
 
     /// The addresses of each host that is registered by name.
@@ -183,6 +204,26 @@ impl ImportDryRun {
     /// Plans every Service that something is registered for or that the bridge has created, and simulates the writes.
     #[must_use]
     pub fn settle(mut self) -> BTreeMap<ServiceKey, PlannedImport> {
+        self.simulate()
+    }
+
+    /// After [`ImportDryRun::simulate`]: why the Services of other bridges are not adopted.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn contested(&self) -> &BTreeMap<ServiceKey, WriteFailure> {
+        &self.contested
+    }
+
+    /// After [`ImportDryRun::simulate`]: the instances that are or were the pods of their Service.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn omitted_pods(&self) -> &BTreeMap<ServiceKey, BTreeSet<IpAddr>> {
+        self.planner.omitted_pods()
+    }
+
+    /// Like [`ImportDryRun::settle`].
+    #[doc(hidden)]
+    pub fn simulate(&mut self) -> BTreeMap<ServiceKey, PlannedImport> {
         let keys = self.planner.keys();
         let existing = |key: &ServiceKey| endpoints(&self.planner.state(key));
         let mut all: BTreeMap<_, _> = keys
@@ -197,13 +238,16 @@ impl ImportDryRun {
                     changes.iter().filter_map(|change| self.execute(&key, change)).collect();
                 let writes = changes.iter().map(|change| ImportWrite::of(&key, change));
                 all.entry(key.clone()).or_default().writes.extend(writes);
-                let answers = answers.into_iter().map(|answer| answer.decode(&self.owner)).collect();
+                let answers = answers.into_iter().map(|answer| self.decode(&key, answer)).collect();
                 self.planner.written(key, answers, None);
             }
             if self.writes == before {
                 break;
             }
         }
+        let failures =
+            self.planner.take_failures().into_iter().filter_map(|(key, failure)| Some((key, failure?)));
+        self.contested = failures.filter(|(_, failure)| failure.kind == ProblemKind::OtherBridge).collect();
         for (index, path, denied) in self.planner.refused_instances() {
             let import = self.planner.registries()[index].import();
             let planned = all.entry(import.service_of(&denied.service)).or_default();
@@ -231,7 +275,9 @@ impl ImportDryRun {
                     import.ports = ours.ports;
                 }
                 Some(ObservedService::Foreign(_)) | None => {
-                    if let Some((name, source)) = self.planner.claimed(key) {
+                    let other = self.planner.cluster().other_service(key).map(|other| &other.service);
+                    let marked = || Some((other?.import.clone(), other?.source.clone()?));
+                    if let Some((name, source)) = self.planner.claimed(key).or_else(marked) {
                         import.import = Some(name);
                         import.source = Some(source);
                     }
@@ -241,6 +287,7 @@ impl ImportDryRun {
         // Services of another ensemble's import are omitted, unless something is registered for them here too.
         // So are foreign Services that have only the name of published pods.
         all.retain(|key, planned| match self.planner.state(key).service {
+            _ if self.contested.contains_key(key) => true,
             Some(ObservedService::Elsewhere(_)) => {
                 let is_all_refused = !planned.denied.is_empty() && self.planner.lacks_endpoints(key);
                 is_all_refused || self.planner.claimed(key).is_some() || !planned.writes.is_empty()
@@ -251,6 +298,18 @@ impl ImportDryRun {
             Some(ObservedService::Ours(_)) | None => true,
         });
         all
+    }
+
+    /// A simulated Service has only our fields. A real one would keep the labels and ports of other writers.
+    fn decode(&self, key: &ServiceKey, answer: Answer) -> Option<ClusterEvent> {
+        let mut event = answer.decode(&self.owner)?;
+        if let ClusterEvent::Service(ObjectEvent::Apply(WatchedObject { content: Some(service), .. })) =
+            &mut event
+            && self.planner.cluster().service(key).is_some()
+        {
+            service.details = self.planner.cluster().details(key).clone();
+        }
+        Some(event)
     }
 
     /// Simulates the API server's response to a write.
@@ -309,7 +368,7 @@ impl ImportDryRun {
         change: &ObjectChange,
         was: Option<&Version>,
     ) -> Option<K> {
-        let mut body = self.owner.body(key, change)?;
+        let mut body = self.owner.body(key, change, self.planner.cluster().details(key))?;
         let metadata = &mut body["metadata"];
         metadata["namespace"] = (&*key.namespace).into();
         metadata["uid"] =
@@ -346,27 +405,25 @@ fn gone<K: DeserializeOwned>(key: &ServiceKey, name: &str, was: &Version) -> Opt
 async fn list<K>(
     api: Api<K>,
     mut page: ListParams,
-    planner: &mut ImportPlanner,
-    owner: &ImportOwner,
-    seen: impl Fn(Event<K>) -> Observation,
+    observe: &mut (dyn FnMut(Event<K>) + Send),
 ) -> Result<(), DryRunError>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {
     page = page.limit(PAGE);
-    planner.observed(seen(Event::Init).decode(owner));
+    observe(Event::Init);
     loop {
         let listed = api.list(&page).await;
         let listed = listed.map_err(|error| DryRunError::List(K::plural(&()).into_owned(), said(&error)))?;
         for object in listed.items {
-            planner.observed(seen(Event::InitApply(object)).decode(owner));
+            observe(Event::InitApply(object));
         }
         match listed.metadata.continue_.filter(|token| !token.is_empty()) {
             Some(token) => page = page.continue_token(&token),
             None => break,
         }
     }
-    planner.observed(seen(Event::InitDone).decode(owner));
+    observe(Event::InitDone);
     Ok(())
 }
 

@@ -15,14 +15,17 @@
 //! - There is no loop, because the slices of imports are never published.
 
 mod controller;
+mod details;
 mod dry_run;
 mod history;
 mod imported;
+mod leases;
 mod metrics;
 mod objects;
 mod observe;
 mod read;
 mod read_rules;
+mod records;
 mod report;
 mod resolver;
 #[cfg(test)]
@@ -35,4 +38,6 @@ pub use dry_run::{DryRunError, ImportDryRun, ImportWrite, PlannedImport};
 pub use imported::{Imported, ImportedError};
 pub use metrics::ImportInstruments;
 pub use objects::ImportOwner;
+pub use observe::KUBERNETES_SLICES;
+pub use records::OMITTED_PODS;
 pub use zoobridge_core::import::ImportStatus;

@@ -1,21 +1,23 @@
 //! Converts between our plans and the objects of the API server.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::{Endpoints, Service, ServicePort};
+use k8s_openapi::api::core::v1::{Endpoints, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 use zoobridge_core::import::{
-    APP_PROTOCOL, Backend, Backends, HEADLESS, ObjectChange, ObservedEndpoints, ObservedService,
-    ObservedSlice, OurService, Ports, ServiceWanted, SliceMembers, SliceWanted, Source, Version,
-    app_protocol,
+    APP_PROTOCOL, Backend, Backends, BridgeId, HEADLESS, Marks, ObjectChange, ObservedEndpoints,
+    ObservedService, ObservedSlice, OurService, ServiceDetails, ServiceWanted, SliceMembers, SliceWanted,
+    Source, Version, app_protocol,
 };
 use zoobridge_core::model::managed::{MANAGER, SERVICE_NAME};
 use zoobridge_core::model::{Family, ServiceKey, ZnodePath};
 use zoobridge_io::kubernetes::decode::{MANAGED_BY, OUR_SLICES, OURSELVES};
+
+use super::details::{NO_CLUSTER_IP, has_own_targets, is_headless, ports};
 
 /// The owner of imported Services. Two bridges in one cluster differ in their Lease, two clusters in their
 /// name, and two ensembles of one bridge in their imports.
@@ -31,7 +33,6 @@ pub struct ImportOwner {
 
 /// Instances may have IPv4 and IPv6 addresses.
 const ALL_FAMILIES: &str = "PreferDualStack";
-const NO_CLUSTER_IP: &str = "None";
 const IMPORT: &str = "zoobridge.io/import";
 const CLUSTER: &str = "zoobridge.io/cluster";
 const LEASE: &str = "zoobridge.io/lease";
@@ -39,6 +40,8 @@ const DIRECTORY: &str = "zoobridge.io/source";
 const SERVICE: &str = "zoobridge.io/source-service";
 /// The names of labels and annotations that the import has added.
 const ADDED: &str = "zoobridge.io/added";
+/// See [`ServiceDetails::inherited_hash`].
+const INHERITED: &str = "zoobridge.io/inherited";
 /// Tells Kubernetes' mirroring controller to ignore these `Endpoints`.
 const SKIP_MIRROR: &str = "endpointslice.kubernetes.io/skip-mirror";
 
@@ -48,22 +51,48 @@ impl ImportOwner {
         format!("{MANAGER}={OURSELVES},{CLUSTER}={}", self.cluster)
     }
 
+    pub(super) fn id(&self) -> BridgeId {
+        BridgeId { cluster: self.cluster.clone(), lease: self.lease.clone() }
+    }
+
+    /// The bridge whose marks an object has, unless that is this one.
+    pub(super) fn other_owner(&self, metadata: &ObjectMeta) -> Option<ImportOwner> {
+        let cluster = label(metadata, CLUSTER).filter(|_| !self.is_marked(metadata))?.to_owned();
+        Some(ImportOwner {
+            cluster,
+            lease: annotation(metadata, LEASE)?.to_owned(),
+            elsewhere: Arc::default(),
+        })
+    }
+
+    pub(super) fn marks(&self, metadata: &ObjectMeta) -> Marks {
+        Marks {
+            other_bridge: self.other_owner(metadata).map(|other| other.id()),
+            inherited_hash: annotation(metadata, INHERITED).unwrap_or_default().to_owned(),
+        }
+    }
+
     /// The object to apply, or the merge patch of a release, without its precondition. `None` for a deletion.
-    pub(super) fn body(&self, key: &ServiceKey, change: &ObjectChange) -> Option<Value> {
+    pub(super) fn body(
+        &self,
+        key: &ServiceKey,
+        change: &ObjectChange,
+        details: &ServiceDetails,
+    ) -> Option<Value> {
         match change {
             ObjectChange::Service { service, .. } if service.is_release() => Some(release_patch(service)),
             ObjectChange::Service { service, .. } => Some(self.service_body(key, service)),
-            ObjectChange::Slice { slice, .. } => Some(self.slice_body(key, slice)),
+            ObjectChange::Slice { slice, .. } => Some(self.slice_body(key, slice, details)),
             ObjectChange::Endpoints { backends, service_uid, .. } => Some(json!({
                 "apiVersion": "v1",
                 "kind": "Endpoints",
                 "metadata": {
                     "name": &*key.name,
-                    "labels": {MANAGER: "zoobridge", SKIP_MIRROR: "true", CLUSTER: self.cluster},
-                    "annotations": {LEASE: self.lease},
+                    "labels": self.labels(details, [(MANAGER, OURSELVES), (SKIP_MIRROR, "true")]),
+                    "annotations": {LEASE: self.lease, INHERITED: details.inherited_hash()},
                     "ownerReferences": [owner(key, service_uid)],
                 },
-                "subsets": subsets(backends),
+                "subsets": subsets(backends, details),
             })),
             ObjectChange::DeleteSlice { .. }
             | ObjectChange::DeleteEndpoints { .. }
@@ -86,7 +115,8 @@ impl ImportOwner {
             more.iter().for_each(|(name, value)| all[name] = value.as_str().into());
         }
         let ports = service.ports.iter().map(|(name, port)| {
-            let mut one = json!({"port": port, "targetPort": port, "protocol": "TCP"});
+            // `targetPort` has no effect without a selector. If we owned it, the apply of a team would conflict.
+            let mut one = json!({"port": port, "protocol": "TCP"});
             if !name.is_empty() {
                 one["name"] = name.as_str().into();
             }
@@ -108,13 +138,25 @@ impl ImportOwner {
         })
     }
 
-    fn slice_body(&self, key: &ServiceKey, slice: &SliceWanted) -> Value {
-        let mut labels = json!({SERVICE_NAME: &*key.name, MANAGED_BY: OUR_SLICES, CLUSTER: self.cluster});
-        if let Some(import) = &slice.import {
-            labels[IMPORT] = import.as_str().into();
-        }
-        let ports =
-            slice.names.iter().map(|name| json!({"name": name, "port": slice.port, "protocol": "TCP"}));
+    /// The labels of a Service, with our cluster and these.
+    fn labels<'l>(
+        &'l self,
+        details: &'l ServiceDetails,
+        own: [(&'l str, &'l str); 2],
+    ) -> BTreeMap<&'l str, &'l str> {
+        let mut labels: BTreeMap<_, _> =
+            details.labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        labels.insert(CLUSTER, &self.cluster);
+        labels.extend(own);
+        labels
+    }
+
+    fn slice_body(&self, key: &ServiceKey, slice: &SliceWanted, details: &ServiceDetails) -> Value {
+        let mut labels = self.labels(details, [(SERVICE_NAME, &key.name), (MANAGED_BY, OUR_SLICES)]);
+        // On a slice, this label names an import other than that of the Service.
+        labels.remove(IMPORT);
+        labels.extend(slice.import.as_deref().map(|import| (IMPORT, import)));
+        let ports = slice.names.iter().map(|name| endpoint_port(name, slice.port, details));
         let members = slice.members.iter();
         let endpoints = members.map(|(ip, ready)| {
             // A missing `serving` means true, and some readers ignore `ready`.
@@ -126,7 +168,7 @@ impl ImportOwner {
             "metadata": {
                 "name": slice.name,
                 "labels": labels,
-                "annotations": {LEASE: self.lease},
+                "annotations": {LEASE: self.lease, INHERITED: details.inherited_hash()},
                 "ownerReferences": [owner(key, &slice.service_uid)],
             },
             "addressType": if slice.family == Family::Ipv4 { "IPv4" } else { "IPv6" },
@@ -144,7 +186,7 @@ impl ImportOwner {
             .filter(|_| self.is_marked(metadata) && label(metadata, MANAGER).is_some());
         let Some(import) = import else { return ObservedService::Foreign(version) };
         let policy = object.spec.as_ref().and_then(|spec| spec.ip_family_policy.as_deref());
-        let annotation = |name| metadata.annotations.as_ref()?.get(name).map(String::as_str);
+        let annotation = |name| annotation(metadata, name);
         let source = || {
             let directory = ZnodePath::new(annotation(DIRECTORY)?).ok()?;
             Some(Source { directory, service: annotation(SERVICE)?.to_owned() })
@@ -152,19 +194,19 @@ impl ImportOwner {
         // The spec decides, whatever has happened to the annotation.
         let mut annotations = metadata.annotations.clone().unwrap_or_default();
         annotations.remove(HEADLESS);
-        if object.spec.as_ref().and_then(|spec| spec.cluster_ip.as_deref()) == Some(NO_CLUSTER_IP) {
+        if is_headless(object) {
             annotations.insert(HEADLESS.to_owned(), "true".to_owned());
         }
         let service = OurService {
             version,
             import: import.to_owned(),
             source: source(),
-            ports: ports(object),
+            ports: ports(object).map(|port| (port.name, port.port)).collect(),
             labels: metadata.labels.clone().unwrap_or_default(),
             annotations,
             added: annotation(ADDED).unwrap_or_default().to_owned(),
             has_all_families: policy == Some(ALL_FAMILIES),
-            has_selector: has_selector(object),
+            has_selector: has_own_targets(object),
             is_terminating: metadata.deletion_timestamp.is_some(),
         };
         if self.elsewhere.contains_key(import) {
@@ -215,18 +257,32 @@ impl ImportOwner {
     pub(super) fn endpoints(&self, object: &Endpoints) -> ObservedEndpoints {
         let metadata = &object.metadata;
         if !self.is_ours(metadata, MANAGER, OURSELVES) {
-            return ObservedEndpoints::Foreign;
+            // While the Service had a selector, Kubernetes has replaced our labels and addresses, but not our annotations.
+            let subsets = object.subsets.iter().flatten();
+            let mut addresses = subsets
+                .flat_map(|subset| subset.addresses.iter().chain(&subset.not_ready_addresses).flatten());
+            let is_left_over = annotation(metadata, LEASE) == Some(&self.lease)
+                && addresses.all(|address| address.target_ref.is_some());
+            return if is_left_over {
+                ObservedEndpoints::Ours(version(metadata), None)
+            } else {
+                ObservedEndpoints::Foreign
+            };
         }
         let mut backends = Some(Backends::new());
         for subset in object.subsets.iter().flatten() {
-            let ports = subset.ports.iter().flatten();
-            let ports = ports.filter_map(|port| Some((port.name.clone(), u16::try_from(port.port).ok()?)));
-            for (name, port) in ports {
+            let mut ports: BTreeMap<u16, BTreeSet<&str>> = BTreeMap::new();
+            for port in subset.ports.iter().flatten() {
+                let Ok(number) = u16::try_from(port.port) else { continue };
+                ports.entry(number).or_default().insert(port.name.as_deref().unwrap_or_default());
+            }
+            for (port, names) in ports {
+                let names = Vec::from_iter(names).join(",");
                 let addresses = subset.addresses.iter().flatten().map(|address| (&address.ip, true));
                 let unready = subset.not_ready_addresses.iter().flatten().map(|address| (&address.ip, false));
                 for (ip, ready) in addresses.chain(unready) {
                     backends = backends.zip(ip.parse().ok()).map(|(mut backends, ip)| {
-                        let protocol = name.clone().unwrap_or_default();
+                        let protocol = names.clone();
                         backends.insert(SocketAddr::new(ip, port), Backend { ready, protocol });
                         backends
                     });
@@ -242,8 +298,7 @@ impl ImportOwner {
     }
 
     fn is_marked(&self, metadata: &ObjectMeta) -> bool {
-        let lease = metadata.annotations.as_ref().and_then(|annotations| annotations.get(LEASE));
-        label(metadata, CLUSTER) == Some(&self.cluster) && lease == Some(&self.lease)
+        label(metadata, CLUSTER) == Some(&self.cluster) && annotation(metadata, LEASE) == Some(&self.lease)
     }
 }
 
@@ -258,17 +313,17 @@ fn release_patch(service: &ServiceWanted) -> Value {
     json!({"metadata": {"labels": labels, "annotations": annotations}})
 }
 
-/// The TCP ports of a Service.
-pub(super) fn ports(service: &Service) -> Ports {
-    let is_tcp = |port: &&ServicePort| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP");
-    let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten()).filter(is_tcp);
-    ports
-        .filter_map(|port| Some((port.name.clone().unwrap_or_default(), u16::try_from(port.port).ok()?)))
-        .collect()
+/// A port of a slice or of `Endpoints`.
+fn endpoint_port(name: &str, number: u16, details: &ServiceDetails) -> Value {
+    let mut port = json!({"name": name, "port": number, "protocol": "TCP"});
+    if let Some(app_protocol) = details.port(name).and_then(|port| port.app_protocol.as_deref()) {
+        port["appProtocol"] = app_protocol.into();
+    }
+    port
 }
 
-pub(super) fn has_selector(service: &Service) -> bool {
-    service.spec.as_ref().and_then(|spec| spec.selector.as_ref()).is_some_and(|selector| !selector.is_empty())
+fn annotation<'m>(metadata: &'m ObjectMeta, name: &str) -> Option<&'m str> {
+    metadata.annotations.as_ref()?.get(name).map(String::as_str)
 }
 
 fn label<'m>(metadata: &'m ObjectMeta, name: &str) -> Option<&'m str> {
@@ -285,7 +340,7 @@ fn owner(key: &ServiceKey, uid: &str) -> Value {
 }
 
 /// Groups the addresses into one subset for each port.
-fn subsets(backends: &Backends) -> Vec<Value> {
+fn subsets(backends: &Backends, details: &ServiceDetails) -> Vec<Value> {
     // The addresses that are ready, and the others.
     type Addresses = (Vec<Value>, Vec<Value>);
     let mut by_port: BTreeMap<(u16, &str), Addresses> = BTreeMap::new();
@@ -295,11 +350,9 @@ fn subsets(backends: &Backends) -> Vec<Value> {
     }
     by_port
         .into_iter()
-        .map(|((port, name), (addresses, unready))| {
-            let mut subset = json!({"ports": [{"port": port, "protocol": "TCP"}]});
-            if !name.is_empty() {
-                subset["ports"][0]["name"] = name.into();
-            }
+        .map(|((port, names), (addresses, unready))| {
+            let ports = names.split(',').map(|name| endpoint_port(name, port, details));
+            let mut subset = json!({"ports": Vec::from_iter(ports)});
             for (name, list) in [("addresses", addresses), ("notReadyAddresses", unready)] {
                 if !list.is_empty() {
                     subset[name] = list.into();
@@ -334,7 +387,8 @@ mod tests {
                 annotations: BTreeMap::new(),
             };
             let change = ObjectChange::Service { was: None, service };
-            let body = owner().body(&ServiceKey::new("n", "orders"), &change).unwrap();
+            let body =
+                owner().body(&ServiceKey::new("n", "orders"), &change, &ServiceDetails::default()).unwrap();
             owner().service(&serde_json::from_value(body).unwrap())
         };
         let ObservedService::Ours(ours) = written("this") else { panic!("it is ours") };
@@ -351,7 +405,8 @@ mod tests {
         let backends = Backends::from([("10.0.0.1:80".parse().unwrap(), backend)]);
         let change =
             ObjectChange::Endpoints { was: None, backends: backends.clone(), service_uid: "u".into() };
-        let body = owner().body(&ServiceKey::new("n", "orders"), &change).unwrap();
+        let body =
+            owner().body(&ServiceKey::new("n", "orders"), &change, &ServiceDetails::default()).unwrap();
         assert_eq!(body["metadata"]["labels"]["endpointslice.kubernetes.io/skip-mirror"], "true");
         let mut object: Endpoints = serde_json::from_value(body).unwrap();
         let is_written = |object: &Endpoints| matches!(owner().endpoints(object), ObservedEndpoints::Ours(_, Some(existing)) if existing == backends);
@@ -373,7 +428,8 @@ mod tests {
             service_uid: "u".into(),
         };
         let change = ObjectChange::Slice { was: None, slice };
-        let body = owner().body(&ServiceKey::new("n", "orders"), &change).unwrap();
+        let body =
+            owner().body(&ServiceKey::new("n", "orders"), &change, &ServiceDetails::default()).unwrap();
         let owner = json!({"apiVersion": "v1", "kind": "Service", "name": "orders", "uid": "u"});
         assert_eq!(
             body["metadata"]["ownerReferences"],

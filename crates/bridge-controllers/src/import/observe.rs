@@ -7,14 +7,20 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::watcher;
 use kube::{Api, Client, ResourceExt};
 use zoobridge_core::import::{
-    CachedService, ClusterEvent, IMPORT_ANNOTATION, Import, ObjectEvent, WatchedObject, endpoints_namespaces,
+    CachedEndpoints, CachedService, CachedSlice, ClusterEvent, IMPORT_ANNOTATION, Import, ObjectEvent,
+    ObservedService, OtherService, PodSlice, WatchedObject, endpoints_namespaces,
 };
 use zoobridge_core::model::ServiceKey;
+use zoobridge_core::model::managed::SERVICE_NAME;
 use zoobridge_io::kubernetes::decode::{MANAGED_BY, OUR_SLICES};
 use zoobridge_io::kubernetes::watch::watch;
 
-use super::objects::{ImportOwner, has_selector, ports, version};
+use super::details::{details, has_own_targets};
+use super::objects::{ImportOwner, version};
 use super::write::Answer;
+
+/// The manager of the slices that Kubernetes writes for a Service with a selector.
+pub const KUBERNETES_SLICES: &str = "endpointslice-controller.k8s.io";
 
 /// An event of a watch. Those of `Endpoints` name the watched namespace.
 #[allow(clippy::large_enum_variant)] // As in kube's own events, which are moved and not stored.
@@ -41,15 +47,43 @@ pub(super) fn observations(
     futures::stream::select_all(streams)
 }
 
+/// Watches Kubernetes' own slices in these namespaces.
+pub(super) fn pod_slices(
+    client: &Client,
+    namespaces: Vec<String>,
+) -> impl Stream<Item = (String, ObjectEvent<PodSlice>)> + Send + use<> {
+    let config = watcher::Config::default().labels(&format!("{MANAGED_BY}={KUBERNETES_SLICES}"));
+    futures::stream::select_all(namespaces.into_iter().map(|namespace| {
+        let watched = watch(Api::namespaced(client.clone(), &namespace), config.clone(), None);
+        watched.map(move |event| (namespace.clone(), decode_pods(event))).boxed()
+    }))
+}
+
+pub(super) fn decode_pods(event: watcher::Event<EndpointSlice>) -> ObjectEvent<PodSlice> {
+    decode_event(event, |slice| {
+        let service = ServiceKey::new(&slice.namespace()?, slice.labels().get(SERVICE_NAME)?);
+        let addresses = slice.endpoints.iter().flat_map(|endpoint| &endpoint.addresses);
+        Some(PodSlice { service, addresses: addresses.filter_map(|ip| ip.parse().ok()).collect() })
+    })
+}
+
 impl Observation {
     pub(super) fn decode(self, owner: &ImportOwner) -> ClusterEvent {
         match self {
             Observation::Service(event) => {
                 ClusterEvent::Service(decode_event(event, |service| Some(decode_service(service, owner))))
             }
-            Observation::Slice(event) => ClusterEvent::Slice(decode_event(event, |slice| owner.slice(slice))),
+            Observation::Slice(event) => ClusterEvent::Slice(decode_event(event, |slice| {
+                let (service, observed) =
+                    owner.other_owner(&slice.metadata).as_ref().unwrap_or(owner).slice(slice)?;
+                Some(CachedSlice { service, observed, marks: owner.marks(&slice.metadata) })
+            })),
             Observation::Endpoints(namespace, event) => {
-                let event = decode_event(event, |endpoints| Some(owner.endpoints(endpoints)));
+                let event = decode_event(event, |endpoints| {
+                    let observed =
+                        owner.other_owner(&endpoints.metadata).as_ref().unwrap_or(owner).endpoints(endpoints);
+                    Some(CachedEndpoints { observed, marks: owner.marks(&endpoints.metadata) })
+                });
                 ClusterEvent::Endpoints(namespace, event)
             }
         }
@@ -91,13 +125,18 @@ fn decode_event<K: ResourceExt, T>(
 
 fn decode_service(service: &Service, owner: &ImportOwner) -> CachedService {
     let cluster_ips = service.spec.iter().flat_map(|spec| spec.cluster_ips.iter().flatten());
+    let other = owner.other_owner(&service.metadata).and_then(|other| match other.service(service) {
+        ObservedService::Ours(service) => Some(Box::new(OtherService { bridge: other.id(), service })),
+        _ => None,
+    });
     CachedService {
         observed: owner.service(service),
-        ports: ports(service),
+        other,
+        details: details(service),
         // Headless Services have `None` here, which is not an address.
         cluster_ips: cluster_ips.filter_map(|ip| ip.parse().ok()).collect(),
         requested_import: service.annotations().get(IMPORT_ANNOTATION).cloned(),
-        has_selector: has_selector(service),
+        has_selector: has_own_targets(service),
         is_terminating: service.metadata.deletion_timestamp.is_some(),
     }
 }

@@ -10,8 +10,8 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use zoobridge_core::import::{Backup, DubboRules, Finding, Import, RegistryEvent};
 use zoobridge_core::model::ZnodePath;
-use zoobridge_io::zookeeper::Ensemble;
 use zoobridge_io::zookeeper::watcher::{TreeEvent, TreeWatch, TreeWatcher, WatchError, WatchOptions};
+use zoobridge_io::zookeeper::{Ensemble, Pool};
 
 use super::read::{Reading, read_all, read_some};
 use super::read_rules::{concerns_rules, read_rules, rule_roots};
@@ -20,6 +20,8 @@ use super::read_rules::{concerns_rules, read_rules, rule_roots};
 pub(super) struct EarlierReads {
     /// Whether the ensemble has just lost data.
     pub(super) is_reset: bool,
+    /// How many losses of data the election session had detected.
+    pub(super) resets: u64,
     /// When the newest instance that it has ever read was created, in milliseconds of ZooKeeper's clock, or zero. No
     /// instance of a backup is newer.
     pub(super) newest_ms: Arc<AtomicI64>,
@@ -28,6 +30,7 @@ pub(super) struct EarlierReads {
 /// Reads and watches the registries until the receiver is dropped.
 pub(super) async fn watch_registries(
     ensemble: Ensemble,
+    pool: Pool,
     imports: Vec<Import>,
     audit: Duration,
     mut past: EarlierReads,
@@ -40,6 +43,11 @@ pub(super) async fn watch_registries(
     loop {
         let Err(error) = match watcher.connect().await {
             Ok(watch) => {
+                // An idle session learns of later zxids only by its pings, so the election session may detect a restore that
+                // this one misses. It has done so when it confirms the fence.
+                pool.wait_for_fence().await;
+                let resets = pool.resets();
+                past.is_reset |= std::mem::replace(&mut past.resets, resets) < resets;
                 Reader {
                     watch,
                     imports: &imports,

@@ -10,11 +10,12 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::Instant;
 use zk_wire::ids::SessionId;
-use zoobridge_core::import::{ObjectChange, Version, WriteError};
+use zoobridge_core::import::{ObjectChange, ServiceDetails, Version, WriteError};
 use zoobridge_core::model::ServiceKey;
 use zoobridge_io::kubernetes::api_error::said;
 use zoobridge_io::zookeeper::{Note, Pool, Sessions};
 
+use super::details::{FIELD_MANAGER, without_foreign_ports};
 use super::objects::ImportOwner;
 
 /// The object after a write.
@@ -25,8 +26,6 @@ pub(super) enum Answer {
     Gone,
 }
 
-/// The field manager that owns the fields that we write.
-const FIELD_MANAGER: &str = "zoobridge";
 /// A resourceVersion that no object has, since the first revision of etcd is that of an empty store. An apply
 /// with this version creates a missing object and fails with a conflict if the object exists (`Store.Update`,
 /// `applyPatcher`). tests/controlplane shows that on a real API server.
@@ -51,6 +50,7 @@ pub(super) async fn write(
     pool: Pool,
     key: ServiceKey,
     changes: Vec<ObjectChange>,
+    details: ServiceDetails,
     note: Option<Note>,
 ) -> WriteOutcome {
     let mut answers = Vec::new();
@@ -59,7 +59,7 @@ pub(super) async fn write(
         // The fence does not protect Kubernetes, so first make sure that we lead. Each write also names the
         // version that it replaces.
         pool.wait_for_fence().await;
-        let executed = tokio::time::timeout(TIMEOUT, execute(&client, &owner, &key, change));
+        let executed = tokio::time::timeout(TIMEOUT, execute(&client, &owner, &key, change, &details));
         // The time may have been spent waiting for the client's rate limit, or for `Retry-After`.
         match executed.await.unwrap_or_else(|_| Err(WriteError::Unavailable("request timed out".to_owned())))
         {
@@ -85,8 +85,9 @@ pub(super) async fn execute(
     owner: &ImportOwner,
     key: &ServiceKey,
     change: &ObjectChange,
+    details: &ServiceDetails,
 ) -> Result<Answer, WriteError> {
-    let body = || owner.body(key, change).unwrap_or_default();
+    let body = || owner.body(key, change, details).unwrap_or_default();
     let gone = |deleted: kube::Result<()>| deleted.map(|()| Answer::Gone).map_err(|error| failed(&error));
     match change {
         ObjectChange::Service { was, service } if service.is_release() => {
@@ -99,7 +100,8 @@ pub(super) async fn execute(
             Ok(Answer::Service(Box::new(released)))
         }
         ObjectChange::Service { was, .. } => {
-            apply(client, key, &key.name, was.as_ref(), body()).await.map(Box::new).map(Answer::Service)
+            let body = without_foreign_ports(body(), details);
+            apply(client, key, &key.name, was.as_ref(), body).await.map(Box::new).map(Answer::Service)
         }
         ObjectChange::Slice { was, slice } => {
             apply(client, key, &slice.name, was.as_ref(), body()).await.map(Box::new).map(Answer::Slice)

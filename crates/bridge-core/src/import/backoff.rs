@@ -45,6 +45,8 @@ pub enum ProblemKind {
     Rejected,
     /// A write succeeds, and the same one is needed repeatedly.
     Reverted,
+    /// The objects belong to another bridge.
+    OtherBridge,
 }
 
 /// The recent writes of all Services.
@@ -71,6 +73,8 @@ struct RecentWrites {
     written: BTreeMap<WriteTarget, LastWrite>,
     /// The changes that are in flight, in their order.
     sent: Vec<Write>,
+    /// A hash of what the slices and `Endpoints` in `written` have inherited from the Service.
+    inherited_hash: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -129,13 +133,15 @@ const AFTER_DELETION: Duration = Duration::from_secs(1);
 
 impl ProblemKind {
     /// All kinds.
-    pub const ALL: [ProblemKind; 2] = [ProblemKind::Rejected, ProblemKind::Reverted];
+    pub const ALL: [ProblemKind; 3] =
+        [ProblemKind::Rejected, ProblemKind::Reverted, ProblemKind::OtherBridge];
 
     /// The reason of its Event.
     pub fn name(self) -> &'static str {
         match self {
             ProblemKind::Rejected => "Rejected",
             ProblemKind::Reverted => "Reverted",
+            ProblemKind::OtherBridge => "OtherBridge",
         }
     }
 }
@@ -148,10 +154,16 @@ impl WriteBackoff {
         key: &ServiceKey,
         plan: Vec<ObjectChange>,
         state: &State,
+        inherited_hash: String,
         now: Duration,
     ) -> Admitted {
         self.sweep(now);
         let mut history = self.services.remove(key).unwrap_or_default();
+        if history.inherited_hash != inherited_hash {
+            // The same change has another content now, so it is no repetition.
+            history.written.retain(|object, _| *object == WriteTarget::Service);
+            history.inherited_hash = inherited_hash;
+        }
         let admitted = history.admit(plan, state, now);
         if !history.is_empty() {
             self.services.insert(key.clone(), history);

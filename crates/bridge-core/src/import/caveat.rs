@@ -24,6 +24,8 @@ pub enum CaveatKind {
     HeadlessDiffers,
     /// All available Dubbo providers have a tag, and are ready nevertheless.
     OnlyTagged,
+    /// The Service has a selector, so its `Endpoints` lack the instances.
+    EndpointsIncomplete,
 }
 
 impl CaveatKind {
@@ -34,6 +36,7 @@ impl CaveatKind {
             CaveatKind::InstancesDiffer => "InstancesDiffer",
             CaveatKind::HeadlessDiffers => "HeadlessDiffers",
             CaveatKind::OnlyTagged => "OnlyTagged",
+            CaveatKind::EndpointsIncomplete => "EndpointsIncomplete",
         }
     }
 }

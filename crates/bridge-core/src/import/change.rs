@@ -30,7 +30,7 @@ pub enum ObjectChange {
     Endpoints {
         /// The version to replace.
         was: Option<Version>,
-        /// All endpoints. Their protocols are names of ports here.
+        /// All endpoints. In place of its protocol, each has the sorted names of its ports, separated by commas.
         backends: Backends,
         /// The Service's uid.
         service_uid: Arc<str>,

@@ -1,26 +1,34 @@
 //! A cache of the cluster's state: all Services, and the EndpointSlices and `Endpoints` that we have written.
 
+mod ownership;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use super::cache::{Cache, Changed, remove};
 use super::config::Import;
-use super::event::{CachedService, ClusterEvent, ObjectEvent, WatchedObject};
-use super::state::{ObservedEndpoints, ObservedService, ObservedSlice, OurService, State, Version};
+use super::event::{BridgeId, CachedEndpoints, CachedService, CachedSlice, ClusterEvent, ObjectEvent};
+use super::service_details::ServiceDetails;
+use super::state::{ObservedService, OurService, State};
 use crate::model::{ServiceKey, ZnodePath};
 
 /// The state of the cluster, as far as the watches have reported it.
 pub struct Cluster {
     /// The imports of other ensembles, and whether they have `join` set.
     elsewhere: Arc<BTreeMap<String, bool>>,
+    /// The names of the imports of this ensemble.
+    imports: BTreeSet<String>,
+    /// The Services whose objects count as ours while they still have the marks of this other bridge.
+    adopted: BTreeMap<ServiceKey, BridgeId>,
     services: Cache<CachedService>,
     imported: ImportedIndex,
     virtual_ips: VirtualIps,
-    slices: Cache<(ServiceKey, ObservedSlice)>,
+    slices: Cache<CachedSlice>,
     by_service: BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
     /// The number of endpoints in our slices.
     members: usize,
-    endpoints: BTreeMap<String, Cache<ObservedEndpoints>>,
+    endpoints: BTreeMap<String, Cache<CachedEndpoints>>,
 }
 
 /// The Services that we have written.
@@ -39,25 +47,6 @@ struct VirtualIps {
     addresses: HashSet<IpAddr>,
 }
 
-/// Objects of one kind, by namespace and name.
-struct Cache<T> {
-    objects: HashMap<ServiceKey, (Version, T)>,
-    /// The objects of a list that is not complete yet, and the responses to our writes since it began.
-    staged: Option<HashMap<ServiceKey, (Version, T)>>,
-    /// The uids of deleted objects. A late response to a write must not bring them back.
-    deleted: HashSet<Arc<str>>,
-    is_complete: bool,
-}
-
-/// The names of objects that have changed, each with its previous state.
-type Changed<T> = Vec<(ServiceKey, Option<T>)>;
-
-impl<T> Default for Cache<T> {
-    fn default() -> Self {
-        Cache { objects: HashMap::new(), staged: None, deleted: HashSet::new(), is_complete: false }
-    }
-}
-
 /// The namespaces in which imports write `Endpoints`.
 pub fn endpoints_namespaces(imports: &[Import]) -> BTreeSet<String> {
     let imports = imports.iter().filter(|import| import.endpoints);
@@ -69,6 +58,8 @@ impl Cluster {
     pub fn new(elsewhere: Arc<BTreeMap<String, bool>>, imports: &[Import]) -> Self {
         Cluster {
             elsewhere,
+            imports: imports.iter().map(|import| import.name.clone()).collect(),
+            adopted: BTreeMap::new(),
             services: Cache::default(),
             imported: ImportedIndex::default(),
             virtual_ips: VirtualIps::default(),
@@ -117,6 +108,7 @@ impl Cluster {
                 for (name, before) in &changed {
                     let now = self.services.get(name).map(|now| &now.observed);
                     self.imported.change(name, before.as_ref().map(|before| &before.observed), now);
+                    self.apply_adoption(name);
                 }
                 names(changed)
             }
@@ -132,19 +124,26 @@ impl Cluster {
     }
 
     /// Updates the index for changed slices. Returns their previous and current Services.
-    fn index(&mut self, slices: Changed<(ServiceKey, ObservedSlice)>) -> BTreeSet<ServiceKey> {
+    fn index(&mut self, slices: Changed<CachedSlice>) -> BTreeSet<ServiceKey> {
         let mut changed = BTreeSet::new();
-        let members = |slice: &ObservedSlice| slice.members.as_ref().map_or(0, BTreeMap::len);
+        let members = |slice: &CachedSlice| {
+            slice
+                .observed
+                .members
+                .as_ref()
+                .filter(|_| slice.marks.other_bridge.is_none())
+                .map_or(0, BTreeMap::len)
+        };
         for (name, before) in slices {
-            if let Some((service, slice)) = before {
+            if let Some(slice) = before {
                 self.members -= members(&slice);
-                remove(&mut self.by_service, &service, &name);
-                changed.insert(service);
+                remove(&mut self.by_service, &slice.service, &name);
+                changed.insert(slice.service);
             }
-            if let Some((service, slice)) = self.slices.get(&name) {
+            if let Some(slice) = self.slices.get(&name) {
                 self.members += members(slice);
-                self.by_service.entry(service.clone()).or_default().insert(name);
-                changed.insert(service.clone());
+                self.by_service.entry(slice.service.clone()).or_default().insert(name);
+                changed.insert(slice.service.clone());
             }
         }
         changed
@@ -157,39 +156,43 @@ impl Cluster {
 
     /// All objects under a Service's name.
     pub fn state(&self, key: &ServiceKey) -> State {
-        let names = self.by_service.get(key).into_iter().flatten();
-        let slices = names.filter_map(|name| {
-            let (_, slice) = self.slices.get(name)?;
-            Some((name.name.to_string(), slice.clone()))
-        });
-        let endpoints = self.endpoints.get(&*key.namespace);
-        State {
-            service: self.service(key),
-            slices: slices.collect(),
-            endpoints: endpoints.and_then(|cache| cache.get(key).cloned()),
-        }
+        let slices = self.our_slices(key).map(|(name, slice)| (name.to_owned(), slice.observed.clone()));
+        State { service: self.service(key), slices: slices.collect(), endpoints: self.endpoints_of(key) }
+    }
+
+    /// The labels and ports of a Service; empty if there is none.
+    pub fn details(&self, key: &ServiceKey) -> &ServiceDetails {
+        const NONE: &ServiceDetails =
+            &ServiceDetails { labels: Vec::new(), ports: Vec::new(), is_external_name: false };
+        self.services.get(key).map_or(NONE, |service| &service.details)
+    }
+
+    /// Whether Kubernetes writes slices and `Endpoints` for a Service.
+    pub(super) fn selects_pods(&self, key: &ServiceKey) -> bool {
+        self.has_selector(key) && !self.details(key).is_external_name
     }
 
     /// A foreign Service counts as released if it owns one of our slices, or asks for an import.
     pub fn service(&self, key: &ServiceKey) -> Option<ObservedService> {
-        let CachedService { observed, ports, requested_import, has_selector, is_terminating, .. } =
+        let CachedService { observed, details, requested_import, has_selector, is_terminating, .. } =
             self.services.get(key)?;
         let ObservedService::Foreign(version) = observed else { return Some(observed.clone()) };
-        let mut slices =
-            self.by_service.get(key).into_iter().flatten().filter_map(|name| self.slices.get(name));
         if requested_import.is_none()
-            && !slices.any(|(_, slice)| slice.service_uid.as_ref() == Some(&version.uid))
+            && !self
+                .our_slices(key)
+                .any(|(_, slice)| slice.observed.service_uid.as_ref() == Some(&version.uid))
         {
             return Some(observed.clone());
         }
+        let ports = details.ports.iter().map(|port| (port.name.clone(), port.port)).collect();
         Some(ObservedService::Elsewhere(OurService {
             has_selector: *has_selector,
             is_terminating: *is_terminating,
-            ..OurService::released(version.clone(), ports.clone(), requested_import.clone())
+            ..OurService::released(version.clone(), ports, requested_import.clone())
         }))
     }
 
-    /// Whether a Service of this name has a selector.
+    /// See [`OurService::has_selector`].
     pub fn has_selector(&self, key: &ServiceKey) -> bool {
         self.services.get(key).is_some_and(|service| service.has_selector)
     }
@@ -197,7 +200,8 @@ impl Cluster {
     /// All Services that we have written, and those for which we have written slices.
     pub(super) fn ours(&self) -> BTreeSet<ServiceKey> {
         let ours = self.imported.of_import.values().flatten();
-        ours.chain(self.by_service.keys()).cloned().collect()
+        let with_slices = self.by_service.keys().filter(|key| self.our_slices(key).next().is_some());
+        ours.chain(with_slices).cloned().collect()
     }
 
     /// The number of Services that we have written.
@@ -212,9 +216,8 @@ impl Cluster {
 
     /// Whether one of our slices has an endpoint of this Service.
     pub(super) fn has_endpoints(&self, key: &ServiceKey) -> bool {
-        let mut names = self.by_service.get(key).into_iter().flatten();
-        let has = |name| self.slices.get(name)?.1.members.as_ref().map(|members| !members.is_empty());
-        names.any(|name| has(name) == Some(true))
+        self.our_slices(key)
+            .any(|(_, slice)| slice.observed.members.as_ref().is_some_and(|members| !members.is_empty()))
     }
 
     /// The import that a Service belongs to, if it is ours.
@@ -296,16 +299,6 @@ impl ImportedIndex {
     }
 }
 
-/// Removes a name from the set of `key`, and the set when it is empty.
-fn remove<K: Ord>(sets: &mut BTreeMap<K, BTreeSet<ServiceKey>>, key: &K, name: &ServiceKey) {
-    if let Some(names) = sets.get_mut(key) {
-        names.remove(name);
-        if names.is_empty() {
-            sets.remove(key);
-        }
-    }
-}
-
 fn names<T>(changed: Changed<T>) -> BTreeSet<ServiceKey> {
     changed.into_iter().map(|(name, _)| name).collect()
 }
@@ -335,100 +328,4 @@ impl VirtualIps {
             }
         }
     }
-}
-
-impl<T: PartialEq + Clone> Cache<T> {
-    fn get(&self, name: &ServiceKey) -> Option<&T> {
-        self.objects.get(name).map(|(_, object)| object)
-    }
-
-    /// Processes an event and returns the changed objects. Objects without content are ignored.
-    ///
-    /// A list replaces everything that was known before it began, even newer versions: a restore of etcd rolls objects
-    /// back.
-    fn observe(&mut self, event: ObjectEvent<T>, is_answer: bool) -> Changed<T> {
-        match event {
-            ObjectEvent::Init => {
-                self.staged = Some(HashMap::new());
-                Vec::new()
-            }
-            ObjectEvent::InitApply(WatchedObject { name, version, content }) => {
-                self.deleted.remove(&version.uid);
-                let staged = self.staged.get_or_insert_default();
-                if staged.get(&name).is_none_or(|(written, _)| !is_older(&version, written)) {
-                    match content {
-                        Some(object) => staged.insert(name, (version, object)),
-                        None => staged.remove(&name),
-                    };
-                }
-                Vec::new()
-            }
-            ObjectEvent::Apply(WatchedObject { name, version, content }) => {
-                if is_answer && self.deleted.contains(&version.uid) {
-                    return Vec::new();
-                }
-                let now = content.map(|object| (version.clone(), object));
-                if let Some((staged, now)) = self.staged.as_mut().zip(now.as_ref())
-                    && staged.get(&name).is_none_or(|(listed, _)| !is_older(&version, listed))
-                {
-                    staged.insert(name.clone(), now.clone());
-                }
-                let before = self.objects.get(&name);
-                // The watch may report an older state after the response to our write.
-                if before.is_some_and(|(known, _)| is_older(&version, known)) {
-                    return Vec::new();
-                }
-                // If nothing has changed, no new plan is needed.
-                if before == now.as_ref() {
-                    return Vec::new();
-                }
-                let before = match now {
-                    Some(now) => self.objects.insert(name.clone(), now),
-                    None => self.objects.remove(&name),
-                };
-                vec![(name, before.map(|(_, object)| object))]
-            }
-            ObjectEvent::Delete(WatchedObject { name, version, .. }) => {
-                self.deleted.insert(version.uid.clone());
-                if let Some(staged) = &mut self.staged {
-                    staged.remove(&name);
-                    return Vec::new();
-                }
-                // A new object may have the same name already.
-                let is_same_object =
-                    self.objects.get(&name).is_some_and(|(known, _)| known.uid == version.uid);
-                let before = if is_same_object {
-                    self.objects.remove(&name)
-                } else {
-                    self.objects.get(&name).cloned()
-                };
-                // It must be planned again even if it was not known: the response to its creation may still be in
-                // flight.
-                vec![(name, before.map(|(_, object)| object))]
-            }
-            ObjectEvent::InitDone => {
-                let now = self.staged.take().unwrap_or_default();
-                let live_uids: HashSet<_> = now.values().map(|(version, _)| &version.uid).collect();
-                let uids = self.objects.values().map(|(version, _)| version.uid.clone());
-                self.deleted.extend(uids.filter(|uid| !live_uids.contains(uid)).collect::<Vec<_>>());
-                let mut before = std::mem::replace(&mut self.objects, now);
-                self.is_complete = true;
-                let mut changed = Vec::new();
-                for (name, now) in &self.objects {
-                    let before = before.remove(name);
-                    if before.as_ref() != Some(now) {
-                        changed.push((name.clone(), before.map(|(_, object)| object)));
-                    }
-                }
-                changed.extend(before.into_iter().map(|(name, (_, object))| (name, Some(object))));
-                changed
-            }
-        }
-    }
-}
-
-/// Compares two versions of the same object. Resource versions are increasing numbers.
-fn is_older(version: &Version, than: &Version) -> bool {
-    let number = |version: &Version| version.resource_version.parse::<u64>().ok();
-    version.uid == than.uid && number(version) < number(than)
 }

@@ -8,9 +8,9 @@ use std::time::Duration;
 use zk_wire::ids::Zxid;
 
 use super::dubbo_rules::DubboRules;
-use super::ports::Ports;
 use super::registry::Finding;
-use super::state::{ObservedEndpoints, ObservedService, ObservedSlice, Version};
+use super::service_details::ServiceDetails;
+use super::state::{ObservedEndpoints, ObservedService, ObservedSlice, OurService, Version};
 use crate::model::{ServiceKey, ZnodePath};
 
 /// What the watcher reports. An import is identified by its position.
@@ -52,10 +52,10 @@ impl Backup {
 pub enum ClusterEvent {
     /// An event of any Service.
     Service(ObjectEvent<CachedService>),
-    /// An event of an EndpointSlice, with the name of its Service.
-    Slice(ObjectEvent<(ServiceKey, ObservedSlice)>),
+    /// An event of an EndpointSlice that a bridge has written.
+    Slice(ObjectEvent<CachedSlice>),
     /// An event of the `Endpoints` in this namespace.
-    Endpoints(String, ObjectEvent<ObservedEndpoints>),
+    Endpoints(String, ObjectEvent<CachedEndpoints>),
 }
 
 /// An event of one watch, as in kube's `watcher`.
@@ -78,7 +78,7 @@ pub struct WatchedObject<T> {
     pub name: ServiceKey,
     /// Its uid and resourceVersion.
     pub version: Version,
-    /// `None` if imports ignore it, such as the slice of another bridge.
+    /// `None` if imports ignore it, such as a slice that is being deleted.
     pub content: Option<T>,
 }
 
@@ -87,14 +87,63 @@ pub struct WatchedObject<T> {
 pub struct CachedService {
     /// Whose Service it is, by its labels.
     pub observed: ObservedService,
-    /// Its TCP ports.
-    pub ports: Ports,
+    /// Set if it has the marks of another bridge.
+    pub other: Option<Box<OtherService>>,
+    /// Its labels and ports.
+    pub details: ServiceDetails,
     /// Its virtual addresses.
     pub cluster_ips: Vec<IpAddr>,
     /// The import that its annotation names.
     pub requested_import: Option<String>,
-    /// Whether Kubernetes writes slices for it.
+    /// See [`OurService::has_selector`].
     pub has_selector: bool,
     /// Whether it is being deleted.
     pub is_terminating: bool,
+}
+
+/// An installation of the bridge, as the marks on its objects name it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BridgeId {
+    /// The configuration's `cluster`.
+    pub cluster: String,
+    /// Namespace and name of the Lease.
+    pub lease: String,
+}
+
+/// A Service that another bridge has imported.
+#[derive(Clone, PartialEq)]
+pub struct OtherService {
+    /// That bridge.
+    pub bridge: BridgeId,
+    /// The Service as that bridge reads it.
+    pub service: OurService,
+}
+
+/// What a bridge has recorded on a slice or on `Endpoints`.
+#[derive(Clone, PartialEq)]
+pub struct Marks {
+    /// The bridge, unless it is this one.
+    pub other_bridge: Option<BridgeId>,
+    /// See [`ServiceDetails::inherited_hash`]. Empty up to release 0.4.
+    pub inherited_hash: String,
+}
+
+/// An EndpointSlice of any bridge.
+#[derive(Clone, PartialEq)]
+pub struct CachedSlice {
+    /// Its Service.
+    pub service: ServiceKey,
+    /// Its content.
+    pub observed: ObservedSlice,
+    /// Its marks.
+    pub marks: Marks,
+}
+
+/// Any `Endpoints`.
+#[derive(Clone, PartialEq)]
+pub struct CachedEndpoints {
+    /// The object as the bridge in `marks` reads it.
+    pub observed: ObservedEndpoints,
+    /// Its marks.
+    pub marks: Marks,
 }

@@ -8,6 +8,7 @@
 
 mod annotations;
 mod backoff;
+mod cache;
 mod caveat;
 mod change;
 mod claims;
@@ -29,6 +30,7 @@ mod pace;
 mod pack;
 mod place;
 mod planner;
+mod pods;
 mod ports;
 mod problem;
 mod reason;
@@ -36,6 +38,7 @@ mod registry;
 mod resolved;
 mod restore;
 mod service;
+mod service_details;
 mod shape;
 mod slices;
 mod state;
@@ -50,15 +53,19 @@ pub use caveat::{Caveat, CaveatKind};
 pub use cluster::{Cluster, endpoints_namespaces};
 pub use departures::{Departures, have_most_hosts_vanished};
 pub use dubbo_rules::{DUBBO_MAPPING, DUBBO_RULES, DubboRules};
-pub use event::{Backup, CachedService, ClusterEvent, ObjectEvent, RegistryEvent, WatchedObject};
+pub use event::{
+    Backup, BridgeId, CachedEndpoints, CachedService, CachedSlice, ClusterEvent, Marks, ObjectEvent,
+    OtherService, RegistryEvent, WatchedObject,
+};
 pub use guard::{HoldCause, ImportGuard, ImportHold, Protection};
 pub use idle::IdleServices;
 pub use loss::{KeptEndpoints, Loss, LossContext, WrittenEndpoint, WrittenEndpoints, written};
-pub use planner::ImportPlanner;
+pub use planner::{ImportPlanner, LeaseCheck};
+pub use pods::PodSlice;
 pub use problem::service_reference;
 pub use resolved::Lookup;
 pub use restore::{has_registered_since, revived};
-pub use service::plan_keeping;
+pub use service_details::{PortDetails, PortOrigin, ServiceDetails};
 pub use shape::headless_caveat;
 pub use status::{ImportStatus, Obstacle};
 pub use takeover::IMPORT_ANNOTATION;
@@ -115,8 +122,8 @@ pub enum ImportRefusal {
     },
     /// The Service was taken over, and has no port for some instances.
     #[error(
-        "not all instances of {0} are reachable: this Service was taken over, and none of its ports matches them; \
-         give a port their number, or the name of their protocol"
+        "not all instances of {0} are reachable: the ports of this Service were edited, and none matches them; \
+         give a port their number as its targetPort, or the name of their protocol"
     )]
     Selector(Source),
     /// An endpoint has the address of another Service. kube-proxy does not forward from one Service to

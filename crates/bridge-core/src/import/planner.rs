@@ -1,7 +1,10 @@
 //! Decides what the importer writes, and when. `import/controller.rs` in `bridge-controllers` does the I/O.
 
+mod adoption;
 mod guard;
+mod pods;
 mod queue;
+mod refresh;
 mod refusals;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,15 +13,21 @@ use std::time::Duration;
 
 use zk_wire::ids::SessionId;
 
+use self::adoption::Adoptions;
+pub use self::adoption::LeaseCheck;
 use self::guard::GuardState;
 use self::queue::ImportQueue;
+use self::refresh::Refreshes;
 use self::refusals::Refusals;
+use super::pods::{OwnPods, PodTracker};
 use super::problem::{LOG_TARGET, warning};
+use super::service::{PlanInputs, plan_with};
+use super::shape::selector_caveat;
 use super::{
     Admitted, Caveat, Claims, Cluster, ClusterEvent, Denied, Finding, IdleServices, Import, ImportContext,
     ImportPlan, ImportReason, ImportRefusal, ImportStatus, KeptEndpoints, Lookup, ObjectChange,
     ObservedService, Obstacle, Registry, RegistryEvent, Source, State, WriteBackoff, WriteError,
-    WriteFailure, headless_caveat, plan_keeping,
+    WriteFailure, headless_caveat,
 };
 use crate::guard::DEFAULT_HOLD;
 use crate::model::{HostName, ServiceKey, ZnodePath};
@@ -57,6 +66,9 @@ pub struct ImportPlanner {
     /// Whether a Service has been deleted, whose virtual address may be that of a refused instance.
     has_freed_address: bool,
     guard_state: GuardState,
+    pods: PodTracker,
+    refreshes: Refreshes,
+    adoptions: Adoptions,
 }
 
 impl ImportPlanner {
@@ -82,6 +94,9 @@ impl ImportPlanner {
             has_new_names: false,
             resolved: BTreeSet::new(),
             has_freed_address: false,
+            pods: PodTracker::default(),
+            refreshes: Refreshes::default(),
+            adoptions: Adoptions::default(),
         }
     }
 
@@ -185,7 +200,14 @@ impl ImportPlanner {
         let headless = existing.and_then(|existing| {
             headless_caveat(self.registries[self.position(&existing.import)?].import(), existing)
         });
-        of_claims.chain(headless).collect()
+        let with_selector = self
+            .claims
+            .of(key)
+            .keys()
+            .filter(|_| self.cluster.selects_pods(key) && self.cluster.has_endpoints(key));
+        let with_selector =
+            with_selector.filter_map(|claim| selector_caveat(self.registries[claim.import].import()));
+        of_claims.chain(headless).chain(with_selector).collect()
     }
 
     /// Processes the result of a DNS lookup.
@@ -226,6 +248,7 @@ impl ImportPlanner {
             let key = self.queue.pop().or_else(|| {
                 // The last plans may have changed which Services get room.
                 self.make_room();
+                self.start_refresh();
                 self.queue.pop()
             })?;
             let changes = self.plan(&key);
@@ -301,9 +324,11 @@ impl ImportPlanner {
         &self.registries
     }
 
-    /// All Services that something is registered for, or that we have created.
+    /// All Services that something is registered for, that we have created, or that we may adopt.
     pub fn keys(&self) -> BTreeSet<ServiceKey> {
-        self.cluster.ours().into_iter().chain(self.claims.wanted().cloned()).collect()
+        let contested =
+            self.cluster.of_other_bridges().into_iter().filter(|key| self.contested(key).is_some());
+        self.cluster.ours().into_iter().chain(self.claims.wanted().cloned()).chain(contested).collect()
     }
 
     /// The import and the registered service with the first claim on a Service of this name.
@@ -375,7 +400,12 @@ impl ImportPlanner {
             endpoints: self.cluster.endpoints(),
             refused: self.refusals.services(),
             refused_instances: self.refusals.instances(),
-            pending: self.queue.queued() + self.in_flight() + self.delayed.len(),
+            pending: self.queue.queued()
+                + self.in_flight()
+                + self.delayed.len()
+                + self.refreshes.waiting.len()
+                + self.pods.waiting.len()
+                + self.adoptions.pending(),
         }
     }
 
@@ -394,6 +424,7 @@ impl ImportPlanner {
         if self.is_ours.is_some() {
             self.guard_state.uncounted.extend(self.cluster.ours());
             self.push_all(self.keys());
+            self.push_all(Vec::from_iter(self.pods.omitted.keys().cloned()));
         }
     }
 
@@ -526,8 +557,12 @@ impl ImportPlanner {
             if !is_ours {
                 self.idle.mark_changed();
             }
-            let is_tracked =
-                || self.refusals.has(&key) || self.idle.is_idle(&key) || self.is_registered(&key);
+            let is_tracked = || {
+                self.refusals.has(&key)
+                    || self.idle.is_idle(&key)
+                    || self.is_registered(&key)
+                    || self.contested(&key).is_some()
+            };
             if is_ours || is_gone || is_tracked() || !self.cluster.state(&key).slices.is_empty() {
                 self.push(key);
             }
@@ -538,7 +573,14 @@ impl ImportPlanner {
     fn plan(&mut self, key: &ServiceKey) -> Vec<ObjectChange> {
         let state = self.cluster.state(key);
         let (kept, held_until) = self.kept_endpoints(key, &state);
-        let mut planned = self.planned(key, &state, &kept);
+        let pods = self.own_pods(key);
+        let mut planned = self.planned(key, &state, &kept, &pods);
+        let contested = self.contested(key);
+        if contested.is_some() {
+            // The remedy for a foreign Service would leave the other bridge's endpoints in place.
+            planned.refused.retain(|refusal| !matches!(refusal, ImportRefusal::Foreign(_)));
+        }
+        let not_adopted = contested.and_then(|contested| self.adoption_failure(key, contested));
         let claim = self.claims.first(key).map(|(claim, _)| claim.import);
         let is_full = planned.refused.iter().any(|refusal| refusal.reason() == ImportReason::TooManyServices);
         self.idle.set_waiting(key, claim.filter(|_| is_full));
@@ -548,7 +590,12 @@ impl ImportPlanner {
         let is_unclaimed = !self.is_registered(key) && self.cluster.import_of(key).is_some();
         let kept_until = self.idle.record_plan(key, &planned, is_unclaimed, self.now);
 
-        let Admitted { changes, retry } = self.backoff.admit(key, planned.changes, &state, self.now);
+        if planned.changes.is_empty() {
+            planned.changes = self.refresh(key, &state);
+        }
+        let inherited_hash = self.cluster.details(key).inherited_hash();
+        let Admitted { changes, retry } =
+            self.backoff.admit(key, planned.changes, &state, inherited_hash, self.now);
         planned.changes = changes;
         match retry {
             Some(_) => self.delayed.insert(key.clone()),
@@ -562,14 +609,15 @@ impl ImportPlanner {
         if state.service.is_some() || planned.changes.is_empty() {
             let caveats = state.service.as_ref().map(|service| self.caveats(key, Some(service)));
             self.refusals.report_caveats(key, state.service.as_ref(), caveats.unwrap_or_default());
-            self.refusals.report(key, state.service.as_ref(), planned.refused, self.backoff.failure(key));
+            let failure = not_adopted.or_else(|| self.backoff.failure(key));
+            self.refusals.report(key, state.service.as_ref(), planned.refused, failure);
         } else if let Some(import) = claim {
             self.creating.insert(key.clone(), import);
         }
         planned.changes
     }
 
-    fn planned(&self, key: &ServiceKey, state: &State, kept: &KeptEndpoints) -> ImportPlan {
+    fn planned(&self, key: &ServiceKey, state: &State, kept: &KeptEndpoints, pods: &OwnPods) -> ImportPlan {
         let context = ImportContext {
             has_room: &|index| self.free_slots(index) > 0,
             is_virtual: &|ip| self.cluster.is_virtual(ip),
@@ -577,7 +625,8 @@ impl ImportPlanner {
             keeps: !kept.is_empty(),
             joins_elsewhere: &|import| self.cluster.joins_elsewhere(import),
         };
-        plan_keeping(key, &self.claims, &self.registries, state, &context, kept)
+        let inputs = PlanInputs { kept, details: self.cluster.details(key), pods };
+        plan_with(key, &self.claims, &self.registries, state, &context, inputs)
     }
 
     /// How many more Services an import may have.

@@ -4,11 +4,14 @@
 //! EndpointSlices have the same names, by which Kubernetes connects them to the Service. If a port gets another name, the
 //! slices have both names until the Service has the new one. So no endpoint is absent meanwhile.
 
+mod edited;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 
 use serde::Deserialize;
 
+pub(super) use self::edited::ExistingPorts;
 use super::names;
 
 /// The ports of a Service, by name. Only a single port may have an empty name.
@@ -35,9 +38,6 @@ pub(super) struct PortLayout {
     /// The names of each protocol's port in the slices.
     names: BTreeMap<String, BTreeSet<String>>,
 }
-
-/// A port with one of these names is not given to another protocol.
-const DUBBO_PROTOCOLS: [&str; 3] = ["dubbo", "rest", "tri"];
 
 /// The name of a protocol's port: a DNS label.
 pub(super) fn port_name(protocol: &str) -> String {
@@ -128,36 +128,6 @@ impl PortLayout {
             names.insert(String::new());
         }
         PortLayout { ports: numbers, names }
-    }
-
-    /// Finds the port of each protocol in a Service whose ports the bridge does not write: the one with its name, or with
-    /// a number that its instances listen on. A single protocol also takes a port whose name is `written` in the slices,
-    /// or the only one.
-    pub(super) fn fixed(
-        existing: &Ports,
-        protocol_ports: &ProtocolPorts,
-        written: &BTreeSet<&String>,
-    ) -> Self {
-        let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (protocol, listened) in
-            protocol_ports.iter().filter(|(protocol, _)| !existing.contains_key(*protocol))
-        {
-            let is_free = |name: &String| {
-                let is_taken =
-                    protocol_ports.contains_key(name) || names.values().any(|taken| taken.contains(name));
-                protocol.is_empty() || !is_taken && !DUBBO_PROTOCOLS.contains(&name.as_str())
-            };
-            let free = existing.iter().filter(|(name, _)| is_free(name));
-            let is_single = protocol_ports.len() == 1 || protocol.is_empty();
-            let by_name = || {
-                free.clone().find(|(name, _)| is_single && (existing.len() == 1 || written.contains(name)))
-            };
-            let found = free.clone().find(|(_, port)| listened.contains(port)).or_else(by_name);
-            if let Some(name) = found.map(|(name, _)| name.clone()) {
-                names.insert(protocol.clone(), [name].into());
-            }
-        }
-        PortLayout { ports: existing.clone(), names }
     }
 
     /// The names that the port of this protocol has in slices.

@@ -14,8 +14,10 @@ use super::instance::{Backend, Backends};
 use super::limits::fitting;
 use super::loss::{KeptEndpoints, WrittenEndpoint};
 use super::pack::SliceMembers;
-use super::ports::{PortLayout, Ports, ProtocolPorts};
+use super::pods::OwnPods;
+use super::ports::{ExistingPorts, PortLayout, Ports, ProtocolPorts, ServicePorts};
 use super::registry::Registry;
+use super::service_details::ServiceDetails;
 use super::shape;
 use super::slices::{SliceWriter, deleted, slices};
 use super::state::{ObservedEndpoints, ObservedService, ObservedSlice, OurService, State, Version};
@@ -74,23 +76,33 @@ pub fn plan(
         written: state.addresses().filter(|_| context.keeps).collect(),
         ..KeptEndpoints::default()
     };
-    plan_keeping(key, claims, imports, state, context, &kept)
+    let inputs = PlanInputs { kept: &kept, details: &ServiceDetails::default(), pods: &OwnPods::default() };
+    plan_with(key, claims, imports, state, context, inputs)
 }
 
-/// Like [`plan`], but only these endpoints stay although they are not registered.
-pub fn plan_keeping(
+/// What the planner knows of a Service beyond its [`State`].
+#[derive(Clone, Copy)]
+pub(super) struct PlanInputs<'a> {
+    /// Only these endpoints stay although they are not registered.
+    pub(super) kept: &'a KeptEndpoints,
+    pub(super) details: &'a ServiceDetails,
+    pub(super) pods: &'a OwnPods,
+}
+
+/// Like [`plan`], with further inputs.
+pub(super) fn plan_with(
     key: &ServiceKey,
     claims: &Claims,
     imports: &[Registry],
     state: &State,
     context: &ImportContext<'_>,
-    kept: &KeptEndpoints,
+    PlanInputs { kept, details, pods }: PlanInputs<'_>,
 ) -> ImportPlan {
-    let mut planning = Planning { key, claims, imports, state, context, kept, plan: ImportPlan::default() };
+    let mut planning =
+        Planning { key, claims, imports, state, context, kept, details, pods, plan: ImportPlan::default() };
     match &state.service {
         Some(ObservedService::Foreign(_)) => {
-            let refused = claims.of(key).keys().map(|claim| ImportRefusal::Foreign(claim.source.clone()));
-            planning.plan.refused.extend(refused);
+            claims.of(key).iter().for_each(|(claim, backends)| planning.refuse_as_foreign(claim, backends));
         }
         Some(ObservedService::Ours(service) | ObservedService::Elsewhere(service))
             if service.is_terminating => {}
@@ -146,6 +158,8 @@ struct Planning<'a> {
     state: &'a State,
     context: &'a ImportContext<'a>,
     kept: &'a KeptEndpoints,
+    details: &'a ServiceDetails,
+    pods: &'a OwnPods,
     plan: ImportPlan,
 }
 
@@ -155,7 +169,8 @@ impl<'a> Planning<'a> {
         let import = self.import(claim.import);
         if (self.context.has_room)(claim.import) {
             let protocol_ports = protocol_ports([backends]);
-            let layout = PortLayout::new(&Ports::new(), &protocol_ports, import.service_port.as_ref());
+            let mut layout = PortLayout::new(&Ports::new(), &protocol_ports, import.service_port.as_ref());
+            shape::name_port(import, &mut layout.ports);
             self.plan.changes.push(ObjectChange::Service {
                 was: None,
                 service: wanted(import, claim, layout.ports, None),
@@ -176,7 +191,7 @@ impl<'a> Planning<'a> {
                 self.plan.stays = Some(keep_for);
                 let mut left = BTreeMap::new();
                 self.add_kept_endpoints(Some(&ours.import), &mut left);
-                let layout = PortLayout::new(&ours.ports, &protocol_ports(left.values()), None);
+                let layout = self.layout(ours, &protocol_ports(left.values()), None);
                 return self.slices(&ours.version, Some(&ours.import), &left, &layout);
             }
             Holder::Nobody => return self.delete_all(ours),
@@ -211,12 +226,21 @@ impl<'a> Planning<'a> {
             election::limit(self.state, leader);
         }
         let mut protocol_ports = protocol_ports(sharing.values());
+        let has_protocols = !protocol_ports.contains_key("");
+        let is_protocol = |name: &str| {
+            !name.is_empty()
+                && !self.details.is_edited(name)
+                && (has_protocols || !ours.ports.contains_key(name))
+        };
         for slice in self.state.slices.values().filter(|slice| self.is_elsewhere(slice.import.as_deref())) {
-            for name in slice.names.iter().filter(|name| !name.is_empty()) {
+            for name in slice.names.iter().filter(|name| is_protocol(name)) {
                 protocol_ports.entry(name.clone()).or_default().extend(slice.port);
             }
         }
-        let layout = PortLayout::new(&ours.ports, &protocol_ports, import.service_port.as_ref());
+        let layout = self.layout(ours, &protocol_ports, import.service_port.as_ref());
+        if !layout.reaches_all(&protocol_ports) {
+            self.plan.refused.insert(ImportRefusal::Selector(claim.source.clone()));
+        }
         match sharing.get(&claim.import).filter(|_| import.election) {
             Some(leader) => {
                 let slices = election::slices(self.key, &ours.version.uid, &layout, leader, self.state);
@@ -231,8 +255,8 @@ impl<'a> Planning<'a> {
         if !ours.is(&service) && !is_left_over {
             self.plan.changes.push(ObjectChange::Service { was: Some(ours.version.clone()), service });
         }
-        let backends = sharing.remove(&claim.import).unwrap_or_default();
-        self.endpoints(ours, &claim, for_endpoints(backends, &layout));
+        let backends = if import.endpoints { self.for_endpoints(&sharing, &layout) } else { Backends::new() };
+        self.endpoints(ours, &claim, backends);
     }
 
     /// Plans a Service that belongs to an import of another ensemble.
@@ -250,8 +274,7 @@ impl<'a> Planning<'a> {
             && (self.context.has_room)(claim.import)
         {
             let import = self.import(claim.import);
-            let layout =
-                PortLayout::new(&other.ports, &protocol_ports([backends]), import.service_port.as_ref());
+            let layout = self.layout(other, &protocol_ports([backends]), import.service_port.as_ref());
             let was = Some(other.version.clone());
             let service = wanted(import, claim, layout.ports, Some(other));
             return self.plan.changes.push(ObjectChange::Service { was, service });
@@ -274,8 +297,53 @@ impl<'a> Planning<'a> {
         }
         self.add_kept_endpoints(None, &mut sharing);
         self.apply_limits(&mut sharing);
-        let layout = PortLayout::new(&other.ports, &protocol_ports(sharing.values()), None);
+        let layout = self.layout(other, &protocol_ports(sharing.values()), None);
         self.slices(&other.version, None, &sharing, &layout);
+    }
+
+    /// Refuses a claim on a Service that is not ours, unless its instances are the pods of that Service.
+    fn refuse_as_foreign(&mut self, claim: &Claim, backends: &Backends) {
+        if !self.pods.is_pending
+            && !backends.keys().all(|address| self.pods.addresses.contains(&address.ip()))
+        {
+            self.plan.refused.insert(ImportRefusal::Foreign(claim.source.clone()));
+        }
+    }
+
+    fn existing_ports<'s>(&'s self, service: &'s OurService) -> ExistingPorts<'s> {
+        let written = self.state.slices.values().flat_map(|slice| &slice.names).collect();
+        ExistingPorts { ports: &service.ports, details: self.details, written }
+    }
+
+    fn layout(
+        &self,
+        service: &OurService,
+        protocols: &ProtocolPorts,
+        configured: Option<&ServicePorts>,
+    ) -> PortLayout {
+        PortLayout::of_imported(&self.existing_ports(service), protocols, configured)
+    }
+
+    /// The endpoints of all slices that fit into `Endpoints`, ready ones first; see [`ObjectChange::Endpoints`].
+    fn for_endpoints(&self, sharing: &BTreeMap<usize, Backends>, layout: &PortLayout) -> Backends {
+        let mut all = Backends::new();
+        let mut add = |address: SocketAddr, ready: bool, names: &BTreeSet<String>| {
+            let names = Vec::from_iter(names.iter().filter(|name| layout.ports.contains_key(*name)).cloned());
+            if !names.is_empty() {
+                all.entry(address).or_insert_with(|| Backend { ready, protocol: names.join(",") }).ready |=
+                    ready;
+            }
+        };
+        for (address, backend) in sharing.values().flatten() {
+            add(*address, backend.ready, &layout.names(&backend.protocol));
+        }
+        for slice in self.state.slices.values().filter(|slice| self.is_elsewhere(slice.import.as_deref())) {
+            let Some((port, members)) = slice.port.zip(slice.members.as_ref()) else { continue };
+            members.iter().for_each(|(ip, ready)| add(SocketAddr::new(*ip, port), *ready, &slice.names));
+        }
+        let mut first = Vec::from_iter(all);
+        first.sort_by_key(|(_, backend)| !backend.ready);
+        first.into_iter().take(ENDPOINTS).collect()
     }
 
     /// Adds the endpoints that stay although they are not registered.
@@ -283,9 +351,15 @@ impl<'a> Planning<'a> {
         if self.kept.is_empty() {
             return;
         }
+        // Slices have the names of ports, which are protocols only in some formats.
+        let has_protocols = |import: usize| self.import(import).has_dubbo_rules();
         for (address, WrittenEndpoint { import, backend }) in &self.kept.held {
             if let Some(import) = self.position(import) {
-                sharing.entry(import).or_default().insert(*address, backend.clone());
+                let protocol = if has_protocols(import) { backend.protocol.clone() } else { String::new() };
+                sharing
+                    .entry(import)
+                    .or_default()
+                    .insert(*address, Backend { ready: backend.ready, protocol });
             }
         }
         let protocols = protocol_ports(sharing.values());
@@ -296,7 +370,8 @@ impl<'a> Planning<'a> {
                 continue;
             };
             // A port without a name is that of the only protocol.
-            let named = slice.names.iter().find(|name| !name.is_empty());
+            let named = slice.names.iter().filter(|name| has_protocols(import) && !name.is_empty());
+            let named = named.min_by_key(|name| !protocols.contains_key(*name));
             let protocol = named.or(protocols.keys().next()).cloned().unwrap_or_default();
             for (ip, ready) in
                 members.iter().filter(|(ip, _)| self.kept.written.contains(&SocketAddr::new(**ip, port)))
@@ -417,7 +492,12 @@ impl OurService {
     }
 }
 
-fn wanted(import: &Import, claim: &Claim, ports: Ports, existing: Option<&OurService>) -> ServiceWanted {
+pub(super) fn wanted(
+    import: &Import,
+    claim: &Claim,
+    ports: Ports,
+    existing: Option<&OurService>,
+) -> ServiceWanted {
     ServiceWanted {
         import: import.name.clone(),
         source: claim.source.clone(),
@@ -433,15 +513,6 @@ fn protocol_ports<'b>(backends: impl IntoIterator<Item = &'b Backends>) -> Proto
         protocol_ports.entry(protocol.clone()).or_default().insert(address.port());
     }
     protocol_ports
-}
-
-/// The backends that fit into `Endpoints`, ready ones first, with names of ports in place of protocols.
-fn for_endpoints(backends: Backends, layout: &PortLayout) -> Backends {
-    let mut first: Vec<_> = backends.into_iter().collect();
-    first.sort_by_key(|(_, backend)| !backend.ready);
-    first.truncate(ENDPOINTS);
-    first.iter_mut().for_each(|(_, backend)| backend.protocol = layout.name(&backend.protocol).to_owned());
-    first.into_iter().collect()
 }
 
 /// Adds endpoints that are not there yet.

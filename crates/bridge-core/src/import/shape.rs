@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Import;
 use super::annotations::{APP_PROTOCOL, HEADLESS, app_protocol};
 use super::caveat::{Caveat, CaveatKind};
-use super::ports::Ports;
+use super::ports::{Ports, port_name};
 use super::state::OurService;
 
 /// The protocols that are HTTP/2, and their `appProtocol` without TLS.
@@ -49,4 +49,27 @@ pub fn headless_caveat(import: &Import, service: &OurService) -> Option<Caveat> 
     );
     let differs = headless != service.annotations.contains_key(HEADLESS) && !service.is_taken_over();
     differs.then(|| Caveat { kind: CaveatKind::HeadlessDiffers, directory: import.root.clone(), message })
+}
+
+/// The warning for a Service that has a selector, and instances of this import.
+pub(super) fn selector_caveat(import: &Import) -> Option<Caveat> {
+    import.endpoints.then(|| Caveat {
+        kind: CaveatKind::EndpointsIncomplete,
+        directory: import.root.clone(),
+        message: format!(
+            "this Service has a selector, so its Endpoints have only its pods, and their readers miss the instances of \
+             import {}; remove the selector, and publish the pods through another Service",
+            import.name
+        ),
+    })
+}
+
+/// Names the unnamed port of a new Service after its `appProtocol`, so that readers can select it. Without one it stays
+/// unnamed, because meshes would derive the protocol from the name.
+pub(super) fn name_port(import: &Import, ports: &mut Ports) {
+    if let Some(protocol) = app_protocol(&import.annotations, "").and_then(|name| name.rsplit('/').next())
+        && let Some(port) = ports.remove("")
+    {
+        ports.insert(port_name(protocol), port);
+    }
 }

@@ -106,6 +106,20 @@ pub(super) fn slices(
     changes
 }
 
+/// Writes a slice as it is, with the label of this import; `None` if it does not have the form that we write.
+pub(super) fn rewritten(name: &str, slice: &ObservedSlice, import: Option<&str>) -> Option<ObjectChange> {
+    let wanted = SliceWanted {
+        name: name.to_owned(),
+        import: import.map(str::to_owned),
+        family: slice.family,
+        port: slice.port?,
+        names: slice.names.clone(),
+        members: slice.members.clone()?,
+        service_uid: slice.service_uid.clone()?,
+    };
+    Some(ObjectChange::Slice { was: Some(slice.version.clone()), slice: wanted })
+}
+
 /// Deletes these slices.
 pub(super) fn deleted<'s>(
     slices: impl Iterator<Item = (&'s String, &'s ObservedSlice)>,

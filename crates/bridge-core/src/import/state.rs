@@ -48,7 +48,8 @@ pub struct OurService {
     pub added: String,
     /// Whether it asks for an address of each family that the cluster has.
     pub has_all_families: bool,
-    /// Whether another writer has given it a selector, so that Kubernetes writes its slices too.
+    /// Whether another writer has given it a selector, so that Kubernetes writes its slices too, or the type
+    /// `ExternalName`. Either way, it does not depend on the endpoints of imports.
     pub has_selector: bool,
     /// Whether it is being deleted.
     pub is_terminating: bool,

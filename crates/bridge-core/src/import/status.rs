@@ -46,10 +46,12 @@ impl Label for Obstacle {
         const OTHERS: &[Obstacle] = &[
             Obstacle::WriteFailure(ProblemKind::Rejected),
             Obstacle::WriteFailure(ProblemKind::Reverted),
+            Obstacle::WriteFailure(ProblemKind::OtherBridge),
             Obstacle::Caveat(CaveatKind::RuleNotEvaluated),
             Obstacle::Caveat(CaveatKind::InstancesDiffer),
             Obstacle::Caveat(CaveatKind::HeadlessDiffers),
             Obstacle::Caveat(CaveatKind::OnlyTagged),
+            Obstacle::Caveat(CaveatKind::EndpointsIncomplete),
         ];
         let mut all = [OTHERS[0]; OTHERS.len() + ImportReason::ALL.len()];
         let mut index = 0;

@@ -53,7 +53,7 @@ impl OurService {
         self.import.is_empty()
     }
 
-    /// Whether it has a selector, or another tool manages it. The bridge never deletes such a Service.
+    /// Whether it has a selector or an external name, or another tool manages it. The bridge never deletes such a Service.
     #[doc(hidden)]
     #[must_use]
     pub fn is_taken_over(&self) -> bool {

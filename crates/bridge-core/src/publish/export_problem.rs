@@ -84,6 +84,21 @@ pub enum ExportProblem {
     },
 }
 
+impl Refusal {
+    /// Whether everything is published, only without a parameter.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_omits_parameter(&self) -> bool {
+        match self {
+            Refusal::ParameterNotGranted { viewed, parameter, .. } => {
+                !viewed.format.needs_parameter(parameter)
+            }
+            Refusal::Exports(ExportProblem::OfPod { refusal, .. }) => refusal.only_omits_parameter(),
+            _ => false,
+        }
+    }
+}
+
 impl ExportProblem {
     /// See [`Refusal::is_warning`].
     pub(crate) fn is_warning(&self) -> bool {

@@ -25,11 +25,14 @@ pub(super) fn problems(args: &SomeArgs, observed: &ObservedState) -> Problems {
         let mut reasons = observed.dry_run.withheld(&observed.store, key);
         let refusals = observed.dry_run_result.refusals.get(key).into_iter().flatten();
         // A difference is reported at its directory.
-        let mut refusals = refusals
+        let refusals = refusals
             .filter(|refusal| !refusal.is_warning() && refusal.reason() != Reason::RegistrationDiffers);
         if args.named_keys().any(|named| named == key) {
-            reasons.extend(refusals.map(ToString::to_string));
-        } else if reasons.is_empty() && refusals.next().is_some() {
+            reasons.extend(
+                refusals.clone().filter(|refusal| !refusal.only_omits_parameter()).map(ToString::to_string),
+            );
+        }
+        if reasons.is_empty() && refusals.count() > 0 {
             problems.refused += 1;
         }
         if !reasons.is_empty() {

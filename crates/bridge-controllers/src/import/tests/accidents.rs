@@ -248,7 +248,7 @@ impl World {
         if existing.as_ref() != was {
             return Err(WriteError::Conflict("another version".to_owned()));
         }
-        let mut object = owner().body(key, change).unwrap_or_default();
+        let mut object = owner().body(key, change, self.planner.cluster().details(key)).unwrap_or_default();
         (self.admission)(&self.objects, &mut object).map_err(WriteError::Failed)?;
         if object.is_null() {
             let gone = self.objects.remove(&id).unwrap();
@@ -837,4 +837,21 @@ fn many_host_names_are_resolved_together() {
     }
     world.wait(0);
     assert_eq!((world.endpoints("").len(), world.requests), (10_000, 101));
+}
+
+#[test]
+fn slices_of_an_earlier_release_are_rewritten_once_and_after_all_changes_of_endpoints() {
+    let mut world = World::new(json!({}));
+    world.populate(200);
+    for object in world.objects.values_mut() {
+        object["metadata"]["annotations"].as_object_mut().unwrap().remove("zoobridge.io/inherited");
+    }
+    let before = world.requests;
+    world.reconfigure(json!({"writesPerSecond": 5}));
+    world.set("s99", &["10.9.9.9:80"]);
+    world.wait(1);
+    assert_eq!(world.endpoints("s99-"), ["10.9.9.9:80"]);
+    assert!(world.requests - before < 100);
+    world.wait(HOUR);
+    assert_eq!((world.requests - before, world.planner.status().pending), (200, 0));
 }

@@ -20,7 +20,8 @@ use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
 use zoobridge_core::format::Overrides;
 use zoobridge_core::import::{
-    CandidateLeaf, Directory, Finding, Import, ImportPlanner, ObjectChange, RegistryEvent, WriteError,
+    CandidateLeaf, Directory, Finding, Import, ImportPlanner, ObjectChange, ObjectEvent, RegistryEvent,
+    WriteError,
 };
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 
@@ -165,6 +166,7 @@ impl World {
         self.planner.set_hold_for(Duration::ZERO);
         self.now = Duration::ZERO;
         self.seen = Default::default();
+        self.planner.observed_pods("default", ObjectEvent::InitDone);
         self.planner.lead(Box::new(|_, session| session == OURS));
         self.audit();
         (0..3).for_each(|kind| self.observe_kind(kind, true));
@@ -298,7 +300,13 @@ impl World {
 
     fn execute(&mut self, key: &ServiceKey, change: &ObjectChange) -> Result<Answer, WriteError> {
         self.writes += 1;
-        self.runtime.block_on(execute(&self.client, &self.owner, key, change))
+        self.runtime.block_on(execute(
+            &self.client,
+            &self.owner,
+            key,
+            change,
+            self.planner.cluster().details(key),
+        ))
     }
 
     fn foreign(&mut self, name: &str, what: u8) {

@@ -37,6 +37,8 @@ pub(super) struct GuardState {
     /// Imports whose Services have not been compared with the registry yet, each with the end of the hold that the
     /// previous leader had.
     reviews: BTreeMap<String, Option<Duration>>,
+    /// When each hold of the previous leader ends. It also applies to Services that are adopted later.
+    inherited_holds: BTreeMap<String, Duration>,
     /// Imports whose registry has lost data, until their Services are protected.
     lost: BTreeMap<usize, DataLoss>,
     /// The instances that a restore has brought back, with their sessions. They are ignored.
@@ -65,6 +67,12 @@ impl GuardState {
         self.lost.values().any(|loss| loss.has_endpoints && !loss.is_read)
     }
 
+    /// Compares an adopted Service with the registry, as a new leader does with its own.
+    pub(super) fn review_again(&mut self, import: &str, key: &ServiceKey) {
+        self.reviews.entry(import.to_owned()).or_insert_with(|| self.inherited_holds.remove(import));
+        self.uncounted.insert(key.clone());
+    }
+
     /// The registry of an import has been read completely.
     pub(super) fn read(&mut self, index: usize) {
         self.lost.entry(index).and_modify(|loss| loss.is_read = true);
@@ -82,6 +90,7 @@ impl ImportPlanner {
     /// Continues a hold of the previous leader. Call it before the registries are read.
     pub fn inherit_hold(&mut self, import: String, remaining: Duration) {
         let until = self.now + remaining.min(self.hold_for(&import));
+        self.guard_state.inherited_holds.insert(import.clone(), until);
         self.guard_state.reviews.insert(import, Some(until));
     }
 
@@ -95,6 +104,7 @@ impl ImportPlanner {
         if let Some(Some(until)) = self.guard_state.reviews.get_mut(import) {
             *until = Duration::ZERO;
         }
+        self.guard_state.inherited_holds.remove(import);
         self.guard_state.departures.clear(import);
         self.guard_state.revived_until = Duration::ZERO;
         let released = self.guard_state.guard.release(import);

@@ -8,11 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Planning, add_missing, protocol_ports};
-use crate::import::change::{ObjectChange, ServiceWanted, SliceWanted};
+use crate::import::change::{ObjectChange, ServiceWanted};
 use crate::import::instance::Backends;
 use crate::import::ports::PortLayout;
 use crate::import::registry::Registry;
-use crate::import::slices::{SliceWriter, deleted, slices};
+use crate::import::slices::{SliceWriter, deleted, rewritten, slices};
 use crate::import::state::{ObservedEndpoints, ObservedService, ObservedSlice, OurService};
 use crate::import::takeover::IMPORT_ANNOTATION;
 use crate::import::{ImportRefusal, election};
@@ -60,12 +60,12 @@ impl Planning<'_> {
         let feeding: BTreeSet<usize> = names.filter_map(|name| self.position(name)).collect();
         let mut sharing = self.instances_of(&feeding, service);
         self.add_kept_endpoints(None, &mut sharing);
+        self.omit_own_pods(&mut sharing);
         self.apply_limits(&mut sharing);
 
-        let written = self.state.slices.values().flat_map(|slice| &slice.names).collect();
         let protocol_ports = protocol_ports(sharing.values());
-        let layout = PortLayout::fixed(&service.ports, &protocol_ports, &written);
-        if protocol_ports.keys().any(|protocol| !service.ports.contains_key(layout.name(protocol))) {
+        let layout = PortLayout::of_released(&self.existing_ports(service), &protocol_ports);
+        if !layout.reaches_all(&protocol_ports) && !self.details.is_external_name {
             let claim = self.claims.of(self.key).keys().find(|claim| feeding.contains(&claim.import));
             self.plan.refused.extend(claim.map(|claim| ImportRefusal::Selector(claim.source.clone())));
         }
@@ -78,8 +78,21 @@ impl Planning<'_> {
             }
         }
         // Kubernetes writes the `Endpoints` of a Service with a selector.
-        if is_complete && !service.has_selector && !feeding.is_empty() {
-            self.follow_in_endpoints(sharing.into_values().flatten().collect(), &layout, service);
+        if is_complete && (!service.has_selector || self.details.is_external_name) && !feeding.is_empty() {
+            let are_wanted =
+                !service.has_selector && feeding.iter().any(|index| self.import(*index).endpoints);
+            self.follow_in_endpoints(self.for_endpoints(&sharing, &layout), are_wanted, service);
+        }
+    }
+
+    /// Leaves the Service's own pods to Kubernetes. Until they are known, no address is added.
+    fn omit_own_pods(&self, sharing: &mut BTreeMap<usize, Backends>) {
+        let written: BTreeSet<_> = self.state.addresses().collect();
+        for backends in sharing.values_mut() {
+            backends.retain(|address, _| {
+                !self.pods.addresses.contains(&address.ip())
+                    && (!self.pods.is_pending || written.contains(address))
+            });
         }
     }
 
@@ -95,7 +108,7 @@ impl Planning<'_> {
             if feeding.contains(&claim.import) && !is_second {
                 add_missing(sharing.entry(claim.import).or_default(), backends);
             } else {
-                self.plan.refused.insert(ImportRefusal::Foreign(claim.source.clone()));
+                self.refuse_as_foreign(claim, backends);
             }
         }
         // With a selector, the published pods are its own.
@@ -122,7 +135,7 @@ impl Planning<'_> {
             let by = SliceWriter {
                 import: &import.name,
                 is_owner: false,
-                keeps_empty_slice: !service.has_selector,
+                keeps_empty_slice: !service.has_selector || self.pods.is_pending,
             };
             return self.plan.changes.extend(slices(self.key, uid, by, layout, backends, self.state));
         }
@@ -135,10 +148,13 @@ impl Planning<'_> {
         }
     }
 
-    /// Updates the `Endpoints` that the bridge has written, and deletes them with the last slice.
-    fn follow_in_endpoints(&mut self, backends: Backends, layout: &PortLayout, service: &OurService) {
+    /// Updates our `Endpoints`, and deletes them with the last slice. Missing ones are created if they `are_wanted`.
+    fn follow_in_endpoints(&mut self, backends: Backends, are_wanted: bool, service: &OurService) {
+        let service_uid = service.version.uid.clone();
+        if self.state.endpoints.is_none() && are_wanted && !backends.is_empty() {
+            return self.plan.changes.push(ObjectChange::Endpoints { was: None, backends, service_uid });
+        }
         let Some(ObservedEndpoints::Ours(version, found)) = &self.state.endpoints else { return };
-        let backends = super::for_endpoints(backends, layout);
         let is_deleted = |change: &&ObjectChange| matches!(change, ObjectChange::DeleteSlice { .. });
         if backends.is_empty()
             && self.plan.changes.iter().filter(is_deleted).count() == self.state.slices.len()
@@ -146,7 +162,6 @@ impl Planning<'_> {
             // Before the slices, since nothing is planned for the Service without them.
             self.plan.changes.insert(0, ObjectChange::DeleteEndpoints { was: version.clone() });
         } else if found.as_ref() != Some(&backends) {
-            let service_uid = service.version.uid.clone();
             self.plan.changes.push(ObjectChange::Endpoints {
                 was: Some(version.clone()),
                 backends,
@@ -158,26 +173,6 @@ impl Planning<'_> {
 
 /// Writes a slice as it is, with the label of an import. One that does not have the bridge's form is deleted.
 fn labelled(name: &str, slice: &ObservedSlice, import: &str) -> ObjectChange {
-    let ObservedSlice {
-        version,
-        family,
-        port: Some(port),
-        names,
-        members: Some(members),
-        service_uid: Some(uid),
-        ..
-    } = slice
-    else {
-        return ObjectChange::DeleteSlice { was: slice.version.clone(), name: name.to_owned() };
-    };
-    let slice = SliceWanted {
-        name: name.to_owned(),
-        import: Some(import.to_owned()),
-        family: *family,
-        port: *port,
-        names: names.clone(),
-        members: members.clone(),
-        service_uid: uid.clone(),
-    };
-    ObjectChange::Slice { was: Some(version.clone()), slice }
+    rewritten(name, slice, Some(import))
+        .unwrap_or_else(|| ObjectChange::DeleteSlice { was: slice.version.clone(), name: name.to_owned() })
 }
