@@ -337,7 +337,13 @@ impl<'a> Planning<'a> {
         for (address, backend) in sharing.values().flatten() {
             add(*address, backend.ready, &layout.names(&backend.protocol));
         }
-        for slice in self.state.slices.values().filter(|slice| self.is_elsewhere(slice.import.as_deref())) {
+        // This plan leaves the slices of other ensembles and of unread registries as they are.
+        let stays = |slice: &&ObservedSlice| {
+            let import = slice.import.as_deref();
+            let index = import.and_then(|name| self.position(name));
+            self.is_elsewhere(import) || index.is_some_and(|index| !self.imports[index].is_known())
+        };
+        for slice in self.state.slices.values().filter(stays) {
             let Some((port, members)) = slice.port.zip(slice.members.as_ref()) else { continue };
             members.iter().for_each(|(ip, ready)| add(SocketAddr::new(*ip, port), *ready, &slice.names));
         }

@@ -478,6 +478,9 @@ proptest! {
                 let stays: Vec<u8> = ips(&state);
                 prop_assert!(second.iter().all(|ip| stays.contains(ip)), "{:?} of {:?}", stays, second);
             }
+            if let Some(ObservedEndpoints::Ours(_, Some(written))) = &state.endpoints {
+                prop_assert!(written.keys().eq(endpoints_in(&state).keys()), "{:?}", state);
+            }
         }
     }
 }
