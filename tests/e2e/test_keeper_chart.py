@@ -1,8 +1,18 @@
-"""What the chart renders for the keeper."""
+"""The keeper as the chart installs it."""
 
+import re
+import time
+
+import pytest
 import yaml
 
-from e2e.chart import files, rendered
+from e2e.chart import CHART, RELEASE, chart_image, create_restricted_namespace, files, helm, rendered
+from e2e.running_chart import ORDERS, Consumer, publish_orders
+from e2e.workloads import NAMESPACE
+from framework.kubernetes import kubectl
+from framework.process import attempt, eventually
+from framework.programs import kubernetes_program
+from framework.zookeeper import children
 
 VALUES = {"image": "zoobridge", "keeper": {"enabled": True}, "passwords": {"enabled": True}, "credentials": "legacy"}
 
@@ -25,3 +35,22 @@ def test_keeper_has_the_credentials_of_the_bridge_but_not_its_rules_or_nodes():
 
 def test_values_of_earlier_releases_install_no_keeper():
     assert list(pods(keeper=None)) == list(pods(keeper={})) == ["zoobridge"]
+
+
+@pytest.mark.long(name="chart")
+def test_keepers_hold_the_endpoints_until_the_bridge_is_scaled_to_zero(zoobridge, cluster):
+    create_restricted_namespace()
+    values = VALUES | {"image": chart_image(cluster, zoobridge, "test"), "credentials": "", "reloadRules": True}
+    helm("install", RELEASE, CHART, "--wait", values=values | {"server": {"members": 1}})
+    consumer = Consumer(publish_orders())
+    doctor = (kubernetes_program("kubectl"), "-n", NAMESPACE, "exec", "deploy/zoobridge", "--", "zoobridge", "doctor")
+    eventually("doctor finds both keepers ready", lambda: len(re.findall("(?m)^ok +keeper", attempt(*doctor).stdout)) == 2)
+
+    kubectl("patch", "configmap/zoobridge-config", "-p", '{"data": {"zoobridge.yaml": "invalid"}}', namespace=NAMESPACE)
+    kubectl("delete", "pods", "-l", "app=zoobridge", namespace=NAMESPACE)
+    time.sleep(45)
+    assert "leader" not in children(consumer.client, "/zoobridge/kubernetes/fence")
+    consumer.is_undisturbed("an invalid configuration")
+
+    kubectl("scale", "deployment/zoobridge", "--replicas=0", namespace=NAMESPACE)
+    eventually("the endpoints expire", lambda: not children(consumer.client, ORDERS))
