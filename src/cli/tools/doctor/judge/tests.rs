@@ -107,6 +107,8 @@ fn each_fault_has_its_check() {
         (
             |facts| {
                 facts.session = Ok(SessionFacts {
+                    capacity: None,
+                    revocations: Default::default(),
                     granted: Duration::from_secs(30),
                     leads: None,
                     expired: None,
