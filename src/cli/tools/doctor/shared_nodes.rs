@@ -18,7 +18,9 @@ pub(super) async fn shared_nodes(
     session: &SessionFacts,
 ) -> Vec<SharedNode> {
     let of_bridge = async {
-        let pods = replicas(client, namespace, session.leads.as_deref()?).await?;
+        // A replica's identity is `POD_UUID`.
+        let (leader, _) = session.leads.as_deref()?.split_once('_')?;
+        let pods = replicas(client, namespace, leader).await?;
         shared_node(Workload::Bridge, &pods, pods.len())
     };
     let of_voters = async {
