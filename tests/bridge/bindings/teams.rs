@@ -357,7 +357,12 @@ async fn an_edit_that_leaves_out_something_new_is_held_until_it_is_confirmed() {
         bound.create_labelled(name, &asks, json!({"application.yml": first})).await;
         bound.until_value(&limit, "0").await;
         // An omission of the first sync holds nothing, even if the edit deletes a property that it has too.
-        bound.merge(name, json!({"data": {"application.yml": format!("limit: 1\ndb.url: u\n{TEST}")}})).await;
+        bound
+            .merge(
+                name,
+                json!({"data": {"application.yml": format!("limit: 1\ndb.url: u\n{TEST}\nmore: 1")}}),
+            )
+            .await;
         bound.until_value(&limit, "1").await;
 
         bound.merge(name, edit).await;
@@ -369,4 +374,9 @@ async fn an_edit_that_leaves_out_something_new_is_held_until_it_is_confirmed() {
     }
     bound.merge("slash", file("db.url: v\ncors: {'[/**]': a}")).await;
     bound.until_value("/config/slash/db.url", "v").await;
+    // Neither a new profile nor a rollback to a confirmed omission is held.
+    for (value, rest) in [("w", TEST), ("v", "cors: {'[/**]': a}")] {
+        bound.merge("slash", file(&format!("db.url: {value}\n{rest}"))).await;
+        bound.until_value("/config/slash/db.url", value).await;
+    }
 }

@@ -1,8 +1,8 @@
 //! Detects an edit of a Spring file that would reach ZooKeeper only in part. Such an edit is held until it is confirmed.
 //!
-//! What the first sync leaves out is accepted, so that a file with documents for several profiles can still be edited.
+//! What an applied version has left out stays accepted, so that the file can still be edited and rolled back.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -14,27 +14,43 @@ use crate::guard::fingerprint;
 /// What the files of a ConfigMap contain and its znodes do not get.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Omissions {
-    /// The documents, files and properties that cannot be bound, in words that do not depend on their line.
+    /// The documents and properties that no binding can take, in words that do not depend on their line.
     pub(super) parts: BTreeSet<String>,
-    /// The canonical names of the properties in documents and files that are not expanded.
-    pub(super) properties: BTreeSet<String>,
+    /// The canonical names of the properties in documents and files that are not expanded, once per occurrence.
+    pub(super) properties: Vec<String>,
 }
 
-/// Hashes of the [`Omissions`] of the last version that was applied.
+/// Hashes of the [`Omissions`] of applied versions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AcceptedOmissions {
+    /// Those of the last version come first.
     parts: Vec<String>,
-    properties: String,
+    /// How often each synced property of the last version also occurred where it was not expanded.
+    properties: BTreeMap<String, usize>,
 }
 
-/// Further parts share one hash, which limits the size of a checkpoint.
+/// Further parts of a version share one hash.
 const MAX_PARTS: usize = 100;
+/// Limits the size of a checkpoint. A forgotten hash can only cause a hold.
+const MAX_HASHES: usize = 500;
 
 impl Omissions {
-    pub(super) fn accepted(&self) -> AcceptedOmissions {
-        let first = self.parts.iter().take(MAX_PARTS).map(|part| fingerprint([part]));
-        let rest = (self.parts.len() > MAX_PARTS).then(|| fingerprint(self.parts.iter().skip(MAX_PARTS)));
-        AcceptedOmissions { parts: first.chain(rest).collect(), properties: fingerprint(&self.properties) }
+    /// What to store when the version with these keys is applied.
+    pub(super) fn accepted<'k>(
+        &self,
+        before: Option<AcceptedOmissions>,
+        keys: impl Iterator<Item = &'k String>,
+    ) -> AcceptedOmissions {
+        let mut parts = self.part_hashes();
+        let mut earlier = before.map(|before| before.parts).unwrap_or_default();
+        earlier.retain(|hash| !parts.contains(hash));
+        parts.extend(earlier);
+        parts.truncate(MAX_HASHES);
+        let occurrences = self.occurrences(keys).into_iter().take(MAX_HASHES);
+        AcceptedOmissions {
+            parts,
+            properties: occurrences.map(|(name, count)| (fingerprint([name]), count)).collect(),
+        }
     }
 
     /// Describes the first omission that is not `accepted`, in an edit that deletes these keys.
@@ -43,18 +59,38 @@ impl Omissions {
         accepted: Option<&AcceptedOmissions>,
         deleted: impl Iterator<Item = &'k String>,
     ) -> Option<String> {
-        let now = self.accepted();
-        let has_other_properties = accepted.is_none_or(|accepted| accepted.properties != now.properties);
-        let mut deleted = deleted.map(|key| name_of(key).unwrap_or_else(|| key.clone()));
-        let moved = deleted.find(|name| has_other_properties && self.properties.contains(&canonical(name)));
-        if let Some(name) = moved {
-            let name = printable(&shortened(&name));
-            return Some(format!(
-                "would delete {name}, which is now in a file or document that is not expanded"
-            ));
+        for (name, count) in self.occurrences(deleted) {
+            let before = accepted.and_then(|accepted| accepted.properties.get(&fingerprint([&name])));
+            if before.is_none_or(|before| *before < count) {
+                let name = printable(&shortened(&name));
+                return Some(format!(
+                    "would delete {name}, which is now in a file or document that is not expanded"
+                ));
+            }
         }
         let accepted = accepted?;
-        let (part, _) = self.parts.iter().zip(&now.parts).find(|(_, hash)| !accepted.parts.contains(hash))?;
+        let (part, _) =
+            self.parts.iter().zip(self.part_hashes()).find(|(_, hash)| !accepted.parts.contains(hash))?;
         Some(format!("would be applied without {}", printable(part)))
+    }
+
+    fn part_hashes(&self) -> Vec<String> {
+        let first = self.parts.iter().take(MAX_PARTS).map(|part| fingerprint([part]));
+        let rest = (self.parts.len() > MAX_PARTS).then(|| fingerprint(self.parts.iter().skip(MAX_PARTS)));
+        first.chain(rest).collect()
+    }
+
+    /// The properties of these keys that are also left out, and how often.
+    fn occurrences<'k>(&self, keys: impl Iterator<Item = &'k String>) -> Vec<(String, usize)> {
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        for name in &self.properties {
+            *counts.entry(name.as_str()).or_default() += 1;
+        }
+        let found = keys.filter_map(|key| {
+            let name = name_of(key).unwrap_or_else(|| key.clone());
+            let count = *counts.get(canonical(&name).as_str())?;
+            Some((name, count))
+        });
+        found.collect()
     }
 }

@@ -306,7 +306,9 @@ pub fn reconcile(observed: Observed<'_>, memory: &mut Memory) -> Decision {
                 stored.omissions
             } else {
                 let has_files = observed.spec.expands || !observed.omissions.properties.is_empty();
-                (has_files && observed.is_source()).then(|| observed.omissions.accepted())
+                let before = stored.omissions;
+                let source = object.filter(|_| has_files && observed.is_source());
+                source.map(|source| observed.omissions.accepted(before, source.values.keys()))
             },
         }
     } else {

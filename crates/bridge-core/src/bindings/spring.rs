@@ -88,7 +88,6 @@ pub(super) fn expand_at(
                     "it is the file of a profile; move it to a ConfigMap that is bound to {path},{other}"
                 );
                 left_out.insert(key.clone(), why);
-                omissions.parts.insert(format!("the file {key}"));
             }
             Some(_) => {}
         }
@@ -121,7 +120,9 @@ pub(super) fn expand_at(
                     }
                     (names, _) => {
                         omissions.properties.extend(omitted);
-                        omissions.parts.insert(format!("the document for {condition:.80}"));
+                        if names.is_none() {
+                            omissions.parts.insert(format!("the document for {condition:.80}"));
+                        }
                         notes
                             .conditional
                             .push((*line, names.map(|names| format!("{path},{:.80}", names[0]))));
