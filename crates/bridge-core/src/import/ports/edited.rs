@@ -80,11 +80,14 @@ impl PortLayout {
             let ranked = ports.iter().filter(|(name, _)| is_candidate(name) && is_free(name)).filter_map(
                 |(name, port)| {
                     let is_target = existing.targets_any(name, listened);
+                    let has_number =
+                        listened.contains(port) && (is_single || !existing.targets_another_number(name));
                     let matches = [
                         is_single && is_original(name),
+                        has_number && written.contains(name),
                         is_target && written.contains(name),
                         is_target,
-                        listened.contains(port) && (is_single || !existing.targets_another_number(name)),
+                        has_number,
                         is_single && (ports.len() == 1 || written.contains(name)),
                     ];
                     Some((matches.iter().position(|is_match| *is_match)?, name))
@@ -185,6 +188,20 @@ mod tests {
             target,
             app_protocol: None,
             origin,
+        }
+    }
+
+    #[test]
+    fn a_port_that_targets_a_sidecar_keeps_its_instances() {
+        let ports = vec![port("http:8080:4180"), port("direct:9090:8080")];
+        let numbers: Ports = ports.iter().map(|port| (port.name.clone(), port.port)).collect();
+        let details = ServiceDetails { ports, ..ServiceDetails::default() };
+        let protocols = ProtocolPorts::from([(String::new(), BTreeSet::from([8080]))]);
+        let both: BTreeSet<String> = numbers.keys().cloned().collect();
+        for written in [BTreeSet::from(["http".to_owned()]), both.clone()] {
+            let existing =
+                ExistingPorts { ports: &numbers, details: &details, written: written.iter().collect() };
+            assert_eq!(PortLayout::of_released(&existing, &protocols).names(""), both);
         }
     }
 
