@@ -115,6 +115,23 @@ async fn a_full_namespace_refuses_a_new_service_and_still_replaces_endpoints() {
     bridge.stop().await.unwrap();
 }
 
+#[tokio::test]
+async fn a_full_namespace_lets_another_service_take_over_a_directory() {
+    let sides = Sides::new().await;
+    let client = &sides.client;
+    let eye = session(sides.zookeeper()).await;
+    let bridge = start(&sides, &CredentialStore::memory(), "budgets: {namespace: 3Ki}").await;
+    service(client, "blue", &[("dubbo", "a.A")]).await;
+    slice(client, "blue", &[1, 2, 3, 4]).await;
+    until_providers(&eye, "a.A", &[1, 2, 3, 4]).await;
+    service(client, "green", &[("dubbo", "a.A")]).await;
+    slice(client, "green", &[5, 6, 7, 8]).await;
+    event(client, "green", "OverBudget", "raise budgets.namespace").await;
+    slice(client, "blue", &[]).await;
+    until_providers(&eye, "a.A", &[5, 6, 7, 8]).await;
+    bridge.stop().await.unwrap();
+}
+
 /// Invariant (publishing): One namespace cannot take the capacity of all sessions.
 #[tokio::test]
 async fn one_namespace_leaves_session_capacity_for_the_others() {

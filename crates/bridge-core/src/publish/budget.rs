@@ -4,12 +4,13 @@
 //! A Service is measured before its leaves are built. If it is over budget, each publication gets the same share of its
 //! endpoints. Existing leaves of ready endpoints stay, and new leaves are added only while there is capacity.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::iter::Sum;
 use std::ops::Add;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::Refusal;
 use super::desired::PlanContext;
 use super::publication::Publication;
 use crate::format::Instance;
@@ -20,6 +21,8 @@ use crate::rules::Budgets;
 pub const LEAF_OVERHEAD: u64 = 512;
 /// How long freed capacity waits for the next pod of its Service: the default `progressDeadlineSeconds` of a Deployment.
 pub const RESERVE_FOR: Duration = Duration::from_secs(600);
+/// How a refusal names the budgets that Services share.
+const OF_NAMESPACE: &str = "of its namespace";
 
 /// The size of some leaves.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -35,10 +38,10 @@ pub struct Size {
 pub struct Usage {
     services: HashMap<ServiceKey, Size>,
     namespaces: HashMap<Arc<str>, Size>,
-    /// The Services that are over budget.
+    /// The Services that wait for capacity in their namespace.
     refused: HashSet<ServiceKey>,
-    /// The Services that count with an earlier, larger size, and until when.
-    reserved: HashMap<ServiceKey, Duration>,
+    /// The Services that count with an earlier, larger size: until when, and their actual size.
+    reserved: HashMap<ServiceKey, (Duration, Size)>,
 }
 
 /// What a Service may have.
@@ -123,19 +126,44 @@ impl Usage {
         &mut self,
         key: &ServiceKey,
         size: Size,
-        is_refused: bool,
+        refusals: &BTreeSet<Refusal>,
         now: Duration,
     ) -> Option<Duration> {
+        let is_refused = refusals.iter().any(
+            |refusal| matches!(refusal, Refusal::OverBudget { reason, .. } if reason.contains(OF_NAMESPACE)),
+        );
         self.refused.remove(key);
         let before = self.services.get(key).copied().unwrap_or_default();
-        let until = self.reserved.remove(key).unwrap_or(now + RESERVE_FOR);
+        let until = self.reserved.remove(key).map_or(now + RESERVE_FOR, |(until, _)| until);
         let is_reserved = !before.fits_in(size)
             && now < until
             && self.refused.iter().any(|other| other.namespace == key.namespace);
         self.refused.extend(is_refused.then(|| key.clone()));
-        self.reserved.extend(is_reserved.then(|| (key.clone(), until)));
+        self.reserved.extend(is_reserved.then(|| (key.clone(), (until, size))));
         self.set(key, if is_reserved { size.max(before) } else { size });
         is_reserved.then_some(until)
+    }
+
+    /// Whether a Service waits for capacity or has reserved some.
+    pub(crate) fn is_contending(&self, key: &ServiceKey) -> bool {
+        self.refused.contains(key) || self.reserved.contains_key(key)
+    }
+
+    /// Ends the reservations that Services with a common directory hold against each other, as in a blue/green switch.
+    /// Returns the Services to plan again.
+    pub(crate) fn share_among(&mut self, peers: &BTreeSet<ServiceKey>) -> BTreeSet<ServiceKey> {
+        let refused: Vec<_> = peers.iter().filter(|peer| self.refused.contains(*peer)).cloned().collect();
+        let mut due = BTreeSet::new();
+        for peer in peers {
+            let waits = |other: &&ServiceKey| *other != peer && other.namespace == peer.namespace;
+            if let Some(waiting) = refused.iter().find(waits)
+                && let Some((_, size)) = self.reserved.remove(peer)
+            {
+                self.set(peer, size);
+                due.insert(waiting.clone());
+            }
+        }
+        due
     }
 
     /// Records the size of a Service.
@@ -172,11 +200,11 @@ impl Allowance {
         // The text does not depend on the sizes, so that it causes no new Event at each change.
         let (what, remedy) = if wanted.session_bytes > self.limit().session_bytes {
             let limit = quantity(namespace_in_sessions);
-            (format!("the znode paths of its namespace would exceed {limit}"), "sessions.limit")
+            (format!("the znode paths {OF_NAMESPACE} would exceed {limit}"), "sessions.limit")
         } else if wanted.bytes > service {
             (format!("the znodes of the Service would exceed {}", quantity(service)), "budgets.service")
         } else {
-            (format!("the znodes of its namespace would exceed {}", quantity(namespace)), "budgets.namespace")
+            (format!("the znodes {OF_NAMESPACE} would exceed {}", quantity(namespace)), "budgets.namespace")
         };
         format!(
             "{what}, so only some endpoints are added, and existing ones stay; publish fewer interfaces, endpoints \

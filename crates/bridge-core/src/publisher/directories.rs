@@ -119,6 +119,14 @@ impl Directories {
         users.cloned().map(Owner::Service).collect()
     }
 
+    /// The Services in the directories that a Service wanted in its last plan or wants now, and itself.
+    pub(super) fn peers(&self, key: &ServiceKey, desired: &Desired) -> BTreeSet<ServiceKey> {
+        let requested = desired.companions.iter().map(|shared_znode| &shared_znode.path);
+        let paths = self.wanted.get(key).into_iter().flatten().chain(requested);
+        let directories = paths.filter_map(|path| self.directories.get(path));
+        directories.flat_map(|directory| directory.users.keys()).chain([key]).cloned().collect()
+    }
+
     /// Whether a directory has foreign instances, or ready endpoints of another Service than this one.
     pub(super) fn is_served_by_others(&self, key: &ServiceKey, directory: &ZnodePath) -> bool {
         self.directories.get(directory).is_some_and(|directory| {

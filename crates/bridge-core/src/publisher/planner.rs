@@ -456,8 +456,12 @@ impl Planner {
         self.update_outage(store, key, &desired, &serving, now);
         let (silent, size_with_silent) =
             service.map(|service| self.keep_silent(store, service, &mut desired, now)).unwrap_or_default();
-        let is_refused = desired.refusals.iter().any(is_over_budget);
-        let reserved_until = self.usage.planned(key, size_with_silent.unwrap_or(size), is_refused, now);
+        let reserved_until =
+            self.usage.planned(key, size_with_silent.unwrap_or(size), &desired.refusals, now);
+        if self.usage.is_contending(key) {
+            let due = self.usage.share_among(&self.directories.peers(key, &desired));
+            self.observed(due.into_iter().map(Owner::Service));
+        }
         let hosts: BTreeSet<_> =
             silent.keys().filter_map(|path| Some(self.roots.endpoint_of(path)?.1)).collect();
         let hold_ends = self.guard.kubelets.planned(key, hosts.len(), now);

@@ -145,13 +145,14 @@ fn an_inherited_leaf_is_deleted_only_after_its_replacement_exists() {
     ledger.synced(&[key("a")].into());
     let change = ledger.plan(&key("a"), providers(&[(1, 2)])).unwrap();
     assert_eq!(change.changes.creates.len(), 1);
-    // No Service wants endpoint 2, so only its leaf is deleted now.
-    while let Some(key) = ledger.pop_due() {
-        let orphans = ledger.plan(&key, Desired::default()).unwrap();
-        assert_eq!((key, orphans.changes.gone), (Owner::Nobody, [provider(2, 1)].into()));
-    }
+    assert_eq!(ledger.pop_due(), Some(Owner::Nobody));
+    assert_eq!(ledger.plan(&Owner::Nobody, Desired::default()), None);
     carried_out(&mut ledger, &change);
-    assert_eq!(due(&mut ledger), ["a"]);
+    let due: BTreeSet<_> = std::iter::from_fn(|| ledger.pop_due()).collect();
+    assert_eq!(due, BTreeSet::from([key("a"), Owner::Nobody]));
+    // No Service wants endpoint 2.
+    let orphans = ledger.plan(&Owner::Nobody, Desired::default()).unwrap();
+    assert_eq!(orphans.changes.gone, BTreeSet::from([provider(2, 1)]));
     let change = ledger.plan(&key("a"), providers(&[(1, 2)])).unwrap();
     assert_eq!((change.changes.gone.len(), change.changes.replaced), (0, [provider(1, 1)].into()));
 }
