@@ -178,6 +178,9 @@ def test_service_survives_a_move_of_the_bridge_and_a_takeover(cluster, processes
     (event,) = billing.event("OtherBridge", "billing", "may not get that Lease")
     kubectl(*shlex.split(event["message"].split("`")[1])[1:])
     billing.verifies()
+    for lease in ("default/unknown", "test/zoobridge"):
+        kubectl("annotate", "services", "-A", "-l", "zoobridge.io/import=legacy", "--overwrite", f"zoobridge.io/lease={lease}")
+        assert billing.get("services")["metadata"]["annotations"]["zoobridge.io/lease"] == lease
 
     spec = {"selector": {"app": "billing"}, "ports": [{"name": "admin", "port": 8081}, WEB]}
     billing.patch("billing", spec=spec)

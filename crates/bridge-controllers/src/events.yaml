@@ -146,7 +146,7 @@ imports:
     remedy: Stop the other bridge, and run the command in the Event. Or let the two import into different namespaces.
   - reason: EndpointsIncomplete
     meaning: The import writes `Endpoints`, but the Service has a selector, so they contain only its pods.
-    remedy: Remove the selector, and [publish the pods](../tutorials/move-to-pods.md) through another Service.
+    remedy: First [publish the pods](../tutorials/move-to-pods.md) through another Service. Then remove the selector and Kubernetes' slices.
   - reason: RuleNotEvaluated
     meaning: >-
       A [Dubbo rule](../guides/import.md#dubbo) is unreadable or cannot be applied to a Service, which may thus reach

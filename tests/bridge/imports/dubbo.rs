@@ -205,3 +205,18 @@ async fn tagged_providers_are_ready_while_there_is_no_other() {
         .await;
     world.until(&name, Some(&["10.1.0.1:80", "10.1.0.2:80 unready", "10.1.0.3:80"])).await;
 }
+
+#[tokio::test]
+async fn a_tagged_provider_is_unready_while_a_joined_import_has_another() {
+    let mut config = config(ROOT, "join: true");
+    config.imports[0].format = zoobridge_core::format::Format::Dubbo;
+    config.imports[1].join = true;
+    let world = Imports::new(config).await;
+    let name = zoobridge_core::import::service_name("a.B");
+    world.provide("dubbo", 1, "%26dubbo.tag%3Dgray").await;
+    world.until(&name, Some(&["10.1.0.1:80"])).await;
+    directories(&world.eye, "/registry/a.B/providers").await;
+    let path = "/registry/a.B/providers/dubbo%3A%2F%2F10.1.0.2%3A80%2Fa.B";
+    world.eye.create(path, "", Acl::open(), CreateMode::Ephemeral).await.unwrap();
+    world.until(&name, Some(&["10.1.0.1:80 unready", "10.1.0.2:80"])).await;
+}

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use super::claims::Claims;
 use super::instance::{Backend, Source};
 use super::place::ZnodeKind;
+use super::ports::DUBBO_PROTOCOLS;
 use super::registry::Registry;
 use super::state::{ObservedService, ObservedSlice, State};
 use crate::model::{Known, ServiceKey};
@@ -65,7 +66,9 @@ fn endpoints<'s>(
     owner: &'s str,
 ) -> impl Iterator<Item = (SocketAddr, WrittenEndpoint)> {
     let import = slice.import.as_deref().unwrap_or(owner);
-    let protocol = slice.names.iter().find(|name| !name.is_empty());
+    // The slice also has the names of ports that a team has added.
+    let protocol =
+        slice.names.iter().min_by_key(|name| (name.is_empty(), !DUBBO_PROTOCOLS.contains(&name.as_str())));
     slice.members.iter().flatten().filter_map(move |(ip, ready)| {
         let backend = Backend { ready: *ready, protocol: protocol.cloned().unwrap_or_default() };
         Some((SocketAddr::new(*ip, slice.port?), WrittenEndpoint { import: import.to_owned(), backend }))

@@ -79,7 +79,7 @@ pub use naming::{NameTemplate, NameTemplateError};
 pub use pace::Pace;
 pub use pack::{SLICE_ENDPOINTS, SliceMembers, pack};
 pub use place::{Place, ZnodeKind};
-pub use ports::{Ports, ServicePorts};
+pub use ports::{DUBBO_PROTOCOLS, Ports, ServicePorts};
 pub use reason::ImportReason;
 pub use registry::{Directory, Finding, Registry};
 pub use resolved::ResolvedNames;

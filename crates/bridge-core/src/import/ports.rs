@@ -11,6 +11,7 @@ use std::num::NonZeroU16;
 
 use serde::Deserialize;
 
+pub use self::edited::DUBBO_PROTOCOLS;
 pub(super) use self::edited::ExistingPorts;
 use super::names;
 

@@ -216,6 +216,7 @@ impl<'a> Planning<'a> {
                 add_missing(sharing.entry(other.import).or_default(), pods);
             }
         }
+        self.prefer_untagged(&mut sharing);
         if !import.election {
             self.add_kept_endpoints(Some(&ours.import), &mut sharing);
         }
@@ -301,6 +302,24 @@ impl<'a> Planning<'a> {
         self.slices(&other.version, None, &sharing, &layout);
     }
 
+    /// Makes the providers of a source in which all have a tag unready, if a joined source has ready ones without.
+    fn prefer_untagged(&self, sharing: &mut BTreeMap<usize, Backends>) {
+        if !sharing.keys().any(|import| self.import(*import).join) {
+            return;
+        }
+        let mut tagged: BTreeSet<SocketAddr> = BTreeSet::new();
+        for (claim, backends) in self.claims.of(self.key).iter().chain(self.claims.published(self.key)) {
+            if self.imports[claim.import].tag_problem(&claim.source).is_some() {
+                tagged.extend(backends.keys().copied());
+            }
+        }
+        if sharing.values().flatten().any(|(address, backend)| backend.ready && !tagged.contains(address)) {
+            for (address, backend) in sharing.values_mut().flatten() {
+                backend.ready &= !tagged.contains(address);
+            }
+        }
+    }
+
     /// Refuses a claim on a Service that is not ours, unless its instances are the pods of that Service.
     fn refuse_as_foreign(&mut self, claim: &Claim, backends: &Backends) {
         if !self.pods.is_pending
@@ -377,7 +396,8 @@ impl<'a> Planning<'a> {
             };
             // A port without a name is that of the only protocol.
             let named = slice.names.iter().filter(|name| has_protocols(import) && !name.is_empty());
-            let named = named.min_by_key(|name| !protocols.contains_key(*name));
+            let named =
+                named.min_by_key(|name| (!protocols.contains_key(*name), self.details.is_edited(name)));
             let protocol = named.or(protocols.keys().next()).cloned().unwrap_or_default();
             for (ip, ready) in
                 members.iter().filter(|(ip, _)| self.kept.written.contains(&SocketAddr::new(**ip, port)))

@@ -58,7 +58,8 @@ pub(super) fn selector_caveat(import: &Import) -> Option<Caveat> {
         directory: import.root.clone(),
         message: format!(
             "this Service has a selector, so its Endpoints have only its pods, and their readers miss the instances of \
-             import {}; remove the selector, and publish the pods through another Service",
+             import {}; publish the pods through another Service, then remove the selector, and delete the \
+             EndpointSlices that Kubernetes wrote for it",
             import.name
         ),
     })

@@ -35,7 +35,7 @@ pub(super) struct CallerView {
 }
 
 pub(super) struct PortView {
-    /// Its `targetPort`, if that is another number than its own.
+    /// Its `targetPort`, if that is a number.
     pub(super) target: Option<i32>,
     pub(super) ready: BTreeSet<String>,
 }
@@ -93,7 +93,7 @@ impl CallerView {
             .filter(|port| port.protocol.as_ref().is_none_or(|name| name == "TCP"));
         let ports = ports.map(|port| {
             let target = match port.target_port {
-                Some(IntOrString::Int(target)) if target != port.port => Some(target),
+                Some(IntOrString::Int(target)) => Some(target),
                 _ => None,
             };
             (port.name.unwrap_or_default(), PortView { target, ready: BTreeSet::new() })

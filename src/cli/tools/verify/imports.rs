@@ -7,7 +7,7 @@ use kube::Client;
 use registry_reader::{Instance, Reader};
 use zoobridge_controllers::import::PlannedImport;
 use zoobridge_core::format::Format;
-use zoobridge_core::import::{Import, ImportRefusal, endpoints_namespaces};
+use zoobridge_core::import::{DUBBO_PROTOCOLS, Import, ImportRefusal, endpoints_namespaces};
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 
 use super::callers::{self, CallerView};
@@ -121,7 +121,17 @@ impl Comparison<'_> {
         result.foreign.extend(&view.of_team - offered);
         result.missing.extend(&expected - &ready);
         result.stale.extend(&(&ready | &view.only_serving) - &allowed);
-        for (name, port) in view.ports.iter().filter(|(_, port)| port.ready.is_empty()) {
+        if !view.only_serving.is_subset(&allowed) {
+            result.notes.push(format!(
+                "unready endpoints of {key} lack `serving: false`, which the bridge writes since 0.5"
+            ));
+        }
+        // The port of a protocol that no instance speaks any more is empty, whatever its number.
+        for (name, port) in view
+            .ports
+            .iter()
+            .filter(|(name, port)| port.ready.is_empty() && !DUBBO_PROTOCOLS.contains(&name.as_str()))
+        {
             let Some(suffix) = port.target.map(|target| format!(":{target}")) else { continue };
             if !expected.is_empty() && expected.iter().all(|address| address.ends_with(&suffix)) {
                 result.notes.push(format!("port {name:?} of {key} reaches no instance"));

@@ -17,7 +17,7 @@ pub(crate) struct ExistingPorts<'a> {
 }
 
 /// A port with one of these names is not given to another protocol.
-const DUBBO_PROTOCOLS: [&str; 3] = ["dubbo", "rest", "tri"];
+pub const DUBBO_PROTOCOLS: [&str; 3] = ["dubbo", "rest", "tri"];
 
 impl PortLayout {
     /// For a Service whose ports the bridge does not write.
@@ -145,7 +145,7 @@ impl PortLayout {
     }
 
     fn is_taken(&self, name: &str, protocols: &ProtocolPorts) -> bool {
-        protocols.contains_key(name) || self.names.values().any(|names| names.contains(name))
+        protocols.contains_key(name) || protocols.keys().any(|protocol| self.names(protocol).contains(name))
     }
 }
 

@@ -86,14 +86,15 @@ impl Registry {
             .collect()
     }
 
-    fn tag_problem(&self, source: &Source) -> Option<String> {
+    /// The warning for a source whose ready providers all have a tag.
+    pub(crate) fn tag_problem(&self, source: &Source) -> Option<String> {
         let verdicts = self.verdicts(&source.directory).into_iter();
         let verdicts = verdicts.filter(|(_, registered, _)| registered.service == source.service);
         let preferred = verdicts.map(|(.., verdict)| verdict).min()?;
         matches!(preferred, Routing::Tagged | Routing::TaggedAndAvoided).then(|| {
             format!(
-                "each available provider of {source} has a tag. They stay ready until a provider without a tag \
-                 registers; to exclude one, disable it"
+                "each available provider of {source} has a tag. They are ready unless the Service has a provider \
+                 without a tag; to exclude one, disable it"
             )
         })
     }

@@ -59,6 +59,7 @@ impl Planning<'_> {
         let names = names.chain(service.annotations.get(IMPORT_ANNOTATION)).chain([&service.import]);
         let feeding: BTreeSet<usize> = names.filter_map(|name| self.position(name)).collect();
         let mut sharing = self.instances_of(&feeding, service);
+        self.prefer_untagged(&mut sharing);
         self.add_kept_endpoints(None, &mut sharing);
         self.omit_own_pods(&mut sharing);
         self.apply_limits(&mut sharing);
