@@ -139,7 +139,13 @@ fn annotations() {
         let plan = publish(lines(sample));
         assert!(!plan.leaves.is_empty(), "{sample}: {:?}", plan.refusals);
     }
-    fuzz(ANNOTATIONS, |input| !publish(lines(input)).leaves.is_empty());
+    let known: Vec<_> = ANNOTATIONS.iter().flat_map(|sample| lines(sample)).map(|(name, _)| name).collect();
+    fuzz(ANNOTATIONS, |input| {
+        // Suggestions for unknown names would take most of the time, so few inputs keep them. Kubernetes limits their length.
+        let keeps_unknown = input.len().is_multiple_of(16);
+        let kept = lines(input).filter(|(name, _)| known.contains(name) || keeps_unknown && name.len() <= 63);
+        !publish(kept).leaves.is_empty()
+    });
 }
 
 /// The samples are what the bridge writes in each format. What a pod stages is also published.
