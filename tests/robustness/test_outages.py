@@ -14,7 +14,7 @@ from framework import doctor
 from framework.kubernetes import PODS
 from framework.network import free_port
 from framework.process import eventually, run
-from framework.programs import zoobridge
+from framework.programs import TESTS, build, zoobridge
 from framework.relay import Relay
 from framework.zookeeper import Server, children, connect
 
@@ -151,15 +151,15 @@ def test_no_restart_extends_the_hold(processes, api, server):
     published.start_keeper()
     published.crash()
     began = eventually("the keeper renews", published.outage)
+    published.outlasts_the_session_timeout()
     relay, relayed = published.api_relay()
     relay.fail("refuses")
     published.start_bridge(relayed)
     eventually("a replica leads that cannot publish", lambda: "leader" in children(published.client, FENCE))
     processes.end("keeper", signal.SIGKILL)
-    published.outlasts_the_session_timeout()
-    published.start_keeper(f"--hold-for={SESSION_SECONDS}s")
-    published.crash()
-    published.keeper_says("the hold has ended")
+    eventually("it has the sessions", lambda: processes.log("bridge").count("sessions attached") == 2)
+    processes.end("bridge")
+    published.start_keeper(f"--hold-for={SESSION_SECONDS}s", says="the hold has ended")
     published.wait_for_endpoints(0)
     assert published.outage() == began
     assert processes.log("keeper").count("no replica leads; renewing") == 1
@@ -174,7 +174,33 @@ def test_keeper_of_a_new_cluster_does_not_block_take_over(processes, api, server
     api.apply(service, "v1", "Service", {"name": "kubernetes"}, spec={"ports": [{"port": 443}]})
     published.start_keeper(says="belongs to another cluster")
     assert "now belongs to this cluster" in run(zoobridge(), "take-over", "--yes", "--config", published.config)
-    published.keeper_says("ok\n")
+    published.keeper_says("no session is left")
+
+
+@LONG
+def test_keeper_renews_although_it_may_not_record_the_outage(processes, api, server):
+    published = Published(processes, api, server, acls={"own": ["auth::cdr"]})
+    published.start_keeper()
+    published.crash()
+    published.outlasts_the_session_timeout()
+    published.keeper_says("restarts extend the hold")
+
+
+@LONG
+def test_keeper_clears_the_outage_that_a_rollback_has_left(processes, api, server):
+    published = Published(processes, api, server)
+    old = build(TESTS / "releases/build", "0.4")
+    published.start_keeper()
+    processes.end("bridge")
+    eventually("the keeper renews", published.outage)
+    processes.start("bridge", old, "run", "--config", published.config)
+    published.publish(3)
+    processes.end("keeper")
+    assert published.outage()
+    published.start_keeper(f"--hold-for={2 * SESSION_SECONDS}s")
+    eventually("the keeper clears the outage", lambda: not published.outage())
+    published.crash()
+    published.outlasts_the_session_timeout()
 
 
 @LONG

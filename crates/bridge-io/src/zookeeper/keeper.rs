@@ -16,7 +16,6 @@ use tokio::time::{Instant, sleep, timeout};
 use zk_client::{
     AttachError, Connector, Credentials, Opening, Options, Password, Permit, RequestError, Session, WatchSet,
 };
-use zk_wire::acl::perms;
 use zk_wire::ids::{SessionId, Zxid};
 
 use super::election::{FenceListing, LEADER, Owner, WITH_LEADER};
@@ -118,30 +117,49 @@ impl Keeper {
         if let Some(reason) = deployment.why_not_wanted() {
             return Ok(KeeperState::blocked(reason));
         }
-        let directory = self.own.fence.as_str();
+        let directory = self.own.fence.clone();
+        let directory = directory.as_str();
         session.sync(directory).await?;
-        let listing = FenceListing::new(session.children(directory).await?.unwrap_or_default().0);
+        let (names, record) = session.children(directory).await?.unwrap_or_default();
+        let listing = FenceListing::new(names);
         // The fences of release 0.1 and of `uninstall` have no `leader`, and name no cluster.
         let Some(fence) = listing.fences.last().filter(|name| name.starts_with(WITH_LEADER)) else {
             return Ok(KeeperState::blocked(format!("no bridge uses {}", self.own.root)));
         };
-        let Some((owner, _)) = session.get(&format!("{directory}/{fence}")).await? else {
+        let Some((owner, taken)) = session.get(&format!("{directory}/{fence}")).await? else {
             // A replica has just taken over.
             return Ok(KeeperState::default());
         };
         if !deployment.clusters.contains(&Owner::read(&owner).cluster) {
             return Ok(KeeperState::blocked(format!("{} belongs to another cluster", self.own.root)));
         }
-        if self.ensemble.acls.own.iter().all(|entry| entry.perms & perms::WRITE == 0) {
-            return Ok(KeeperState::blocked(
-                "cannot record an outage: grant the bridge w in zookeeper.acls.own",
-            ));
-        }
-        let problem = self.read_passwords(session).await?;
-        if listing.has_leader || self.renewals.is_empty() {
+        let mut problem = self.read_passwords(session).await?;
+        if listing.has_leader {
+            self.outage = None;
+            // Releases before 0.5 never clear the record. One leader that has outlasted a whole hold is no crash loop.
+            if record.data_length > 0 && age(taken.ctime) > self.hold_for {
+                session.set(directory, "", -1).await?;
+            } else if record.data_length > 0 && age(record.mtime) > self.hold_for {
+                problem =
+                    Some("the hold has ended, and no leader has reported a round of writes since".to_owned());
+            }
             return Ok(KeeperState { remaining: None, problem });
         }
-        let since_ms = outage::record(session, &self.own).await?;
+        if self.renewals.is_empty() {
+            return Ok(KeeperState::blocked(
+                problem.as_deref().unwrap_or("no replica leads, and no session is left"),
+            ));
+        }
+        let since_ms = match outage::record(session, &self.own).await {
+            // The endpoints matter more than the exact end of the hold.
+            Err(RequestError::Refused(code)) => {
+                problem = Some(format!(
+                    "restarts extend the hold, since ZooKeeper refuses a write to {directory}: {code}"
+                ));
+                self.outage.map_or_else(now_ms, |(since_ms, _)| since_ms)
+            }
+            recorded => recorded?,
+        };
         Ok(match self.hold_for.checked_sub(self.age_of_outage(since_ms)) {
             None => KeeperState::blocked("the hold has ended, and the endpoints expire; repair the bridge"),
             remaining => KeeperState { remaining, problem },
@@ -170,8 +188,7 @@ impl Keeper {
     fn age_of_outage(&mut self, since_ms: i64) -> Duration {
         self.outage.take_if(|(known_ms, _)| *known_ms != since_ms);
         let (_, first_read) = self.outage.get_or_insert((since_ms, Instant::now()));
-        let recorded_ms = now_ms().saturating_sub(since_ms).try_into().unwrap_or(0);
-        Duration::from_millis(recorded_ms).max(first_read.elapsed())
+        age(since_ms).max(first_read.elapsed())
     }
 
     /// Returns the first failure. Its session stays due.
@@ -210,6 +227,11 @@ impl Renewal {
         }
         Ok(())
     }
+}
+
+/// The time since a moment in milliseconds since 1970; zero if that is in the future.
+fn age(since_ms: i64) -> Duration {
+    Duration::from_millis(now_ms().saturating_sub(since_ms).try_into().unwrap_or(0))
 }
 
 /// Completes only if there is still no leader. Connecting may take seconds, and a renewal would disconnect a new one.
