@@ -41,11 +41,11 @@ def test_closed_logs_take_only_what_they_hold(network, processes):
         disconnect(client)
         server.stop()
         assert shutil.disk_usage(volume).used < 1 << 20
-        # As releases before 0.5 left them.
-        for log in volume.glob("log.*"):
+        # As releases before 0.5 left them. The newest is never changed, since another server may have it open.
+        for log in sorted(volume.glob("log.*"))[:-1]:
             with log.open("r+b") as file:
                 os.posix_fallocate(file.fileno(), 0, log.stat().st_size)
-        assert shutil.disk_usage(volume).used > 4 << 20
+        assert shutil.disk_usage(volume).used > count * (4 << 20)
 
 
 @pytest.mark.long(name="differential")

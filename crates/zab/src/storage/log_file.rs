@@ -30,6 +30,8 @@ pub(super) struct LogEnd {
     pub(super) empty: bool,
     /// What follows the last record, unless that is nothing or zeros.
     pub(super) torn: Option<Torn>,
+    /// Whether a server has appended after `end` while the log was read.
+    pub(super) has_grown: bool,
 }
 
 /// An incomplete write after the last valid record.
@@ -79,7 +81,9 @@ pub(super) fn read_log(
     let has_grown = || matches!(RecordReader::new(file.stream(end), limit).next_entry(), Ok(Some(_)));
     match log_end(&file, end, empty, last, reason) {
         // A running server has appended since these bytes were read.
-        Err(StorageError::Damaged { .. }) if has_grown() => Ok(LogEnd { end, empty, torn: None }),
+        Err(StorageError::Damaged { .. }) if has_grown() => {
+            Ok(LogEnd { end, empty, torn: None, has_grown: true })
+        }
         result => result,
     }
 }
@@ -132,7 +136,7 @@ fn log_end(
             return Err(StorageError::Damaged { path, offset: end, next, source: reason });
         }
     };
-    Ok(LogEnd { end, empty, torn })
+    Ok(LogEnd { end, empty, torn, has_grown: false })
 }
 
 pub(super) fn not_io(path: &Path, error: RecordError) -> Result<RecordError, StorageError> {

@@ -18,7 +18,7 @@ use zk_wire::snapshot::SnapshotError;
 use super::continuity::{Continuity, ReplayStep};
 use super::directory::{Directories, ZxidFile};
 use super::disk::Files;
-use super::error::StorageError;
+use super::error::{Operation, StorageError};
 use super::log_entry::decode;
 use super::log_file::{LogEnd, LogRecord, Torn, read_log, unknown_txn};
 use super::snapshot::{check_snapshot, longest_znode, restore_snapshot};
@@ -267,12 +267,16 @@ pub(super) struct TailRepair {
     newest: Option<PathBuf>,
     /// Where the zeros begin in each intact log. Releases before 0.5 reserved blocks for them.
     padded: Vec<(PathBuf, u64)>,
+    /// A log to which another server appends. Apache ZooKeeper takes no lock.
+    growing: Option<PathBuf>,
 }
 
 impl TailRepair {
     /// Resets the repair: another record follows, so this was not the tail.
     fn superseded(&mut self) {
-        *self = TailRepair { padded: std::mem::take(&mut self.padded), ..TailRepair::default() };
+        self.cut = None;
+        self.empty.clear();
+        self.newest = None;
     }
 
     fn record_log_end(&mut self, path: &Path, log: LogEnd) {
@@ -280,6 +284,7 @@ impl TailRepair {
             self.newest = Some(path.to_owned());
         }
         match log {
+            LogEnd { has_grown: true, .. } => self.growing = Some(path.to_owned()),
             LogEnd { empty: true, torn, .. } => self.empty.push((path.to_owned(), torn)),
             LogEnd { end, torn: Some(torn), .. } => self.cut = Some((path.to_owned(), end, torn)),
             LogEnd { end, .. } => self.padded.push((path.to_owned(), end)),
@@ -288,7 +293,14 @@ impl TailRepair {
 
     /// Newest first, so that a crash in between leaves a directory that recovers to the same state.
     fn apply(self, files: &Files, directories: &Directories) -> Result<(), StorageError> {
-        self.padded.iter().for_each(|(path, end)| files.deallocate_zeros(path, *end));
+        if let Some(path) = self.growing {
+            let source = std::io::Error::other("another server is writing to this log: stop it first");
+            return Err(StorageError::Io { operation: Operation::Lock, path, source });
+        }
+        // Such a server may also have appended to the newest log since it was read.
+        for (path, end) in self.padded.iter().filter(|(path, _)| Some(path) != self.newest.as_ref()) {
+            files.deallocate_zeros(path, *end);
+        }
         for (path, torn) in self.empty.into_iter().rev() {
             warn!(path = %path.display(), ?torn, "removing a transaction log without any transaction");
             files.remove(&path)?;
@@ -313,3 +325,28 @@ impl TailRepair {
 
 /// The same limit as in `FileSnap.deserialize`.
 const MAX_TRIED: usize = 100;
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::storage::OsDisk;
+
+    #[test]
+    fn what_another_server_appends_during_recovery_is_never_erased() {
+        for has_grown in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let directories = Directories::new(dir.path(), dir.path());
+            let path = directories.log(Zxid(1));
+            let content = vec![1_u8; 1 << 20];
+            std::fs::create_dir(&directories.logs).unwrap();
+            std::fs::write(&path, &content).unwrap();
+            let mut repair = TailRepair::default();
+            repair.record_log_end(&path, LogEnd { end: 100, empty: false, torn: None, has_grown });
+            let result = repair.apply(&Files::new(Arc::new(OsDisk)), &directories);
+            assert_eq!(result.is_err(), has_grown);
+            assert!(std::fs::read(&path).unwrap() == content);
+        }
+    }
+}
