@@ -31,6 +31,10 @@ def test_writes_and_the_remedies_of_their_errors(processes, tmp_path, kind):
 
     (tmp_path / "login").write_text("operator:secret\n")
     login = ("--digest-file", tmp_path / "login")
+    zk(at, "setacl", "/a", "digest:operator:secret:cdrwa", error="not a password")
+    zk(at, "setacl", "/a", "auth::cdrwa", error="needs a login")
+    zk(at, "create", "-p", "/r/a", "--acl", "world:anyone:r", error="create them first")
+    assert not client.exists("/r")
     zk(at, "setacl", "/a", "auth::cdrwa", "world:anyone:r", *login)
     assert sorted((acl.id.scheme, acl.perms) for acl in client.get_acls("/a")[0]) == [("digest", 31), ("world", 1)]
 

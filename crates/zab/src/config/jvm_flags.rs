@@ -30,7 +30,7 @@ pub fn warn_about_jvm_flags(config: &ServerConfig, file: Option<&Path>) -> bool 
             tracing::warn!(
                 place,
                 ?keys,
-                "these JVM flags of Apache ZooKeeper are not in force: add them to zoo.cfg as KEY=VALUE"
+                "these JVM flags of Apache ZooKeeper are not in force: add them to zoo.cfg as KEY=VALUE, with the value spelled the same"
             );
         }
     }
@@ -48,6 +48,10 @@ fn not_in_force(script: &str, configured: &[(String, String)]) -> BTreeSet<Strin
 
 fn parse_flag(word: &str) -> Option<Setting> {
     let word = word.replace(['"', '\''], "");
+    let word = word.trim_end_matches(';');
+    // The default of a variable, as in `${JVMFLAGS:--Dkey=value}`.
+    let word = word.find(":--D").map_or(word, |at| &word[at + 2..]);
+    let word = if word.contains('{') { word } else { word.trim_end_matches('}') };
     // The first flag of an assignment follows the variable's name.
     let flag = word.strip_prefix("-D").or_else(|| word.split_once('=')?.1.strip_prefix("-D"))?;
     parse_option(flag).ok()
@@ -86,6 +90,7 @@ mod tests {
             ("export JVMFLAGS=\"-Dzookeeper.skipACL=yes \\\n  -Dzookeeper.snapCount=5\"", &["skipACL"]),
             ("A=-Djava.security.auth.login.config=$DIR/jaas", &["java.security.auth.login.config"]),
             ("'-Dzookeeper.snapCount=6'", &["snapCount"]),
+            ("A=\"${A:--Dzookeeper.skipACL=yes -Dzookeeper.snapCount=5}\"; export A", &["skipACL"]),
             ("-Dzookeeper.snapCount=${COUNT}", &[]),
             ("#JVMFLAGS=-Djute.maxbuffer=9\nA=1 # -Djute.maxbuffer=9", &[]),
             ("CLIENT_JVMFLAGS=\"-Xmx1g \\\n -Djute.maxbuffer=9\"", &[]),

@@ -55,6 +55,8 @@ impl Stopped {
     ) -> Result<Zxid, StorageError> {
         let Stopped { files, directories } = self;
         if !files.exists(&directories.snapshots) && !files.exists(&directories.logs) {
+            let dir = std::path::absolute(&directories.snapshots).unwrap_or_default();
+            tracing::warn!(dir = %dir.display(), "there are no data, so the server would start empty: check dataDir");
             return Ok(Zxid::ZERO);
         }
         refuse_half_a_reset(files, directories)?;

@@ -5,10 +5,11 @@ use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use serde::Serialize;
 use zk_client::{Options, RequestError, Session};
-use zk_wire::acl::Acl;
+use zk_wire::acl::{Acl, perms};
 use zk_wire::codes::{CreateMode, ErrorCode};
 use zk_wire::request::{CreateRequest, Request, SetAclRequest};
 use zoobridge_core::format::printable;
@@ -92,6 +93,7 @@ pub(super) struct RemoveArgs {
 }
 
 pub(super) async fn create(args: &CreateArgs) -> anyhow::Result<()> {
+    check_digests(&args.acl)?;
     let data = read_data(args.data.as_deref(), args.from_file.as_deref())?;
     let writer = Writer::open(&args.common).await?;
     let path = &args.common.path;
@@ -112,6 +114,10 @@ pub(super) async fn create(args: &CreateArgs) -> anyhow::Result<()> {
         }
         missing.push(parent);
     }
+    ensure!(
+        missing.is_empty() || args.acl.iter().any(|entry| entry.perms & perms::CREATE != 0),
+        "parents with this ACL could have no children: create them first, with the permission c"
+    );
     for parent in missing.iter().rev() {
         match writer.session.request(request(parent, Bytes::new())).await {
             Err(RequestError::Refused(ErrorCode::NodeExists)) => {}
@@ -131,6 +137,7 @@ pub(super) async fn set(args: &SetArgs) -> anyhow::Result<()> {
 }
 
 pub(super) async fn set_acl(args: &SetAclArgs) -> anyhow::Result<()> {
+    check_digests(&args.acl)?;
     let writer = Writer::open(&args.common).await?;
     let request =
         SetAclRequest { path: args.common.path.to_string(), acl: args.acl.clone(), version: ANY_VERSION };
@@ -282,6 +289,9 @@ impl<'a> Writer<'a> {
             Some(ErrorCode::NoNode) => "it does not exist",
             Some(ErrorCode::NodeExists) => "it exists; use `zoobridge zk set`",
             Some(ErrorCode::NotEmpty) => "it has children; repeat the command with --recursive",
+            Some(ErrorCode::InvalidAcl) => {
+                "the ACL is invalid; the scheme auth needs a login, as with --digest-file"
+            }
             Some(ErrorCode::BadVersion) => "it has another version; read it again",
             Some(ErrorCode::NoAuth) if self.options.servers.server.is_some() => {
                 "no permission; pass credentials with --digest-file"
@@ -291,6 +301,21 @@ impl<'a> Writer<'a> {
         };
         anyhow!("cannot {} {}: {reason}", action.verb(), printable(path.as_str()))
     }
+}
+
+/// A password in the place of its hash would lock out everybody but the superuser.
+fn check_digests(acl: &[Acl]) -> anyhow::Result<()> {
+    for entry in acl.iter().filter(|entry| entry.id.scheme == "digest") {
+        let (user, hash) = entry.id.id.split_once(':').unwrap_or_default();
+        // The lengths of MD5, SHA-1, and the variants of SHA-2 and SHA-3.
+        let is_hash =
+            BASE64_STANDARD.decode(hash).is_ok_and(|bytes| [16, 20, 28, 32, 48, 64].contains(&bytes.len()));
+        ensure!(
+            is_hash,
+            "the entry of {user} needs a hash, not a password: write auth::PERMS, and log in with --digest-file"
+        );
+    }
+    Ok(())
 }
 
 fn read_data(text: Option<&str>, file: Option<&Path>) -> anyhow::Result<Bytes> {
