@@ -7,9 +7,11 @@ export CARGO_BUILD_BUILD_DIR=$cache/cargo CARGO_TERM_PROGRESS_WHEN=never
 export ZOOBRIDGE_REVISION=checked
 [[ -z ${CI:-} ]] || export CARGO_INCREMENTAL=0
 
+owns_cache() { [[ $(cat "$cache/checkout" 2> /dev/null) == "$PWD" ]]; }
+
 # Cargo compares modification times, which say nothing about a build from another checkout.
 mkdir -p "$cache"
-if [[ $(cat "$cache/checkout" 2> /dev/null) != "$PWD" ]]; then
+if ! owns_cache; then
   git ls-files -z '*.rs' | xargs -0 touch -c
   echo "$PWD" > "$cache/checkout"
 fi

@@ -33,7 +33,7 @@ check_crashes() { # server: writes to the disk are interrupted everywhere
 }
 
 check_simulated-bridges() { # bridge: 2,000 fresh seeds, and the whole model of leadership
-  ZOOBRIDGE_SIMULATIONS=2000 optimized --test simulation -- --include-ignored
+  ZOOBRIDGE_SIMULATIONS=2000 optimized --test simulation -- --include-ignored --nocapture
   tests/run tests/robustness/model -m long
 }
 
@@ -47,6 +47,7 @@ check_simulated-ensembles() { # server: 5,000 fresh seeds, more than ten million
 
 check_fuzz() { # bridge: ten minutes for each reader
   fuzz/run 600
+  FUZZ_INPUTS=1000000 FUZZ_SEED=$RANDOM optimized --test fuzz
 }
 
 check_stress() { # bridge: races show in repetition; then 10,000 Services of which half are wrong
@@ -70,6 +71,7 @@ check_differential() { marked; } # server: the same random requests and operatio
 check_consumers() { marked; } # bridge: legacy consumers call pods, also with a bridge that deletes first
 check_members() { marked; } # server: ensembles with members of Apache 3.9 and 3.8
 check_partitions() { marked; } # server: faults of five real members, judged by Porcupine
+check_outages() { marked; } # bridge: endpoints outlive the bridge, and long sessions delay no failover
 check_accidents() { marked; } # bridge: typos, restores and mass failures, while a Dubbo consumer calls
 check_first-steps() { marked; } # installation: from the image, by the chart, to a consumer and the dashboards
 check_tutorials() { marked; } # installation: the tutorials for Dubbo, Spring Cloud and VMs end in real calls
