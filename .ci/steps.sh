@@ -6,7 +6,7 @@ keep_going() {
   failed=0
   set +e -o errtrace
   trap 'failed=1; echo "FAILED $BASH_COMMAND" >&2' ERR
-  trap 'exit $(($? || failed))' EXIT
+  trap 'exit $(($? || $failed))' EXIT
 }
 
 # begin_report NAME: the logs of the following steps go to target/logs/NAME.
