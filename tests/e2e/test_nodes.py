@@ -16,8 +16,8 @@ from e2e.running_chart import is_ready
 from e2e.shop_on_nodes import RULES, Shop, use_bundled_servers
 from e2e.workloads import NAMESPACE, members, pod_ids
 from framework.kubernetes import items, kubectl
-from framework.process import TIMEOUT, eventually
-from framework.programs import TESTS, build
+from framework.process import TIMEOUT, attempt, eventually
+from framework.programs import TESTS, build, kubernetes_program
 
 # An election takes about a second. Waiting for a cached DNS answer to expire takes up to 30.
 ELECTION_SECONDS = 5
@@ -56,6 +56,18 @@ def wait_for_all_pods():
         return all(is_ready(pod) for pod in items("pods") if pod["spec"]["restartPolicy"] == "Always")
 
     eventually("all pods are ready", are_ready, 2 * TIMEOUT)
+
+
+def doctor():
+    """Waits until it finds no problem. It asks the voters by name, so it misses a new pod while DNS caches the old address."""
+    wait_for_all_pods()
+
+    def report():
+        done = attempt(kubernetes_program("kubectl"), "-n", NAMESPACE, "exec", "deploy/zoobridge", "--", "zoobridge", "doctor")
+        print(*re.findall("^PROBLEM.*", done.stdout, re.MULTILINE), done.stderr)
+        return done.returncode == 0 and done.stdout
+
+    return eventually("doctor finds no problem", report)
 
 
 def leads(address):
@@ -125,7 +137,7 @@ def test_upgrade_rollouts_and_drains(zoobridge, nodes, tmp_path):
         # With the defaults of the old chart, and within Helm's default timeout.
         helm("upgrade", RELEASE, CHART, "--reuse-values", "--wait", f"--set=image={image}")
     assert len(set(placement("zoobridge").values())) == 2
-    helm("test", RELEASE, "--logs")
+    assert "placement" not in doctor()
 
     helm("upgrade", RELEASE, CHART, "--reuse-values", NO_PAUSE)
     providers = shop.ready()
@@ -138,7 +150,6 @@ def test_upgrade_rollouts_and_drains(zoobridge, nodes, tmp_path):
 
     # Only the disruption budgets delay the next drain.
     kubectl("create", "poddisruptionbudget", "orders", "--selector=app=orders", "--max-unavailable=1", namespace="shop")
-    kubectl("delete", "pod", "zoobridge-test", namespace=NAMESPACE)
     with replacing_all_servers(shop, "a drain of each node"):
         for _, node in sorted(placement("zookeeper").items(), reverse=True):
             kubectl("drain", node, "--timeout=5m")
@@ -170,11 +181,6 @@ def test_power_cut_of_each_node(zoobridge, nodes):
 
 @pytest.mark.long(name="nodes")
 def test_doctor_names_a_shared_node_and_its_remedies_move_the_pods(zoobridge, nodes, page):
-    def doctor():
-        wait_for_all_pods()
-        eventually("a replica leads", bridge_leader)
-        return kubectl("exec", "deploy/zoobridge", "--", "zoobridge", "doctor", namespace=NAMESPACE)
-
     for _ in range(2):
         nodes["node-1"].create_volume()
     kubectl("cordon", "node-2", "node-3")
