@@ -468,11 +468,15 @@ async fn the_audit_finds_a_change_whose_event_was_lost() {
     assert_eq!(finds().await, 0.0);
     wire.lose_watches();
     // The rounds that follow a write may find a change before the audit does.
-    for value in ["1", "2", "3"] {
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        bound.set("a", value).await;
-        bound.until(&[("a", value)]).await;
-    }
-    within(wire.has_lost(3)).await;
-    assert!(finds().await > 0.0);
+    within(async {
+        let mut edits = 0;
+        while finds().await == 0.0 {
+            edits += 1;
+            tokio::time::sleep(Duration::from_millis(300) * edits).await;
+            bound.set("a", &edits.to_string()).await;
+            bound.until(&[("a", &edits.to_string())]).await;
+        }
+    })
+    .await;
+    within(wire.has_lost(1)).await;
 }

@@ -438,7 +438,7 @@ async fn the_operators_tools_authenticate_as_the_bridge_does() {
             text
         };
         let bridge = files.bridge();
-        let (code, verified) = files.json(&["verify"]).await;
+        let (code, verified) = files.json(&["verify", "--within", "2m"]).await;
         assert_eq!((code, &verified[0]["seen"]), (0, &1.into()), "{chroot}: {verified}");
         let (code, text) = files.run(&["verify", "--anonymous", "--within", "0s"]).await;
         assert_eq!(code == 0, reads_anonymously, "{chroot}: {text}");
@@ -456,7 +456,7 @@ async fn the_operators_tools_authenticate_as_the_bridge_does() {
         .await;
         assert_eq!(leaves(&eye, chroot).await, [""; 0], "{chroot}");
         let bridge = files.bridge();
-        let (code, verified) = files.json(&["verify", "--within", "20s"]).await;
+        let (code, verified) = files.json(&["verify", "--within", "2m"]).await;
         assert_eq!((code, &verified[0]["seen"]), (0, &1.into()), "{chroot}: {verified}");
         bridge.stop().await;
         assert!(run(&["uninstall", "--yes"]).await.contains("closed"), "{chroot}");

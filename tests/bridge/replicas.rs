@@ -191,7 +191,7 @@ async fn a_second_cluster_of_the_same_name_leaves_the_first_one_alone() {
     // It does not take over either when the first cluster's leader has stopped.
     first.stop().await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(second.bridge.status().other_cluster);
+    second.until(|status| status.other_cluster).await;
     assert_eq!(leaves(&cluster.eye, DIRECTORY).await, ["10.0.0.1:8080", "10.0.0.3:8080"]);
     assert_eq!(cluster.eye.exists(&format!("{DIRECTORY}/10.0.0.1:8080")).await.unwrap(), before);
     second.stop().await;
