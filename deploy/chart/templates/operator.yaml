@@ -67,6 +67,9 @@ metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-ope
 rules:
   - {apiGroups: [""], resources: [services], verbs: [delete]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [delete]}
+  {{- if include "zoobridge.endpoints" $ }}
+  - {apiGroups: [""], resources: [endpoints], verbs: [list]}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

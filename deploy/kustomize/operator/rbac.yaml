@@ -55,6 +55,8 @@ metadata:
 rules:
   - {apiGroups: [""], resources: [services], verbs: [delete]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [delete]}
+  # For verify, and only for imports with endpoints: true.
+  - {apiGroups: [""], resources: [endpoints], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
