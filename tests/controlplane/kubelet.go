@@ -32,6 +32,7 @@ const (
 	readyAnnotation          = "controlplane.test/ready"           // "false": the readiness probe fails
 	readyAfterAnnotation     = "controlplane.test/ready-after"     // a duration from start to ready
 	terminateAfterAnnotation = "controlplane.test/terminate-after" // a duration from deletion to gone
+	addressAnnotation        = "controlplane.test/address"         // this address; its probe is real
 	probeAnnotation          = "controlplane.test/probe"           // "real": probe the pod's address
 	netnsAnnotation          = "controlplane.test/netns"           // "true": run the command in a namespace
 )
@@ -372,6 +373,9 @@ func (k *kubelets) choose(state *podState, pod *core.Pod) (err error) {
 	case pod.Status.PodIP != "":
 		state.address = pod.Status.PodIP
 		k.addresses.keep(state.address)
+	case pod.Annotations[addressAnnotation] != "":
+		state.address = pod.Annotations[addressAnnotation]
+		k.addresses.keep(state.address)
 	case pod.Spec.HostNetwork:
 		state.address = nodeAddress(pod.Spec.NodeName)
 	default:
@@ -383,7 +387,7 @@ func (k *kubelets) choose(state *podState, pod *core.Pod) (err error) {
 // startProbe runs the first container's readiness probe for real where that is asked for.
 func (k *kubelets) startProbe(ctx context.Context, key string, pod *core.Pod, state *podState) {
 	container := pod.Spec.Containers[0].DeepCopy()
-	asked := pod.Annotations[probeAnnotation] == "real" || state.network != nil
+	asked := pod.Annotations[probeAnnotation] == "real" || pod.Annotations[addressAnnotation] != "" || state.network != nil
 	ctx, state.cancel = context.WithCancel(ctx)
 	state.probed, state.probeReady = state.network.process(), false
 	state.real = asked && container.ReadinessProbe != nil
