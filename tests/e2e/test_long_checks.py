@@ -57,7 +57,12 @@ def test_a_failure_stops_nothing_and_revokes_an_earlier_pass(clone):
 
 def test_only_changed_inputs_repeat_a_check(clone):
     assert long(clone, "bridge", "one", "two") == (0, ["one", "two"])
-    repeats = {"docs/prose.md": [], "docs/tested.md": ["one", "two"], "crates/bridge-core/lib.rs": ["one"], "untracked": ["one", "two"]}
+    repeats = {
+        "docs/prose.md": [],
+        "docs/tested.md": ["one", "two"],
+        "crates/bridge-core/lib.rs": ["one"],
+        "untracked": ["one", "two"],
+    }
     for name, checks in repeats.items():
         (clone / name).write_text("changed")
         assert long(clone, "all") == (0, checks), name
