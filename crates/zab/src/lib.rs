@@ -69,6 +69,7 @@ pub mod storage;
 pub mod tree;
 
 mod rescue;
+mod restore_record;
 mod start;
 mod start_error;
 mod super_file;

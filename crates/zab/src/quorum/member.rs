@@ -31,6 +31,8 @@ pub(super) struct LocalMember {
     pub(super) tally: Tally,
     pub(super) timing: Timing,
     pub(super) epochs: Epochs,
+    /// The lowest epoch that it proposes as a leader.
+    pub(super) min_epoch: u32,
     pub(super) history: History,
     /// Whether only a snapshot can help: `TRUNC` failed, or the tree differs from the leader's.
     pub(super) needs_snapshot: bool,
@@ -71,6 +73,7 @@ impl LocalMember {
             tally,
             timing,
             epochs,
+            min_epoch: 0,
             history,
             needs_snapshot: false,
             is_torn: false,

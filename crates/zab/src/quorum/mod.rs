@@ -180,7 +180,7 @@ impl Quorum {
         let history = History::new(last, 0);
         let tally = Tally::fixed(Members::default());
         let mut quorum = Self::new(Sid(0), tally, timing, Epochs::default(), history);
-        quorum.role = Role::Leading(Leading::alone());
+        quorum.role = Role::Leading(Leading::alone(0));
         quorum
     }
 
@@ -219,6 +219,15 @@ impl Quorum {
     pub fn with_empty_vote(mut self, empty_vote: EmptyVote) -> Self {
         self.election.set_empty_vote(empty_vote);
         self
+    }
+
+    /// Sets the lowest epoch in which this server leads. Call it before [`Quorum::start`].
+    pub(crate) fn set_min_epoch(&mut self, epoch: u32) {
+        self.member.min_epoch = epoch;
+        // Only a standalone server leads that early.
+        if self.is_leading() {
+            self.role = Role::Leading(Leading::alone(epoch));
+        }
     }
 
     /// Connects to the other members and starts leader election.

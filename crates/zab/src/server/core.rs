@@ -50,6 +50,7 @@ use crate::quorum::Quorum;
 use crate::quorum::command::{Command, DiskRequest, PeerRequest as PeerCommand, Serving};
 use crate::quorum::entry::Entry;
 use crate::quorum::event::{Done, Event};
+use crate::restore_record;
 use crate::session::Sessions;
 use crate::session_password::Passwords;
 use crate::tree::walk::Walk;
@@ -186,7 +187,10 @@ impl Core {
         core
     }
 
-    fn idle(config: ServerConfig, tree: Tree, quorum: Quorum, now: Now) -> Self {
+    fn idle(config: ServerConfig, tree: Tree, mut quorum: Quorum, now: Now) -> Self {
+        if let Some(epoch) = restore_record::min_epoch(&tree, now.wall_ms) {
+            quorum.set_min_epoch(epoch);
+        }
         let limits = &config.limits;
         let seed = config
             .security

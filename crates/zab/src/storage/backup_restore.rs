@@ -4,12 +4,15 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
+use zk_wire::ids::Zxid;
+
 use super::archive::{Archive, Moment};
 use super::backup::{Backup, BackupError, LIST, Part, is_data_file};
 use super::claim::Claim;
 use super::directory::Directories;
 use super::notes::Notes;
 use super::origin::Recovery;
+use super::session_ends::SessionEnds;
 use super::stopped::Stopped;
 use super::tar;
 
@@ -24,6 +27,18 @@ pub struct RestoreTarget<'a> {
     pub at: Moment,
     /// Whether existing data is set aside. Otherwise the directories must be empty.
     pub replace: bool,
+    /// Whether all sessions of the backup are closed, so that their clients learn of the restore.
+    pub end_sessions: bool,
+}
+
+/// What a restore writes. Files are ordered from the oldest on.
+struct RestorePlan {
+    logs: Vec<Part>,
+    snapshots: Vec<Part>,
+    /// The last transaction that is taken from the backup.
+    last: Zxid,
+    session_ends: Option<SessionEnds>,
+    recovery: Recovery,
 }
 
 impl RestoreTarget<'_> {
@@ -35,7 +50,7 @@ impl RestoreTarget<'_> {
         let backup = Archive::open(from, from);
         let directories = Directories::new(self.data_dir, self.log_dir);
         let files = &backup.files;
-        let (logs, snapshots, recovery) = self.verified_parts(&backup)?;
+        let RestorePlan { logs, snapshots, last, session_ends, recovery } = self.plan(&backup)?;
         self.refuse_unless_usable()?;
         if self.replace && (files.exists(&directories.snapshots) || files.exists(&directories.logs)) {
             Stopped::at(self.data_dir, self.log_dir).reset()?;
@@ -44,6 +59,9 @@ impl RestoreTarget<'_> {
         Notes::default().write(files, &directories.notes())?;
         recovery.write(files, &directories)?;
         // Newest first, and snapshots last: a server refuses to start on an interrupted restore.
+        if let Some(log) = session_ends {
+            log.write(files, &directories)?;
+        }
         let mut copied = Vec::new();
         for log in logs.iter().rev() {
             copied.insert(0, log.copy_to(files, &directories.logs)?);
@@ -53,7 +71,7 @@ impl RestoreTarget<'_> {
             copied.push(snapshot.copy_to(files, &directories.snapshots)?);
         }
         files.sync_dir(&directories.snapshots)?;
-        let (last, znodes) = Archive::open(self.data_dir, self.log_dir).check(Moment::Now)?;
+        let (_, znodes) = Archive::open(self.data_dir, self.log_dir).check(Moment::Now)?;
         Ok(Backup { files: copied, last, znodes: Some(znodes) })
     }
 
@@ -87,9 +105,8 @@ impl RestoreTarget<'_> {
         if self.data_dir == self.log_dir { existing.refuse_without_logs() } else { Ok(()) }
     }
 
-    /// Verifies the backup. Returns the logs and the snapshots of the state to restore, oldest first, and
-    /// the mark for them.
-    fn verified_parts(&self, backup: &Archive) -> Result<(Vec<Part>, Vec<Part>, Recovery), BackupError> {
+    /// Verifies the backup, and selects the state to restore.
+    fn plan(&self, backup: &Archive) -> Result<RestorePlan, BackupError> {
         let listed = backup.unaltered_files()?;
         let (last, _) = backup.check(Moment::Now)?;
         let until = backup.resolve(self.at)?;
@@ -113,11 +130,13 @@ impl RestoreTarget<'_> {
             }
         }
         let checksums: Vec<u32> = listed.iter().map(|file| file.crc).collect();
-        Ok((
-            logs,
-            snapshots,
-            Recovery::from_source(&format!("backup {checksums:?} {}", until.0), until.epoch()),
-        ))
+        let source = format!("backup {checksums:?} {}", until.0);
+        let session_ends = self.end_sessions.then(|| SessionEnds::after(backup, until)).transpose()?;
+        let recovery = match &session_ends {
+            Some(log) => Recovery::from_source(&format!("{source} without sessions"), log.last.epoch()),
+            None => Recovery::from_source(&source, until.epoch()),
+        };
+        Ok(RestorePlan { logs, snapshots, last: until, session_ends, recovery })
     }
 }
 

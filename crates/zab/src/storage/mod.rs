@@ -43,6 +43,7 @@ mod reclaim;
 mod record;
 mod recovery;
 mod search;
+mod session_ends;
 mod slow_removal;
 mod snapshot;
 mod stopped;

@@ -4,10 +4,11 @@
 use std::path::{Path, PathBuf};
 
 /// Paths relative to this crate's directory.
-const PURE: [&str; 8] = [
+const PURE: [&str; 9] = [
     "src/access",
     "src/prep",
     "src/quorum",
+    "src/restore_record.rs",
     "src/server",
     "src/session.rs",
     "src/session_password.rs",

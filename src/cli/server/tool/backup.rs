@@ -46,6 +46,10 @@ pub(super) struct RestoreArgs {
     /// Move existing data aside, as `reset` does, once the backup is verified.
     #[arg(long)]
     replace: bool,
+    /// End the backup's sessions and delete their ephemeral znodes, so that running clients learn of the restore.
+    /// Recommended, unless you move a stopped server.
+    #[arg(long)]
+    end_sessions: bool,
 }
 
 impl BackupArgs {
@@ -80,8 +84,14 @@ pub(super) fn back_up(args: &BackupArgs, lines: &mut Lines) -> anyhow::Result<()
 }
 
 pub(super) fn restore(args: &RestoreArgs, lines: &mut Lines) -> anyhow::Result<()> {
-    let RestoreArgs { dirs, from, at, replace } = args;
-    let target = RestoreTarget { data_dir: &dirs.dir, log_dir: dirs.log_dir(), at: *at, replace: *replace };
+    let RestoreArgs { dirs, from, at, replace, end_sessions } = args;
+    let target = RestoreTarget {
+        data_dir: &dirs.dir,
+        log_dir: dirs.log_dir(),
+        at: *at,
+        replace: *replace,
+        end_sessions: *end_sessions,
+    };
     let restored = if from == Path::new("-") {
         ensure!(!io::stdin().is_terminal(), "standard input is a terminal: redirect it from a backup");
         target.restore_stream(&mut decompressed(&mut io::stdin().lock())?)?
@@ -97,6 +107,19 @@ pub(super) fn restore(args: &RestoreArgs, lines: &mut Lines) -> anyhow::Result<(
         }
     }
     print(&restored, "restored", None, lines)?;
+    if *end_sessions {
+        return print_next_steps(
+            lines,
+            &[
+                "on every other member, restore the same backup with --end-sessions, or run `zoobridge server tool reset`",
+                "start all members; their clients then find that their sessions have expired",
+            ],
+        );
+    }
+    tracing::warn!(
+        "the backup's sessions were restored, so two running clients can hold one lock: unless you are moving a stopped \
+         server, restore again with --replace --end-sessions"
+    );
     print_next_steps(
         lines,
         &[

@@ -79,7 +79,7 @@ enum ToolCommand {
         dir: PathBuf,
     },
     /// Verifies a backup, restores it into the data directory of a stopped server, and verifies the copy.
-    #[command(after_help = examples(&["server tool restore --from backup.tar --dir /data"]))]
+    #[command(after_help = examples(&["server tool restore --from backup.tar --dir /data --end-sessions"]))]
     Restore(backup::RestoreArgs),
     /// Lists the znodes at a point in time.
     ///

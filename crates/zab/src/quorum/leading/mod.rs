@@ -82,15 +82,15 @@ pub(super) struct Leading {
 }
 
 impl Leading {
-    /// A standalone server.
-    pub(super) fn alone() -> Self {
+    /// A standalone server. It continues the epoch of its log, unless this one is later.
+    pub(super) fn alone(epoch: u32) -> Self {
         Leading {
-            phase: LeaderPhase::Serving(0),
+            phase: LeaderPhase::Serving(epoch),
             learners: BTreeMap::new(),
             is_alone: true,
             connected_by: Duration::MAX,
             gives_up_at: Duration::MAX,
-            timed_phase: LeaderPhase::Serving(0),
+            timed_phase: LeaderPhase::Serving(epoch),
             pings_at: Duration::MAX,
             round: 0,
             confirmed: 0,
@@ -113,7 +113,7 @@ impl Leading {
             connected_by: now + LEADER_CONNECT_TIMEOUT,
             gives_up_at: now + member.timing.init_limit,
             pings_at: now + member.timing.tick / 2,
-            ..Leading::alone()
+            ..Leading::alone(0)
         };
         leading.gather(member, commands);
         leading
@@ -325,8 +325,8 @@ impl Leading {
         if self.is_quorum(member, |learner| learner.stage >= JoinStage::Introduced) {
             let voters = self.learners.values().filter(|learner| learner.votes(&member.tally));
             let accepted = voters.map(|learner| learner.accepted);
-            let epoch =
-                accepted.chain([member.epochs.accepted, member.epochs.current]).max().unwrap_or(0) + 1;
+            let highest = accepted.chain([member.epochs.accepted, member.epochs.current]).max().unwrap_or(0);
+            let epoch = member.min_epoch.max(highest + 1);
             self.phase = LeaderPhase::Promising(epoch);
             commands.push(Command::Disk(DiskRequest::SetAcceptedEpoch(epoch)));
         }

@@ -7,6 +7,7 @@ use zk_wire::ids::{SessionId, Zxid};
 
 use super::place::{Place, SMALL, log, snapshot};
 use super::recorded::recorded;
+use crate::restore_record;
 use crate::storage::{
     Archive, ArchiveError, BackupError, Depth, DiskStorage, Moment, RestoreTarget, StorageError,
     StorageOptions, Verdict,
@@ -26,7 +27,7 @@ fn archive(place: &Place) -> Archive {
 }
 
 fn into(dir: &Path) -> RestoreTarget<'_> {
-    RestoreTarget { data_dir: dir, log_dir: dir, at: Moment::Now, replace: false }
+    RestoreTarget { data_dir: dir, log_dir: dir, at: Moment::Now, replace: false, end_sessions: false }
 }
 
 fn tree_at(archive: &Archive, moment: Moment) -> Result<Tree, ArchiveError> {
@@ -275,6 +276,32 @@ fn a_backup_with_history_restores_every_transaction() {
     }
     let late = RestoreTarget { at: Moment::At(Zxid(0x33)), ..into(root.path()) };
     assert!(matches!(late.restore_stream(&mut &stream[..]), Err(BackupError::TooLate { .. })));
+}
+
+/// Invariant (server): `restore --end-sessions` removes all sessions and only their znodes, identically on all members.
+#[test]
+fn a_restore_ends_the_sessions_at_any_transaction() {
+    let place = recorded("standalone-3.9.3", |_| true);
+    let stream = streamed(&place, Depth::History);
+    let mut ephemerals = 0;
+    for zxid in (1..=0x32).map(Zxid) {
+        let members = [(); 2].map(|()| Place::Directory(tempfile::tempdir().unwrap()));
+        for member in &members {
+            let target = RestoreTarget { at: Moment::At(zxid), end_sessions: true, ..into(dir(member)) };
+            assert_eq!(target.restore_stream(&mut &stream[..]).unwrap().last, zxid);
+        }
+        assert!(members[0].files() == members[1].files());
+        let before = tree_at(&archive(&place), Moment::At(zxid)).unwrap();
+        let after = tree_at(&archive(&members[0]), Moment::Now).unwrap();
+        assert!(after.sessions().is_empty() && after.owners().is_empty());
+        assert_eq!(after.len(), before.len() - before.ephemeral_count() + 1);
+        assert_eq!(restore_record::completed(&before, 7), None);
+        assert_eq!(restore_record::completed(&after, 7), Some(format!("{zxid} 0x700000000\n")));
+        let with_wrong_clocks = [0, i64::MAX].map(|wall_ms| restore_record::min_epoch(&after, wall_ms));
+        assert_eq!(with_wrong_clocks, [Some(1 << 20), Some(1 << 30)]);
+        ephemerals += before.ephemeral_count();
+    }
+    assert!(ephemerals > 0);
 }
 
 #[test]

@@ -1,0 +1,113 @@
+"""What running clients see of a restore."""
+
+import time
+
+import pytest
+from kazoo.client import KazooState
+
+from framework.membership import THREE, started
+from framework.process import eventually, run
+from framework.programs import zoobridge
+from framework.zookeeper import Server, connect
+
+# Sessions must not expire by themselves while the servers are stopped.
+TIMEOUT = 600
+LONG_SESSIONS = f"maxSessionTimeout={TIMEOUT * 1000}"
+
+
+def tool(*arguments):
+    run(zoobridge(), "server", "tool", *arguments)
+
+
+def observed_client(address):
+    client, states = connect(address, timeout=TIMEOUT), []
+    client.add_listener(states.append)
+    return client, states
+
+
+def has_expired(states):
+    """Waits until a client has reconnected, and clears its states."""
+    eventually("the client reconnects", lambda: states[-1:] == [KazooState.CONNECTED])
+    is_lost = KazooState.LOST in states
+    states.clear()
+    return is_lost
+
+
+def restores(client):
+    return [[int(zxid, 16) for zxid in line.split()] for line in client.get("/zookeeper/restores")[0].splitlines()]
+
+
+def test_the_holder_of_a_lock_learns_of_a_restore_only_if_sessions_are_ended(processes, tmp_path):
+    members = started(processes, LONG_SESSIONS, "syncLimit=60")
+    holder, states = observed_client(members[1].address)
+    _, kept = holder.create("/withdrawn", ephemeral=True, include_data=True)
+    eventually("the write is logged", lambda: "/withdrawn" in members.tool("tree", "--dir", members[1].data).stdout)
+    tool("backup", "--dir", members[1].data, "--to", tmp_path / "backup")
+    holder.delete("/withdrawn")
+    assert holder.Lock("/lock").acquire()
+
+    def restore(ids, *options):
+        members.stop(*THREE)
+        members.written.clear()
+        for myid in ids:
+            done = members.tool("restore", "--from", tmp_path / "backup", "--dir", members[myid].data, "--replace", *options)
+        return done.stderr
+
+    assert "restore again with --replace --end-sessions" in restore(THREE)
+    # These elections pass the client's zxid, and leave the backup several epochs behind.
+    for _ in range(2):
+        members.start(*THREE)
+        members.serve(*THREE)
+    assert not has_expired(states) and holder.exists("/withdrawn")
+    rival, rival_states = observed_client(members[2].address)
+    assert rival.Lock("/lock").acquire(blocking=False), "both hold the lock"
+    lost = holder.set("/", b"").mzxid
+
+    assert "one lock" not in restore(THREE, "--end-sessions")
+    members.start(1, 2)
+    assert has_expired(states) and has_expired(rival_states)
+    assert [client.Lock("/lock").acquire(blocking=False) for client in (rival, holder)] == [True, False]
+    members.start(3)
+    members.serve(*THREE)
+    for myid in THREE:
+        client = connect(members[myid].address)
+        [(last, resumed)] = restores(client)
+        assert kept.czxid <= last < lost < resumed < client.exists("/lock").czxid and not client.exists("/withdrawn")
+        assert members[myid].fields("mntr")["zk_digest_mismatches_count"] == "0"
+
+    # The same backup again, on one member. An epoch is a second of the clock.
+    lost = holder.set("/", b"").mzxid
+    time.sleep(1 + (lost - resumed >> 32))
+    restore([1], "--end-sessions")
+    for myid in (2, 3):
+        tool("reset", "--config", members[myid].config)
+    members.start(*THREE)
+    assert has_expired(states) and has_expired(rival_states)
+    [(last, resumed)] = restores(rival)
+    assert last < lost < resumed
+
+
+@pytest.mark.parametrize("successor", ["ours", "0.4", "apache"])
+def test_each_restore_is_recorded_and_a_restart_is_none(processes, tmp_path, successor):
+    server = Server(processes, "ours", LONG_SESSIONS).start()
+    client, states = observed_client(server.address)
+    lost = []
+    for backup in (tmp_path / "first", tmp_path / "second"):
+        client.create("/ephemeral", ephemeral=True)
+        tool("backup", "--dir", server.data, "--history", "--to", backup)
+        lost.append([client.set("/", b"") for _ in range(20)][-1].mzxid)
+        server.stop()
+        tool("restore", "--from", backup, "--dir", server.data, "--replace", "--end-sessions")
+        server.start()
+        assert has_expired(states)
+    recorded = restores(client)
+    assert all(last < zxid < resumed for zxid, (last, resumed) in zip(lost, recorded, strict=True))
+
+    server.stop()
+    # The successor must replay the transactions of both restores.
+    for snapshot in server.data.glob("version-2/snapshot.[!0]*"):
+        snapshot.unlink()
+    server.kind, server.starts = successor, 0
+    server.start()
+    assert not has_expired(states) and restores(client) == recorded and not client.exists("/ephemeral")
+    assert server.fields("mntr")["zk_digest_mismatches_count"] == "0"
