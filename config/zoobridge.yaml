@@ -68,7 +68,7 @@ sessions:
   secret: zoobridge-sessions
   # Its namespace; by default the one that the bridge runs in.
   # namespace: zoobridge
-  # The maximum number of sessions, with 512 kB of paths each. Apache allows 60 connections per address.
+  # The maximum number of sessions, with 900 kB of paths each. Apache allows 60 connections per address.
   limit: 50
 
 history:

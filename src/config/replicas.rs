@@ -17,7 +17,7 @@ pub struct Sessions {
     pub secret: Option<String>,
     /// The Secret's namespace. Defaults to the bridge's namespace.
     pub namespace: Option<String>,
-    /// The maximum number of sessions, each with up to 512 kB of znode paths. By default, Apache ZooKeeper allows 60
+    /// The maximum number of sessions, each with up to 900 kB of znode paths. By default, Apache ZooKeeper allows 60
     /// connections per client address (`maxClientCnxns`).
     pub limit: usize,
 }

@@ -19,6 +19,7 @@
 {{- if include "zoobridge.passwords" . }}
 {{- $_ := merge $zookeeper (dict "digestFile" "/etc/secrets/passwords/digest") }}
 {{- end }}
+{{- $_ := merge $config (include "zoobridge.capacity" . | fromJson) }}
 {{- if ne $name "zoobridge" }}
 {{- $_ := merge $config (dict "leaderElection" (dict "lease" $name) "sessions" (dict "secret" (printf "%s-sessions" $name))) }}
 {{- end }}
@@ -32,6 +33,7 @@
   "dataDir" "/data"
   "clientPort" 2181
   "tickTime" 2000
+  "maxClientCnxns" (include "zoobridge.maxClientCnxns" .)
   "autopurge.purgeInterval" 1
   "extendedTypesEnabled" true
   "reconfigEnabled" true

@@ -10,7 +10,10 @@ use zoobridge_core::model::ZnodePath;
 
 /// The pool fills a session up to this size before it opens another one. In bytes of [`cost`].
 const PREFERRED: usize = 512 * 1024;
-/// The size that a session may reach when no further session may be opened.
+/// From this number of sessions on, another is opened only when all are full. It is the default of `sessions.limit`, so
+/// that what fits in the default never needs more connections than servers allow by default.
+const PACK_FROM: usize = 50;
+/// The size that a session may reach then, or when no further session may be opened.
 pub const SESSION_CAPACITY: usize = 900 * 1024;
 /// The size that a session may reach with paths that replace others, and may be longer than those.
 const WITH_REPLACEMENTS: usize = 960 * 1024;
@@ -81,9 +84,9 @@ pub(super) struct Room {
 }
 
 impl Room {
-    /// Whether a path of this cost fits within the preferred size.
-    pub(super) fn fits(self, cost: usize) -> bool {
-        self.used + cost <= PREFERRED
+    /// Whether a path of this cost fits within the size that a pool of so many sessions prefers.
+    pub(super) fn fits(self, cost: usize, sessions: usize) -> bool {
+        self.used + cost <= if sessions < PACK_FROM { PREFERRED } else { SESSION_CAPACITY }
     }
 }
 
@@ -117,7 +120,7 @@ pub(super) fn place(cost: usize, demand: Demand, rooms: &[Room], limit: usize) -
         Demand::Growth { reserved } if needed + reserved > capacity => return Placement::Nowhere,
         Demand::Growth { .. } => SESSION_CAPACITY,
     };
-    let has_room = |room: &Room| room.fits(cost);
+    let has_room = |room: &Room| room.fits(cost, rooms.len());
     let attached = rooms.iter().position(|room| room.attached && has_room(room));
     if let Some(index) = attached.or_else(|| rooms.iter().position(has_room)) {
         return Placement::Into(index);
@@ -162,6 +165,13 @@ mod tests {
         }
         assert_eq!((at_open, placed), (vec![512], 1_800));
         assert_eq!(used, [900 * 1_024; 2]);
+    }
+
+    #[test]
+    fn more_sessions_than_the_default_limit_are_opened_only_when_all_are_full() {
+        assert_eq!(place(1, GROWTH, &rooms(&[PREFERRED; 49]), 300), Placement::Open);
+        assert_eq!(place(1, GROWTH, &rooms(&[SESSION_CAPACITY - 1; 50]), 300), Placement::Into(0));
+        assert_eq!(place(1, GROWTH, &rooms(&[SESSION_CAPACITY; 50]), 300), Placement::Open);
     }
 
     #[test]

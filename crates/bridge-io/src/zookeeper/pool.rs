@@ -437,8 +437,10 @@ impl Pool {
         let cost = cost(path.as_str().len(), self.0.chroot());
         let mut index = self.0.filling.load(Ordering::Relaxed);
         let reserved = vacancies.reserved();
-        let has_room =
-            slots.get(index).map(|slot| slot.room()).is_some_and(|room| room.attached && room.fits(cost));
+        let has_room = slots
+            .get(index)
+            .map(|slot| slot.room())
+            .is_some_and(|room| room.attached && room.fits(cost, slots.len()));
         if !has_room || reserved > 0 {
             let demand = if vacancies.is_replacement(path) {
                 Demand::Replacement
