@@ -12,7 +12,9 @@ use zoobridge_io::zookeeper::CredentialStore;
 use crate::operators::Files;
 use crate::scrape::Scraper;
 use crate::sides::Sides;
-use crate::world::{DIRECTORY, annotate, event, eventually, leaves, service, session, slice, until};
+use crate::world::{
+    DIRECTORY, annotate, config, end_session, event, eventually, leaves, service, session, slice, until,
+};
 
 async fn start(sides: &Sides, store: &CredentialStore, keys: &str) -> RunningBridge {
     let yaml = format!(
@@ -208,4 +210,82 @@ async fn full_sessions_are_announced_and_a_rollout_keeps_its_capacity() {
     let bridge = start(&sides, &store, "sessions: {limit: 2}").await;
     eventually(async || !doctor().await.contains("session capacity")).await;
     bridge.stop().await.unwrap();
+}
+
+/// How many Services or directories have a stored share.
+async fn stored_shares(eye: &Session, directory: &str) -> usize {
+    let directory = format!("/zoobridge/test/state/{directory}");
+    let mut count = 0;
+    for name in leaves(eye, &directory).await {
+        let (data, _) = eye.get(&format!("{directory}/{name}")).await.unwrap().unwrap();
+        count += match serde_json::from_slice(&data).unwrap() {
+            serde_json::Value::Array(rows) => rows.len(),
+            rows => rows.as_object().unwrap().len(),
+        };
+    }
+    count
+}
+
+/// The session holds about 280 of these paths. The Service that waits, `default/late`, is always planned first.
+async fn capacity_stays_with_its_service(sides: &Sides, owner: &kube::Client, records: &str) {
+    let keys = "sessions: {limit: 1}";
+    let eye = session(sides.zookeeper()).await;
+    let store = CredentialStore::memory();
+    let mut config = config();
+    config.zookeeper.connect = sides.zookeeper().to_string().parse().unwrap();
+    let expire = async || end_session(&config, store.load().await.unwrap().remove(0)).await;
+    let methods = format!("methods={}", "m".repeat(3_000));
+    let all = Vec::from_iter(100..220);
+    let set_pods = async |pods: &[u8]| {
+        slice(owner, "orders", pods).await;
+        until_providers(&eye, "a.A", pods).await;
+    };
+    // Half of the pods are missing until the waiting Service has had its chance.
+    let continue_rollout = async |marker: &str| {
+        annotate(&sides.client, "late", marker, Some("")).await;
+        event(&sides.client, "late", "UnknownAnnotation", marker).await;
+        eventually(async || providers(&eye, "a.B").await.len() > 100).await;
+        set_pods(&all).await;
+        set_pods(&all[..60]).await;
+    };
+    let bridge = start(sides, &store, keys).await;
+    service(owner, "orders", &[("dubbo", "a.A"), ("dubbo-parameters", &methods)]).await;
+    set_pods(&all).await;
+    service(&sides.client, "late", &[("dubbo", "a.B"), ("dubbo-parameters", &methods)]).await;
+    slice(&sides.client, "late", &Vec::from_iter(1..=250)).await;
+    event(&sides.client, "late", "OverBudget", "").await;
+    set_pods(&all[..60]).await;
+    eventually(async || stored_shares(&eye, records).await == 2).await;
+
+    bridge.stop().await.unwrap();
+    let bridge = start(sides, &store, keys).await;
+    continue_rollout("after-failover").await;
+    assert!(providers(&eye, "a.B").await.len() < 170);
+
+    expire().await;
+    continue_rollout("after-expiry").await;
+
+    bridge.stop().await.unwrap();
+    expire().await;
+    let bridge = start(sides, &store, keys).await;
+    continue_rollout("after-outage").await;
+
+    // The remedy waits for no reservation, and the records go.
+    bridge.stop().await.unwrap();
+    let bridge = start(sides, &store, "sessions: {limit: 3}").await;
+    until_providers(&eye, "a.B", &Vec::from_iter(1..=250)).await;
+    until(&eye, &format!("/zoobridge/test/state/{records}"), &[]).await;
+    bridge.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_share_of_the_sessions_survives_failovers_and_expiries() {
+    let sides = Sides::new().await;
+    capacity_stays_with_its_service(&sides, &other_namespace(&sides), "session-shares").await;
+}
+
+#[tokio::test]
+async fn a_share_of_a_namespace_survives_failovers_and_expiries() {
+    let sides = Sides::new().await;
+    capacity_stays_with_its_service(&sides, &sides.client, "namespace-shares").await;
 }

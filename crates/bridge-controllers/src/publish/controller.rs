@@ -14,6 +14,7 @@ use zoobridge_core::groups::causes_of_members;
 use zoobridge_core::guard::{DeletionCounter, MassDeletion};
 use zoobridge_core::model::Origin;
 use zoobridge_core::owner::Owner;
+use zoobridge_core::publish::budget::NAMESPACE_SHARES;
 use zoobridge_core::publish::{Changes, Evidence, PodList, causes};
 use zoobridge_core::publisher::{Counts, Drift, End, Outcome, PendingRead, Planned, Planner};
 use zoobridge_core::rules::Rules;
@@ -84,6 +85,7 @@ struct Leader {
     /// `None` if they may be outdated. Counting is slow, so it is done only for the status.
     counts: Option<Counts>,
     next_status: Duration,
+    next_shares: Duration,
 }
 
 /// A leader's connections.
@@ -104,6 +106,8 @@ const MAX_WRITES: usize = 64;
 const MAX_READS: usize = 4;
 const MAX_POD_LISTS: usize = 8;
 const ZNODES_PER_READ: usize = 256;
+/// How often the shares of scarce capacity are stored. They include reservations, so a rollout hardly changes them.
+const SHARES_INTERVAL: Duration = Duration::from_secs(10);
 
 impl<'a, O: Fn() -> S, S: Stream<Item = Observation> + Send + 'a> Reconciler<'a> for WatchingLeader<O> {
     type Event = Event;
@@ -161,6 +165,7 @@ impl<O> WatchingLeader<O> {
             is_settled: false,
             counts: None,
             next_status: Duration::ZERO,
+            next_shares: Duration::ZERO,
         };
         WatchingLeader { leader, observe }
     }
@@ -478,6 +483,11 @@ impl Leader {
         self.reporter.holds(&mut self.planner, &self.store, now);
         self.instruments.apply.revoked.set(self.planner.guard.revocations.services.len() as i64);
         self.pool.update_capacity();
+        if self.planner.is_synced() && now >= self.next_shares {
+            self.next_shares = now + SHARES_INTERVAL;
+            self.pool.store_shares();
+            self.pool.state().set_directory(NAMESPACE_SHARES, self.planner.namespace_shares());
+        }
         self.reporter.failing_writes(self.gates.failure());
         let (attached, sessions) = self.pool.attached();
         // While a session is disconnected, it is unknown whether its leaves still exist.

@@ -4,6 +4,8 @@
 //! A Service is measured before its leaves are built. If it is over budget, each publication gets the same share of its
 //! endpoints. Existing leaves of ready endpoints stay, and new leaves are added only while there is capacity.
 
+mod shares;
+
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::iter::Sum;
 use std::ops::Add;
@@ -16,6 +18,8 @@ use super::publication::Publication;
 use crate::format::Instance;
 use crate::model::{Selection, Service, ServiceKey, Slice, ZnodePath};
 use crate::rules::Budgets;
+
+pub use shares::NAMESPACE_SHARES;
 
 /// What each leaf counts in addition to its path and data.
 pub const LEAF_OVERHEAD: u64 = 512;
@@ -182,7 +186,7 @@ impl Usage {
 }
 
 impl Allowance {
-    /// The allowance of a Service that has at least these leaves. A new leader knows no sizes yet.
+    /// The allowance of a Service that has at least these leaves. A new leader may know no sizes yet.
     pub(crate) fn with_existing(self, leaves: Size) -> Allowance {
         Allowance { current: self.current.max(leaves), ..self }
     }

@@ -17,6 +17,7 @@ use crate::guard::{
     ActiveHold, HeldEndpoints, Hold, HoldKind, NO_SLICES, NOT_READY, is_mass_deletion, ms_after, time_until,
 };
 use crate::model::{Service, ServiceKey};
+use crate::publish::budget::Usage;
 use crate::publish::{ExportSource, LastGood, MissingSlices, Roots, SilentKubelets};
 use crate::record::{RecordKey, Records};
 use crate::rules::Rules;
@@ -55,6 +56,8 @@ pub struct PublishGuard {
     /// The previous leader's holds, until each Service has been planned.
     inherited: Vec<ActiveHold>,
     expiries: Expiries,
+    /// The previous leader's sizes of Services, until the planner takes them.
+    pub(super) inherited_usage: Usage,
     /// Records that are to be stored.
     changed: BTreeMap<RecordKey, Option<Bytes>>,
 }
@@ -90,10 +93,12 @@ pub(super) struct Withdrawal {
 impl PublishGuard {
     /// A guard that continues from the records and holds of the previous leader.
     pub fn new(timeout: Duration, began_ms: i64, records: &Records, inherited: Vec<ActiveHold>) -> Self {
+        let last_good = stored_by_service(records, SERVICES);
         PublishGuard {
             timeout,
             began_ms,
-            last_good: stored_by_service(records, SERVICES),
+            inherited_usage: Usage::stored(records, |key| last_good.contains_key(key)),
+            last_good,
             expiries: Expiries::new(records),
             applied: Applied::stored(records),
             revocations: Revocations::stored(records),

@@ -260,6 +260,7 @@ impl Planner {
             return false;
         }
         self.is_synced = true;
+        self.usage = std::mem::take(&mut self.guard.inherited_usage);
         self.is_upgraded = !self.guard.has_records() && self.ledger.hosts().next().is_some();
         self.decide_rules(store, now);
         // This is the order of the writes that a dry run prints.

@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use zoobridge_core::compact_path::{CompactPath, PathKey};
 use zoobridge_core::model::ZnodePath;
 
+use super::shares::{DirectoryId, Share, Shares};
+
 /// The pool fills a session up to this size before it opens another one. In bytes of [`cost`].
 const PREFERRED: usize = 512 * 1024;
 /// From this number of sessions on, another is opened only when all are full. It is the default of `sessions.limit`, so
@@ -24,6 +26,7 @@ const WITH_REPLACEMENTS: usize = 960 * 1024;
 pub(super) struct Budget {
     used: usize,
     paths: BTreeSet<CompactPath>,
+    shares: Shares,
 }
 
 /// No session has capacity left.
@@ -40,8 +43,10 @@ impl Budget {
     /// Reserves capacity for a path. `chroot` is the length of the prefix that the server adds to it.
     pub(super) fn reserve(&mut self, path: CompactPath, chroot: usize) {
         let cost = cost(path.bytes(), chroot);
+        let directory = DirectoryId::of(path.directory());
         if self.paths.insert(path.sharing(&self.paths)) {
             self.used += cost;
+            self.shares.add([(directory, Share { znodes: 1, bytes: cost })]);
         }
     }
 
@@ -49,12 +54,18 @@ impl Budget {
     pub(super) fn release(&mut self, path: &ZnodePath, chroot: usize) -> Option<usize> {
         let cost = self.paths.remove(path.key()).then(|| cost(path.as_str().len(), chroot))?;
         self.used -= cost;
+        self.shares.subtract([(DirectoryId::of(path.as_str()), Share { znodes: 1, bytes: cost })]);
         Some(cost)
     }
 
     /// The reserved path with this text. It shares its memory with the reservation.
     pub(super) fn get(&self, path: &str) -> Option<CompactPath> {
         self.paths.get(path.key()).cloned()
+    }
+
+    /// What each directory has reserved.
+    pub(super) fn shares(&self) -> &Shares {
+        &self.shares
     }
 
     /// The number of paths reserved.
@@ -216,6 +227,6 @@ mod tests {
         assert_eq!(budget.used(), (0..100).map(|n| path(n).close_bytes()).sum::<usize>());
         assert!(stored_bytes(&budget.paths) < budget.used() / 4);
         (0..100).for_each(|n| assert!(budget.release(&path(n), 0).is_some()));
-        assert_eq!((budget.used(), budget.paths()), (0, 0));
+        assert_eq!((budget.used(), budget.paths(), budget.shares()), (0, 0, &Shares::default()));
     }
 }

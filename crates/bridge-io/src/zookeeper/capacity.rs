@@ -1,4 +1,4 @@
-//! Reports how full the sessions are.
+//! Reports how full the sessions are, and passes the shares of nearly full ones to the next leader.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -9,6 +9,8 @@ use zoobridge_core::record::{RecordKey, Records};
 use super::budget::SESSION_CAPACITY;
 use super::locked::lock;
 use super::pool::Pool;
+use super::shares::{self, Shares};
+use super::slots::Shared;
 
 /// What the leader stores for `doctor` while its sessions are nearly full.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -41,11 +43,8 @@ impl Pool {
     #[doc(hidden)]
     pub fn update_capacity(&self) {
         lock(&self.0.vacancies).expire(Instant::now());
-        let slots = self.0.slots();
-        let used: usize = slots.iter().map(|slot| slot.room().used).sum();
-        // The servers may accept fewer connections than `sessions.limit`.
-        let limit = if lock(&self.0.not_opened).is_some() { 1 } else { self.0.config.limit };
-        let sessions = slots.len().max(limit);
+        let used = self.0.used_bytes();
+        let sessions = self.0.possible_sessions();
         let capacity = sessions.saturating_mul(SESSION_CAPACITY);
         self.0.metrics.used_bytes.set(i64::try_from(used).unwrap_or(i64::MAX));
         self.0.metrics.capacity_bytes.set(i64::try_from(capacity).unwrap_or(i64::MAX));
@@ -55,9 +54,51 @@ impl Pool {
         self.state().set(CapacityWarning::key(), record.map(Bytes::from));
     }
 
+    /// Stores what each directory holds or has reserved, or deletes those records if the sessions have room.
+    #[doc(hidden)]
+    pub fn store_shares(&self) {
+        let capacity = self.0.possible_sessions().saturating_mul(SESSION_CAPACITY);
+        let mut all = Shares::default();
+        let vacancies = lock(&self.0.vacancies);
+        if self.0.used_bytes() + vacancies.reserved() >= capacity / 100 * WARNING_PERCENT {
+            all.add(vacancies.shares());
+            for slot in self.0.slots() {
+                all.add(lock(&slot.tenant).budget.shares().iter());
+            }
+        }
+        drop(vacancies);
+        self.state().set_directory(shares::DIRECTORY, all.records());
+    }
+
     /// Lets any Service take the capacity that deletions in the directory of this leaf have freed.
     #[doc(hidden)]
     pub fn cancel_reservation(&self, leaf: &ZnodePath) {
         lock(&self.0.vacancies).cancel(leaf);
+    }
+}
+
+impl Shared {
+    fn used_bytes(&self) -> usize {
+        self.slots().iter().map(|slot| slot.room().used).sum()
+    }
+
+    fn possible_sessions(&self) -> usize {
+        // The servers may accept fewer connections than `sessions.limit`.
+        let limit = if lock(&self.not_opened).is_some() { 1 } else { self.config.limit };
+        lock(&self.slots).len().max(limit)
+    }
+
+    /// Reserves the part of the stored shares that the resumed sessions do not hold.
+    pub(super) fn inherit_shares(&self, records: &Records) {
+        let Some(mut missing) = Shares::stored(records) else { return };
+        let mut vacancies = lock(&self.vacancies);
+        for slot in self.slots() {
+            missing.subtract(lock(&slot.tenant).budget.shares().iter());
+        }
+        // A session may have expired during the takeover.
+        missing.subtract(vacancies.shares());
+        vacancies.reserve(&missing, Instant::now());
+        // A rollout may free capacity before a waiting Service has been refused again.
+        vacancies.refused(Instant::now());
     }
 }

@@ -41,6 +41,7 @@ mod reads;
 mod reconnect;
 mod rotation;
 mod secret;
+mod shares;
 mod slots;
 mod state;
 mod statics;

@@ -441,7 +441,7 @@ impl Pool {
             .get(index)
             .map(|slot| slot.room())
             .is_some_and(|room| room.attached && room.fits(cost, slots.len()));
-        if !has_room || reserved > 0 {
+        if !has_room || (reserved > 0 && !vacancies.is_replacement(path)) {
             let demand = if vacancies.is_replacement(path) {
                 Demand::Replacement
             } else {

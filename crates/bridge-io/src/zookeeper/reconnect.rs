@@ -18,7 +18,6 @@ use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publisher::PoolEvent;
 use zoobridge_core::queue::Backoff;
 
-use super::budget::Budget;
 use super::end::PoolEnd;
 use super::ensemble::AttemptError;
 use super::error::PoolError;
@@ -238,9 +237,10 @@ impl Shared {
         };
         lock(&self.ever).insert(session.credentials().id);
         {
+            let mut vacancies = lock(&self.vacancies);
             let mut tenant = lock(&slot.tenant);
             tenant.credentials = session.credentials();
-            tenant.budget = Budget::default();
+            vacancies.reserve(std::mem::take(&mut tenant.budget).shares(), Instant::now());
         }
         self.own.record_session(&session).await;
         self.credentials_changed.notify_one();

@@ -119,6 +119,17 @@ impl State {
         self.changed.notify_one();
     }
 
+    /// Replaces all records of a directory.
+    pub fn set_directory(&self, directory: &str, records: Records) {
+        let inner = lock(&self.inner);
+        let keys = inner.records.range(RecordKey::new(directory, "")..).map(|(key, _)| key);
+        let existing = keys.take_while(|key| key.directory == directory);
+        let obsolete: Vec<_> = existing.filter(|key| !records.contains_key(*key)).cloned().collect();
+        drop(inner);
+        obsolete.into_iter().for_each(|key| self.set(key, None));
+        records.into_iter().for_each(|(key, data)| self.set(key, Some(data)));
+    }
+
     /// Compares all records with ZooKeeper again. It may have been restored from a backup.
     pub(super) fn refresh(&self) {
         lock(&self.inner).is_stale = true;

@@ -141,6 +141,7 @@ impl Shared {
             self.reserve(owned.session, path.clone());
             inherited.push((path, owned));
         }
+        self.inherit_shares(&records);
         Ok(inherited)
     }
 

@@ -1,4 +1,4 @@
-//! Keeps the capacity that a rollout frees for the directory that had it.
+//! Keeps the capacity that a rollout or an expiry frees for the directory that had it.
 //!
 //! While the sessions have room for everything, nothing is withheld from other directories.
 
@@ -9,10 +9,12 @@ use tokio::time::Instant;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publish::budget::RESERVE_FOR;
 
+use super::shares::{DirectoryId, Share, Shares};
+
 /// The deleted ephemerals that are not replaced yet.
 #[derive(Debug, Default)]
 pub(super) struct Vacancies {
-    directories: HashMap<String, Vacancy>,
+    directories: HashMap<DirectoryId, Vacancy>,
     /// The sum of [`Vacancy::reserved`].
     reserved: usize,
     /// When a path last found no capacity.
@@ -37,7 +39,7 @@ impl Vacancies {
     }
 
     pub(super) fn is_replacement(&self, path: &ZnodePath) -> bool {
-        self.directories.contains_key(directory(path))
+        self.directories.contains_key(&directory(path))
     }
 
     pub(super) fn refused(&mut self, now: Instant) {
@@ -45,18 +47,36 @@ impl Vacancies {
     }
 
     pub(super) fn released(&mut self, path: &ZnodePath, cost: usize, now: Instant) {
-        let empty = Vacancy { znodes: 0, reserved: 0, expires: now };
-        let vacancy = self.directories.entry(directory(path).to_owned()).or_insert(empty);
-        vacancy.znodes += 1;
-        vacancy.expires = now + RESERVE_FOR;
-        if self.refused.is_some_and(|refused| now < refused + CONTENDED_FOR) {
-            vacancy.reserved += cost;
-            self.reserved += cost;
+        let is_contended = self.refused.is_some_and(|refused| now < refused + CONTENDED_FOR);
+        self.add(directory(path), Share { znodes: 1, bytes: if is_contended { cost } else { 0 } }, now);
+    }
+
+    /// Reserves what directories had before an expiry or a failover.
+    pub(super) fn reserve(&mut self, shares: &Shares, now: Instant) {
+        for (directory, share) in shares.iter() {
+            self.add(directory, share, now);
         }
     }
 
+    fn add(&mut self, directory: DirectoryId, share: Share, now: Instant) {
+        let empty = Vacancy { znodes: 0, reserved: 0, expires: now };
+        let vacancy = self.directories.entry(directory).or_insert(empty);
+        vacancy.znodes += share.znodes;
+        vacancy.reserved += share.bytes;
+        vacancy.expires = now + RESERVE_FOR;
+        self.reserved += share.bytes;
+    }
+
+    /// What is reserved for each directory.
+    pub(super) fn shares(&self) -> impl Iterator<Item = (DirectoryId, Share)> {
+        let reserved = self.directories.iter().filter(|(_, vacancy)| vacancy.reserved > 0);
+        reserved.map(|(directory, vacancy)| {
+            (*directory, Share { znodes: vacancy.znodes, bytes: vacancy.reserved })
+        })
+    }
+
     pub(super) fn placed(&mut self, path: &ZnodePath, cost: usize) {
-        let Some(vacancy) = self.directories.get_mut(directory(path)) else { return };
+        let Some(vacancy) = self.directories.get_mut(&directory(path)) else { return };
         let taken = cost.min(vacancy.reserved);
         vacancy.znodes -= 1;
         vacancy.reserved -= taken;
@@ -68,7 +88,7 @@ impl Vacancies {
 
     /// Expects no replacement in the directory of this path.
     pub(super) fn cancel(&mut self, path: &ZnodePath) {
-        self.reserved -= self.directories.remove(directory(path)).map_or(0, |vacancy| vacancy.reserved);
+        self.reserved -= self.directories.remove(&directory(path)).map_or(0, |vacancy| vacancy.reserved);
     }
 
     pub(super) fn expire(&mut self, now: Instant) {
@@ -77,8 +97,8 @@ impl Vacancies {
     }
 }
 
-fn directory(path: &ZnodePath) -> &str {
-    path.as_str().rsplit_once('/').map_or("", |(directory, _)| directory)
+fn directory(path: &ZnodePath) -> DirectoryId {
+    DirectoryId::of(path.as_str())
 }
 
 #[cfg(test)]

@@ -6,8 +6,14 @@ use super::Planner;
 use crate::model::{Service, ServiceKey, Slice, ZnodePath, ready_hosts};
 use crate::publish::Desired;
 use crate::publisher::store::StoreView;
+use crate::record::Records;
 
 impl Planner {
+    /// All records of the directory [`NAMESPACE_SHARES`](crate::publish::budget::NAMESPACE_SHARES).
+    pub fn namespace_shares(&self) -> Records {
+        self.usage.records(self.rules.budgets())
+    }
+
     /// Takes the ready endpoints as warm if the znodes in all `recorded` directories are lost, and with them their times.
     pub(super) fn skip_warm_up(
         &mut self,
