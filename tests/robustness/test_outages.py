@@ -140,9 +140,12 @@ def test_endpoints_of_a_stopped_bridge_expire_and_the_next_leader_counts_it(proc
     eventually("the keeper renews", published.outage)
     published.scale(0) if how == "scaled" else api.request("DELETE", DEPLOYMENT)
     published.wait_for_endpoints(0)
+    if how == "deleted":
+        api.request("DELETE", "api/v1/namespaces/default/secrets/zoobridge-sessions")
     published.start_bridge()
     published.wait_for_endpoints(2)
     assert 'zoobridge_session_expiries_total{ensemble="default"} 1' in get(published.bridge_port, "metrics")
+    doctor.names(published.config, "expired sessions: warning")
 
 
 @LONG

@@ -13,7 +13,7 @@ use zk_wire::codes::ErrorCode;
 use zoobridge_controllers::report::{HistoryEntry, HistoryWrite, Verb};
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publish::Cause;
-use zoobridge_io::zookeeper::ServiceHash;
+use zoobridge_io::zookeeper::{Own, ServiceHash, read_last_expiry};
 
 use super::OneArgs;
 use super::observed::session;
@@ -88,9 +88,15 @@ async fn history(service: &str, since: Timestamp, config: &Config) -> anyhow::Re
     Ok(history)
 }
 
-/// When a session of the bridge last expired with its endpoints, according to the latest history records. The time is
-/// that of the record that wrote the endpoints again.
-pub(super) async fn last_expiry(
+/// When a leader last found that a session had expired with its endpoints.
+pub(super) async fn last_expiry(session: &Session, own: &Own) -> Result<Option<Timestamp>, RequestError> {
+    let stored =
+        read_last_expiry(session, own).await?.and_then(|time| Timestamp::from_millisecond(time).ok());
+    Ok(stored.max(last_expiry_in_history(session, &own.history).await?))
+}
+
+/// When the latest history records last wrote such endpoints again. Leaders before 0.5 leave no other evidence.
+async fn last_expiry_in_history(
     session: &Session,
     history: &ZnodePath,
 ) -> Result<Option<Timestamp>, RequestError> {

@@ -230,7 +230,7 @@ async fn leads(config: &Config, reader: &zk_client::Session) -> anyhow::Result<L
             since: Timestamp::from_millisecond(stat.ctime).unwrap_or_default().to_string(),
         });
     }
-    let last_expiry = last_expiry(reader, &config.own()?.history).await.with_context(cannot_read)?;
+    let last_expiry = last_expiry(reader, &config.own()?).await.with_context(cannot_read)?;
     let last_expiry = last_expiry.map(|time| time.to_string());
     let holds = known_holds(reader, &config.own()?).await?;
     Ok(Leads {

@@ -201,7 +201,7 @@ impl Shared {
         let id = credentials.id;
         let opening = Opening::Resume(credentials, self.watches(slot));
         let Some((session, events)) = self.attach(connector, &opening).await? else {
-            self.metrics.expiries.inc();
+            self.report_expiry();
             tracing::error!(session = %id, "ZooKeeper expired a session and removed its endpoints; publishing them again");
             return self.replace(slot, connector).await;
         };

@@ -54,7 +54,7 @@ const BATCH_BYTES: usize = 256 * 1024;
 const BATCH_RECORDS: usize = 500;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
-fn record_path(key: &RecordKey, own: &Own) -> String {
+pub(super) fn record_path(key: &RecordKey, own: &Own) -> String {
     format!("{}/{}/{}", own.state(), key.directory, utf8_percent_encode(&key.name, ESCAPED))
 }
 

@@ -13,7 +13,7 @@ use zk_client::{Credentials, Opening, RequestError, WatchSet};
 use zk_wire::ids::{SessionId, Zxid};
 use zoobridge_core::compact_path::CompactPath;
 use zoobridge_core::model::ZnodePath;
-use zoobridge_core::publisher::{InheritedLeaves, LeafLists};
+use zoobridge_core::publisher::{Applied, InheritedLeaves, LeafLists};
 
 use super::error::{PoolError, WriteError, is_transient};
 use super::failures::Failures;
@@ -35,6 +35,7 @@ impl Shared {
     /// fence is ours; before that, the previous leader may still open sessions.
     pub(super) async fn start(self: &Arc<Self>) -> Result<InheritedLeaves, PoolError> {
         let kept = self.kept().await?;
+        let knows_no_session = kept.is_empty();
         lock(&self.ever).extend(kept.iter().map(|credentials| credentials.id));
         let resuming = kept.into_iter().enumerate().map(|(index, credentials)| async move {
             let id = credentials.id;
@@ -42,7 +43,7 @@ impl Shared {
             let opening = Opening::Resume(credentials, WatchSet::default());
             let attached = self.attach(&mut connector, &opening).await?;
             if attached.is_none() {
-                self.metrics.expiries.inc();
+                self.report_expiry();
                 tracing::warn!(session = %id, "a session of the previous leader has expired; publishing its endpoints again");
             }
             Ok::<_, PoolError>(attached.map(|(session, events)| (session, events, connector)))
@@ -57,6 +58,13 @@ impl Shared {
         }
         self.credentials_changed.notify_one();
         let inherited = self.inherited().await?;
+        // Only the Secret names expired sessions, and it may not have been read in time.
+        if knows_no_session && Applied::stored(&self.state.records()).is_some() {
+            self.report_expiry();
+            tracing::warn!(
+                "no session of the previous leader can be resumed; publishing its endpoints again"
+            );
+        }
         let sessions = self.slots().len();
         tracing::info!(sessions, resumed, znodes = inherited.len(), "sessions attached");
         Ok(inherited)

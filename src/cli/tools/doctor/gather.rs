@@ -210,7 +210,7 @@ async fn open(config: &Config) -> Known<(zk_client::Session, SessionFacts)> {
     let session = session(config).await.map_err(|error| with_causes(error.as_ref()))?;
     let leads =
         leader_name(&session, fence).await.map_err(|error| format!("cannot read {fence}: {error}"))?;
-    let expired = last_expiry(&session, &own.history).await;
+    let expired = last_expiry(&session, &own).await;
     let expired = expired.map_err(|error| format!("cannot read {}: {error}", own.history))?;
     let expired = expired.map(|time| Timestamp::now().duration_since(time).try_into().unwrap_or_default());
     let granted = session.credentials().timeout;

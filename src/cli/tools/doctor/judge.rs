@@ -418,8 +418,8 @@ fn expiry(SessionFacts { expired, .. }: &SessionFacts) -> Check {
             let found =
                 format!("ZooKeeper expired a session {ago} s ago, and its endpoints were written again");
             Check::new(check, Verdict::Warning, found).remedy(
-                "if it happens again, the bridge or a server is stalling: check for CPU limits, node pauses, or a \
-                 full disk. A longer zookeeper.sessionTimeout tolerates longer pauses",
+                "if no replica was running, enable the keeper. Otherwise the bridge or a server is stalling: check for \
+                 CPU limits, node pauses, or a full disk. A longer zookeeper.sessionTimeout tolerates longer pauses",
             )
         }
     }
