@@ -2,7 +2,7 @@
 //!
 //! - Only the replica with the fence writes to ZooKeeper, and no other one takes its sessions.
 //! - Foreign znodes are not changed, except those of bindings.
-//! - No session with published znodes ends while a replica can keep it, unless two faults follow each other.
+//! - No session with published znodes ends while a replica can keep it, unless two leaders fail in a row.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,8 +21,6 @@ pub(super) struct Leadership {
     restored: BTreeSet<SessionId>,
     /// When a replica last resumed each session.
     resumed: BTreeMap<SessionId, Duration>,
-    /// The replica and the session of each connection that began to hang, with that time.
-    pub(super) hung: Vec<(usize, SessionId, Duration)>,
     /// Each leader so far, with the time of its takeover.
     pub(super) takeovers: Vec<(usize, Duration)>,
     /// Sessions with published znodes that expired because no replica could keep them.
@@ -139,11 +137,8 @@ impl Leadership {
                 && self.resumed.get(&session).is_none_or(|resumed| *resumed <= time)
         };
         let has_failed_again = self.takeovers.iter().any(|&(leader, time)| has_failed_since(leader, time));
-        let has_hung =
-            self.hung.iter().any(|&(leader, hung, time)| hung == session && has_failed_since(leader, time));
         if cluster.excuses(KnownLimit::RestoredSession, self.restored.remove(&session))
             || cluster.excuses(KnownLimit::SecondFailover, has_failed_again)
-            || cluster.excuses(KnownLimit::HungSession, has_hung)
         {
             return Ok(());
         }

@@ -317,12 +317,13 @@
     controllers: [imports]
     script: [[10, {partition: {up: false, down: false}}, 45]]
 
-# The leader is partitioned while the connection of a session hangs.
-- name: second-fault
+# A session stays on a hung connection until too little of its timeout is left for the failover that follows.
+- name: waits-for-silent-server
+  violation: could have kept it
   scenario:
     controllers: [publishing]
     is-scripted: true
-    script: [[10, hang-publishers, 1], [27, {partition: {up: false, down: false}}, 30]]
+    script: [[10, hang-publishers, 1], [27.9, {partition: {up: false, down: false}}, 30]]
 
 # A re-created side loses its few keys before the bridge has filled it.
 - name: few-keys-deleted

@@ -53,8 +53,6 @@ listed! {
         SlowApiServer: "operations/api-server.md#api-priority-and-fairness",
         /// A session expires within one timeout of a takeover, whose leader failed before it resumed that session.
         SecondFailover: "concepts/high-availability.md#limits",
-        /// A session expires within one timeout after its own connection began to hang, and the leader failed meanwhile.
-        HungSession: "concepts/high-availability.md#limits",
         /// A session that a restore has brought back expires, before any replica has used it.
         RestoredSession: "reference/deletion-guard.md#wipes-and-restores",
         /// A pod or member that has changed since the backup of etcd is removed, until the replica has caught up.

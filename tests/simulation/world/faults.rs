@@ -172,9 +172,8 @@ impl World {
                     connections
                         .retain(|(_, session)| publishers(&cluster.tree).any(|owner| owner == *session));
                 }
-                for (connection, session) in connections {
+                for (connection, _) in connections {
                     cluster.zookeeper.hang(connection);
-                    self.leadership.hung.push((replica, session, cluster.now));
                 }
                 cluster.replicas[replica].disturbed = cluster.now;
             }

@@ -19,6 +19,8 @@ use super::identity::{Identity, IdentityError, IdentityFiles, Proofs};
 /// The timers that detect failures are fractions of the session timeout, up to this one. A longer timeout only makes
 /// endpoints last longer.
 pub const MAX_TIMER_BASE: Duration = Duration::from_secs(30);
+/// The default of `minSessionTimeout`. Shorter timers would take a busy server for a silent one.
+const MIN_PUBLISHER_TIMER_BASE: Duration = Duration::from_secs(4);
 
 /// An ensemble and how to attach to it. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -99,6 +101,33 @@ impl Ensemble {
         opening: Opening,
         options: Options,
     ) -> Result<(Session, Events), AttemptError> {
+        self.attach_with_timers(connector, permit, opening, options, MAX_TIMER_BASE).await
+    }
+
+    /// Like [`Self::attach`], for a session with endpoints. It leaves a silent server after a third of its timeout instead
+    /// of two, so that there is always enough time left for a failover.
+    pub(super) async fn attach_publisher(
+        &self,
+        connector: &mut Connector,
+        permit: impl Future<Output = Permit>,
+        opening: Opening,
+    ) -> Result<(Session, Events), AttemptError> {
+        let limit = if failpoints::is_active("waits-for-silent-server") {
+            MAX_TIMER_BASE
+        } else {
+            (self.timer_base() / 2).max(MIN_PUBLISHER_TIMER_BASE)
+        };
+        self.attach_with_timers(connector, permit, opening, Options::default(), limit).await
+    }
+
+    async fn attach_with_timers(
+        &self,
+        connector: &mut Connector,
+        permit: impl Future<Output = Permit>,
+        opening: Opening,
+        options: Options,
+        limit: Duration,
+    ) -> Result<(Session, Events), AttemptError> {
         let proofs = self.identity.proofs().await?;
         let options = Options {
             auth: proofs.auth,
@@ -110,13 +139,13 @@ impl Ensemble {
         #[cfg(feature = "simulation")]
         if let Some(dialled) = crate::simulation::dial(self.attempt()).await {
             let (session, events) =
-                attach_with_timer_limit(dialled?, permit.await, opening, options, MAX_TIMER_BASE).await?;
+                attach_with_timer_limit(dialled?, permit.await, opening, options, limit).await?;
             return Ok((session.retrying_throttled_requests(), events));
         }
         connector.secure(proofs.tls);
         let stream = connector.connect().await?;
         let (session, events) =
-            attach_with_timer_limit(stream, permit.await, opening, options, MAX_TIMER_BASE).await?;
+            attach_with_timer_limit(stream, permit.await, opening, options, limit).await?;
         Ok((session.retrying_throttled_requests(), events))
     }
 

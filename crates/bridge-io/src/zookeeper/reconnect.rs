@@ -9,8 +9,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument;
 use zk_client::{
-    AttachError, Connector, Credentials, Event, Events, Lost, Opening, Options, Permit, RequestError,
-    Session, WatchSet,
+    AttachError, Connector, Credentials, Event, Events, Lost, Opening, Permit, RequestError, Session,
+    WatchSet,
 };
 use zk_wire::codes::ErrorCode;
 use zk_wire::ids::Zxid;
@@ -72,7 +72,7 @@ impl Shared {
         connector: &mut Connector,
         opening: &Opening,
     ) -> Result<(Session, Events), AttemptError> {
-        self.config.ensemble.attach(connector, self.permit(), opening.clone(), Options::default()).await
+        self.config.ensemble.attach_publisher(connector, self.permit(), opening.clone()).await
     }
 
     /// Permits one attach once the election session has seen our fence after a `sync`. This keeps a former leader from
