@@ -1,6 +1,7 @@
 //! `zoobridge keeper`: renews the bridge's sessions while no replica leads.
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -31,8 +32,13 @@ pub(super) struct Args {
     listen: SocketAddr,
 }
 
-/// The keeper's state at each ensemble.
-struct MonitoredKeeper(Vec<(String, watch::Receiver<KeeperState>)>);
+struct MonitoredKeeper {
+    /// The keeper's state at each ensemble.
+    states: Vec<(String, watch::Receiver<KeeperState>)>,
+    deployment: watch::Receiver<BridgeDeployment>,
+    /// Whether a readiness probe has ever found no problem.
+    has_worked: AtomicBool,
+}
 
 /// Runs until it is asked to stop.
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
@@ -48,7 +54,9 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
             .push(Box::pin(keeper.run(report).instrument(tracing::info_span!("keeper", ensemble = %name))));
         states.push((name.to_string(), state));
     }
-    let _http = HttpServer::start(args.listen, MonitoredKeeper(states)).await.context("--listen")?;
+    let monitored =
+        MonitoredKeeper { states, deployment: deployment.subscribe(), has_worked: AtomicBool::new(false) };
+    let _http = HttpServer::start(args.listen, monitored).await.context("--listen")?;
     tokio::select! {
         (never, ..) = select_all(keepers) => match never {},
         never = BridgeDeployment::poll(client, &namespace, &args.deployment, deployment) => match never {},
@@ -63,14 +71,22 @@ impl Monitored for MonitoredKeeper {
     }
 
     async fn ready(&self) -> Result<(), Reason> {
-        self.0.iter().try_for_each(|(name, state)| match &state.borrow().problem {
+        self.states.iter().try_for_each(|(name, state)| match &state.borrow().problem {
             Some(problem) => Err(format!("ensemble {name}: {problem}").into()),
             None => Ok(()),
         })
     }
 
+    /// A keeper that has never worked replaces no other one while the bridge does not work with the same settings either.
+    /// A problem of the keeper alone therefore fails no upgrade.
+    async fn ready_despite_outages(&self) -> Result<(), Reason> {
+        let ready = self.ready().await;
+        let has_worked = self.has_worked.fetch_or(ready.is_ok(), Ordering::Relaxed);
+        if has_worked || !self.deployment.borrow().awaits_rollout() { Ok(()) } else { ready }
+    }
+
     async fn families(&self) -> Result<Vec<MetricFamily>, &'static str> {
-        let states = self.0.iter().map(|(name, state)| (name.clone(), state.borrow().clone()));
+        let states = self.states.iter().map(|(name, state)| (name.clone(), state.borrow().clone()));
         Ok(keeper_families(&Vec::from_iter(states)))
     }
 }

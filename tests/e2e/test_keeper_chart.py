@@ -46,11 +46,18 @@ def test_keepers_hold_the_endpoints_until_the_bridge_is_scaled_to_zero(zoobridge
     doctor = (kubernetes_program("kubectl"), "-n", NAMESPACE, "exec", "deploy/zoobridge", "--", "zoobridge", "doctor")
     eventually("doctor finds both keepers ready", lambda: len(re.findall("(?m)^ok +keeper", attempt(*doctor).stdout)) == 2)
 
-    kubectl("patch", "configmap/zoobridge-config", "-p", '{"data": {"zoobridge.yaml": "invalid"}}', namespace=NAMESPACE)
+    def keepers():
+        return set(kubectl("get", "pods", "-l", "app=zoobridge-keeper", "-o", "name", namespace=NAMESPACE).split())
+
+    working = keepers()
+    typo = {"server": {"members": 1}, "config": {"zookeeper": {"connect": "zookeeper:2818"}}}
+    helm("upgrade", RELEASE, CHART, "--no-hooks", values=values | typo)
+    eventually("a keeper with the typo is created", lambda: keepers() - working)
     kubectl("delete", "pods", "-l", "app=zoobridge", namespace=NAMESPACE)
     time.sleep(45)
     assert "leader" not in children(consumer.client, "/zoobridge/kubernetes/fence")
-    consumer.is_undisturbed("an invalid configuration")
+    consumer.is_undisturbed("a typo in connect")
+    assert working < keepers()
 
     kubectl("scale", "deployment/zoobridge", "--replicas=0", namespace=NAMESPACE)
     eventually("the endpoints expire", lambda: not children(consumer.client, ORDERS))

@@ -230,6 +230,33 @@ def test_keeper_leaves_a_silent_server(processes, api, ensemble):
     assert relays[0].affected > 1
 
 
+def test_new_keeper_is_unready_only_if_neither_it_nor_the_bridge_works(processes, api, server):
+    published = Published(processes, api, server)
+
+    def probe_says(text):
+        eventually(f"the probe says {text!r}", lambda: text in get(published.keeper_port, "ready?exclude=outages"))
+
+    def report_rollout(replicas, updated):
+        deployment = api.request("GET", DEPLOYMENT)
+        status = {"replicas": replicas, "updatedReplicas": updated, "availableReplicas": 2}
+        status["observedGeneration"] = deployment["metadata"]["generation"]
+        api.request("PUT", f"{DEPLOYMENT}/status", json.dumps(deployment | {"status": status}).encode())
+
+    report_rollout(replicas=2, updated=2)
+    published.start_keeper(says="cannot reach", connect=f"127.0.0.1:{free_port()}")
+    probe_says("ok\n")
+    report_rollout(replicas=3, updated=1)
+    probe_says("cannot reach")
+    processes.end("keeper")
+
+    relay = Relay(server.port)
+    published.start_keeper(connect=f"127.0.0.1:{relay.port}")
+    probe_says("ok\n")
+    relay.fail("refuses")
+    published.keeper_says("ensemble default")
+    probe_says("ok\n")
+
+
 def test_doctor_says_why_no_keeper_could_help(processes, api, server):
     published = Published(processes, api, server)
 
@@ -245,7 +272,7 @@ def test_doctor_says_why_no_keeper_could_help(processes, api, server):
     create_pod("bridge")
     doctor.names(published.config, "keeper: warning: none runs")
     pod = create_pod("keeper")
-    doctor.names(published.config, "keeper: warning: keeper is not running")
+    doctor.names(published.config, "keeper: warning: keeper is not ready")
     status = {"podIP": "127.0.0.1", "conditions": [{"type": "Ready", "status": "True"}]}
     api.request("PUT", f"{pod}/status", json.dumps(api.request("GET", pod) | {"status": status}).encode())
     for problem, zookeeper in [

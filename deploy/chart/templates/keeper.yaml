@@ -33,8 +33,8 @@
 {{- end }}
 {{- $_ := set $apart "preferredDuringSchedulingIgnoredDuringExecution" $terms }}
 {{- $_ := set $values "affinity" (set $affinity "podAntiAffinity" $apart) }}
-# Renews the bridge's sessions while no replica leads. It has no readiness probe, so that a blocked network or an
-# unreadable password fails no upgrade; `zoobridge doctor` and an alert report those.
+# Renews the bridge's sessions while no replica leads. A keeper that does not work is unready only until the bridge has
+# rolled out. So a wrong setting replaces no keeper that works, and a blocked network fails no upgrade.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {{- $metadata | nindent 2 }}
@@ -51,6 +51,7 @@ spec:
       "args" (list "keeper" "--config" "/etc/zoobridge/zoobridge.yaml" "--deployment" $bridge "--hold-for" ($keeper.holdFor | default "1h") "--log-format" "json")
       "ports" (list (dict "name" "http" "containerPort" 9464))
       "livenessProbe" (dict "httpGet" (dict "path" "/live" "port" "http") "periodSeconds" 10 "timeoutSeconds" 5)
+      "readinessProbe" (dict "httpGet" (dict "path" "/ready?exclude=outages" "port" "http") "periodSeconds" 2 "timeoutSeconds" 5)
       "volumeMounts" $mounts }}
     {{- include "zoobridge.pod" (dict
       "root" . "component" "keeper" "app" $name "values" $values "container" $container

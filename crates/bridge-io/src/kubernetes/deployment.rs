@@ -18,6 +18,8 @@ pub struct BridgeDeployment {
     pub(crate) clusters: BTreeSet<String>,
     /// Whether the Deployment exists and asks for replicas.
     is_wanted: Option<bool>,
+    /// Whether all its pods have the current template, and one of them is available.
+    is_rolled_out: bool,
     error: Option<String>,
 }
 
@@ -34,6 +36,7 @@ impl BridgeDeployment {
                 known.clusters.extend(cluster.ok().flatten());
                 known.error = deployment.as_ref().err().map(said);
                 if let Ok(found) = deployment {
+                    known.is_rolled_out = found.as_ref().is_some_and(is_rolled_out);
                     let spec = found
                         .and_then(|found| found.spec.filter(|_| found.metadata.deletion_timestamp.is_none()));
                     known.is_wanted = Some(spec.is_some_and(|spec| spec.replicas != Some(0)));
@@ -41,6 +44,12 @@ impl BridgeDeployment {
             });
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Whether the bridge has yet to show that its current settings work. False if that cannot be found out.
+    #[must_use]
+    pub fn awaits_rollout(&self) -> bool {
+        self.is_wanted.map_or(self.error.is_none(), |is_wanted| is_wanted && !self.is_rolled_out)
     }
 
     /// Why no session may be renewed.
@@ -57,4 +66,12 @@ impl BridgeDeployment {
             Some(true) => return None,
         })
     }
+}
+
+fn is_rolled_out(deployment: &Deployment) -> bool {
+    deployment.status.as_ref().is_some_and(|status| {
+        status.observed_generation >= deployment.metadata.generation
+            && status.updated_replicas == status.replicas
+            && status.available_replicas > Some(0)
+    })
 }

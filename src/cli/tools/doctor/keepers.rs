@@ -24,18 +24,18 @@ pub(super) async fn checks(pods: &ChartPods, lease: &str) -> Vec<Check> {
 async fn check(pod: &Pod) -> Check {
     let name = pod.name_any();
     let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    // The pod has no readiness probe.
-    if !conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True") {
-        let namespace = pod.namespace().unwrap_or_default();
-        return Check::new("keeper", Verdict::Warning, format!("{name} is not running"))
-            .remedy(format!("see why: kubectl -n {namespace} describe pod {name}"));
-    }
+    let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
     match fetch(pod, "http", "/ready").await.as_deref() {
         Ok("ok") => Check::ok("keeper", format!("{name} is ready")),
         Ok(problem) => Check::new("keeper", Verdict::Warning, format!("{name}: {problem}")).remedy(
             "until that is fixed, this keeper protects no endpoints. It needs the same access to ZooKeeper and to \
              the API server as the bridge",
         ),
+        Err(_) if !is_ready => {
+            let namespace = pod.namespace().unwrap_or_default();
+            Check::new("keeper", Verdict::Warning, format!("{name} is not ready"))
+                .remedy(format!("see why: kubectl -n {namespace} describe pod {name}"))
+        }
         Err(why) => Check::new("keeper", Verdict::CannotTell, format!("{name} cannot be reached from here: {why}")),
     }
 }
