@@ -10,6 +10,8 @@ HOLDS = {
     "one-replica": {"homes": "A1"},
     "another-cluster": {"homes": "A1 B1", "keeper": 2, "kinds": "crash"},
     "from-0.1": {"old": [0], "faults": 1},
+    "rolled-back": {"homes": "A1", "kinds": "crash pause", "leaders_report": False},
+    "record-refused": {"homes": "A1", "kinds": "crash pause", "may_record": False},
 }
 LONG = {"all-faults": {}, "crash-loop": {"kinds": "crash", "faults": 4}}
 # The rule that is omitted, the promise that then breaks, and the model.
@@ -21,6 +23,11 @@ BREAKS = [
     ("limit", "bounded", "one-replica"),
     ("record", "bounded", "one-replica"),
     ("worked", "bounded", "one-replica"),
+    ("clear", "kept", "rolled-back"),
+    ("term", "bounded", "rolled-back"),
+    ("memory", "kept", "record-refused"),
+    ("clear", "kept", "record-refused"),
+    ("limit", "bounded", "record-refused"),
 ]
 
 
