@@ -16,6 +16,7 @@ impl Config {
         for (index, rule) in self.rules.list.iter().enumerate() {
             let of_rule =
                 shared_patterns(rule).into_iter().chain(idle_selectors(rule)).chain(idle_denial(rule));
+            let of_rule = of_rule.chain(idle_exclusions(rule));
             cautions.extend(of_rule.map(|caution| format!("rules[{index}].{caution}")));
         }
         for (index, format) in self.paths.custom.iter().enumerate() {
@@ -101,6 +102,30 @@ fn idle_denial(rule: &Rule) -> Option<String> {
     Some(format!("parameters: Dubbo's parameter {name} needs no grant, so a rule cannot deny it"))
 }
 
+/// Patterns that seem to exclude something, and do not.
+fn idle_exclusions(rule: &Rule) -> Vec<String> {
+    let seems_exclusion = |text: &&str| text.trim_start().starts_with(['!', '！']);
+    let names = rule.names.iter().map(|name| ("names", name.text()));
+    let paths = rule.bindings.iter().flat_map(|grant| &grant.paths).flat_map(|path| path.text().split("//"));
+    let unsupported =
+        names.chain(paths.map(|part| ("bindings", part))).filter(|(_, text)| seems_exclusion(text));
+    let unsupported = unsupported.map(|(key, text)| {
+        format!(
+            "{key}: {text:?} excludes nothing, since only parameters have exclusions; list what is granted"
+        )
+    });
+    let is_separator = |c: char| c.is_whitespace() || ",，、;；!！".contains(c);
+    let mistyped = rule.parameters.iter().map(Pattern::text).filter(seems_exclusion).filter(|text| {
+        text.strip_prefix('!').is_none_or(|rest| rest.replace("[!", "[").contains(is_separator))
+    });
+    let mistyped = mistyped.map(|text| {
+        let meant = text.split(is_separator).filter(|name| !name.is_empty());
+        let meant: Vec<_> = meant.map(|name| format!("\"!{name}\"")).collect();
+        format!("parameters: {text:?} excludes nothing; write {}", meant.join(", "))
+    });
+    unsupported.chain(mistyped).collect()
+}
+
 fn idle_selectors(rule: &Rule) -> Option<String> {
     let has_selectors =
         !rule.labels.is_empty() || !rule.services.iter().map(Pattern::text).any(|text| text == "*");
@@ -141,6 +166,8 @@ mod tests {
         }
         for (rule, count) in [
             ("{formats: [curator]}", 0),
+            ("{formats: [dubbo], names: ['a.*', '!a.billing.*', '[!b]*']}", 1),
+            ("{formats: [dubbo], parameters: ['*', '！mock', '! stub', '!a, !b', '![!x]y']}", 3),
             ("{formats: [dubbo], parameters: ['*', '!mock']}", 0),
             ("{formats: [dubbo], parameters: ['*', '!weight']}", 1),
             ("{formats: [curator], names: ['{name}.{namespace}.*']}", 0),

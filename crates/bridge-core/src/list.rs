@@ -26,7 +26,7 @@ pub(crate) struct ListError {
 
 const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
 
-/// The admission policy in `deploy/chart/admission` has the same separators.
+/// The admission policy in `deploy/chart/admission` splits lists in the same way.
 pub(crate) fn is_separator(c: char) -> bool {
     is_blank(c) || is_comma(c) || matches!(c, ';' | '；')
 }
@@ -119,6 +119,8 @@ fn item_length(text: &str, kind: Items) -> usize {
     let mut has_query = false;
     // The name of the current parameter, and its value up to the first separator.
     let mut parameter = ("", "");
+    // An interface has no `&` before its `?`, so the text up to such an `&` is still a value.
+    let mut value_end = 0;
     let end = gaps(text, is_separator).find(|gap| match kind {
         _ if gap.after.is_empty() => true,
         Items::Names => true,
@@ -128,7 +130,16 @@ fn item_length(text: &str, kind: Items) -> usize {
             has_query |= word.contains('?');
             parameter =
                 word.rsplit(['?', '&']).next().and_then(|last| last.split_once('=')).unwrap_or(parameter);
-            if has_query { ends_query(gap, parameter.0, parameter.1) } else { !is_next_to_colon(gap) }
+            if !has_query {
+                return !is_next_to_colon(gap);
+            }
+            let start = gap.before.len();
+            if start < value_end || !ends_query(gap, parameter.0, parameter.1) {
+                return false;
+            }
+            let rest = text[start..].trim_start_matches(|c| !is_blank(c) && c != '?' && c != '&');
+            value_end = text.len() - rest.len();
+            !rest.starts_with('&')
         }
     });
     end.map_or(text.len(), |gap| gap.before.len())
@@ -178,6 +189,9 @@ mod tests {
             (Items::Names, "\"shop.H\", 'shop.I'；“shop.J”", &["shop.H", "shop.I", "shop.J"][..]),
             (Items::Patterns, "a.*\nb.?，c.* my key", &["a.*", "b.?", "c.*", "my key"]),
             (Items::Interfaces, "a.A?owner=ann,a.B:1", &["a.A?owner=ann", "a.B:1"]),
+            (Items::Interfaces, "a.A?owner=Ann,Bob.Lee&token=x", &["a.A?owner=Ann,Bob.Lee&token=x"]),
+            (Items::Interfaces, "a.A?owner=A,B.Lee;C.Doe&x=1,a.B", &["a.A?owner=A,B.Lee;C.Doe&x=1", "a.B"]),
+            (Items::Interfaces, "a.A?x=1,a.B,a.C?x=1&y=2", &["a.A?x=1", "a.B", "a.C?x=1&y=2"]),
             (Items::Interfaces, "a.C?token=abc,a.D?token=def", &["a.C?token=abc", "a.D?token=def"]),
             (Items::Interfaces, "a.E?methods=pay, refund, a.F", &["a.E?methods=pay, refund", "a.F"]),
             (Items::Interfaces, "a.E?timeout=1, token=x a.F", &["a.E?timeout=1, token=x", "a.F"]),
