@@ -10,7 +10,7 @@ services:
   - reason: BadAnnotation
     meaning: >-
       An annotation has an invalid value, or the Service has too many views. The last known good request stays
-      published.
+      published. A name with a semicolon is published as it is.
     remedy: Correct the [annotation](annotations.md).
   - reason: UnknownAnnotation
     meaning: There is no such annotation below `zoobridge.io/`.
@@ -35,6 +35,16 @@ services:
       has been ready for 30 s without a registration below the staging root. Its existing znodes stay. The Event says if
       the pod still registers itself.
     remedy: Set the key that the Event names, or make the pod register below the staging root with its IP address.
+  - reason: RegistrationLost
+    meaning: >-
+      [Strict pods](../guides/exports.md#strict-pods) are ready, and have had no registration for 10 s. The Event says
+      whether they are withdrawn, or held because most pods are affected.
+    remedy: Unless you took them offline, check whether they hang or cannot reach ZooKeeper. Delete a pod to withdraw it at once.
+  - reason: NotStrict
+    meaning: >-
+      A pod stays published without a registration, or its Dubbo 3 instance is not copied. As an Event on a pod: its
+      gate has opened, and no Service publishes it.
+    remedy: Make the pods [strict](../guides/exports.md#strict-pods).
   - reason: RegistrationDiffers
     meaning: >-
       Pods still register themselves, with interfaces or settings that differ from what the bridge would publish for them.
@@ -290,9 +300,14 @@ conditions:
       addresses are published.
     remedy: Nothing, unless the pod should be published.
     type: "True"
+  - reason: NotSelected
+    meaning: The pod is [strict](../guides/exports.md#strict-pods), and no Service that requests publication selects it.
+    remedy: Create the Service, or correct the pod's labels. A [preview](../guides/exports.md#blue-green-releases) needs neither.
+    type: "False"
   - reason: Refused
     meaning: >-
       The znodes cannot be written, for example because the annotations have never been valid, or another client owns
-      the znode. Or the pod's own [exports](../guides/exports.md#gates-and-verify) are unknown or withheld.
+      the znode. Or the pod's own [exports](../guides/exports.md#gates-and-verify) are unknown or withheld, or a strict pod
+      exports a name that is neither published nor optional.
     remedy: Follow the message, and the Event on the Service.
     type: "False"

@@ -200,7 +200,12 @@ impl Leader {
                 self.pod_lists -= 1;
                 self.planner.pods_listed(check, &list, now);
             }
-            Event::GateWritten(write) => self.gates.written(write, now),
+            Event::GateWritten(write) => {
+                if let Some(pod) = write.opened_leniently() {
+                    self.reporter.unpublished_pod(pod);
+                }
+                self.gates.written(write, now);
+            }
             Event::Query(query) => query(&self.view(now)),
             Event::Failed(error) => return ControlFlow::Break(error),
             Event::Stage(_) | Event::Started(_) | Event::Cancelled => {}

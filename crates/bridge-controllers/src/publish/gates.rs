@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kube::Client;
+use zoobridge_core::exports::Strictness;
 use zoobridge_core::model::{EnsembleName, GatedPod, PodId};
 use zoobridge_core::publish::{ExportSource, LastGood, publications};
 use zoobridge_core::publisher::{Planner, RegistrationState};
@@ -50,6 +51,14 @@ pub(super) struct GateWrite {
     result: Result<(), kube::Error>,
     /// The delay before a retry. Writes that began together have the same.
     delay: Duration,
+    is_lenient: bool,
+}
+
+impl GateWrite {
+    /// The pod, if its gate has opened only because it is not strict.
+    pub(super) fn opened_leniently(&self) -> Option<&GatedPod> {
+        (self.is_lenient && self.result.is_ok()).then_some(&self.pod)
+    }
 }
 
 /// The maximum number of conditions that are written concurrently.
@@ -93,14 +102,15 @@ impl Gates {
             let delay = BACKOFF.delay(self.failures.saturating_add(1));
             self.in_flight += 1;
             writes.push(async move {
-                GateWrite { result: write_condition(client, &pod, &condition).await, pod, delay }
+                let result = write_condition(client, &pod, &condition).await;
+                GateWrite { result, pod, delay, is_lenient: condition.is_lenient }
             });
         }
         writes
     }
 
     /// Processes the result of a write.
-    pub(super) fn written(&mut self, GateWrite { pod, result, delay }: GateWrite, now: Duration) {
+    pub(super) fn written(&mut self, GateWrite { pod, result, delay, .. }: GateWrite, now: Duration) {
         self.in_flight -= 1;
         let Err(error) = result else {
             self.failures = 0;
@@ -182,16 +192,21 @@ impl Gates {
         let condition = |(pod, registration)| {
             let elsewhere = elsewhere.get(&pod);
             let is_elsewhere = elsewhere.is_some_and(|names| !names.is_empty());
+            let strictness = store.pod_options(pod).unwrap_or_default().strictness();
             let condition = match registration {
+                _ if strictness == Strictness::Invalid => GateCondition::invalid_strictness(),
                 RegistrationState::Waits => return None,
                 RegistrationState::Refused(reasons) => GateCondition::refused(&reasons),
                 _ if elsewhere.into_iter().flatten().any(|ensemble| !is_at(ensemble, pod)) => return None,
                 RegistrationState::NotPublished(reasons) if !is_elsewhere => {
+                    GateCondition::without_publication(&reasons, strictness)
+                }
+                RegistrationState::Indirect(reasons) if !is_elsewhere => {
                     GateCondition::not_published(&reasons)
                 }
-                RegistrationState::NotPublished(_) | RegistrationState::Registered => {
-                    GateCondition::registered()
-                }
+                RegistrationState::NotPublished(_)
+                | RegistrationState::Indirect(_)
+                | RegistrationState::Registered => GateCondition::registered(),
             };
             Some((pod, condition))
         };

@@ -141,6 +141,15 @@ impl Reporter {
         }
     }
 
+    /// Warns that the gate of a pod has opened, although consumers cannot find the pod.
+    pub(super) fn unpublished_pod(&self, pod: &GatedPod) {
+        let message = "the readiness gate has opened, although no Service publishes this pod in ZooKeeper; to stop such a \
+                       rollout, set zoobridge.io/strict: \"true\" in the pod template, or \"false\" if this is intended";
+        let subject = pod_reference(&pod.key, Some(&pod.uid));
+        let problem = Problem { subject, related: None, reason: "NotStrict", message: message.to_owned() };
+        self.events.warn(problem, || {});
+    }
+
     /// Warns while writes of readiness gates, of the Secret or of the state fail.
     pub(super) fn failing_writes(&mut self, gate: Option<&(GatedPod, String)>) {
         let failures = self.pool.failures();

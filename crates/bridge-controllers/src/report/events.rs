@@ -93,7 +93,7 @@ impl Events {
     }
 
     /// Writes a warning in the background, and calls `on_failure` if that fails.
-    pub(super) fn warn(&self, warning: Problem, on_failure: impl FnOnce() + Send + 'static) {
+    pub(crate) fn warn(&self, warning: Problem, on_failure: impl FnOnce() + Send + 'static) {
         self.spawn(Queue::Warning, warning, on_failure);
     }
 

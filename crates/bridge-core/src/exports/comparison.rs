@@ -59,7 +59,9 @@ impl Comparison {
     pub fn found(&mut self, found: Vec<(ZnodePath, Option<Registration>)>) -> BTreeSet<ServiceKey> {
         let changed: BTreeSet<_> = found
             .into_iter()
-            .flat_map(|(path, registration)| self.registrations.set(&path, registration))
+            .flat_map(|(path, registration)| {
+                self.registrations.set(&path, registration.map(Registration::without_instance))
+            })
             .collect();
         let changed = changed.into_iter().filter(|_| self.registrations.is_complete());
         changed.flat_map(|ip| self.services_at(ip)).cloned().collect()

@@ -4,12 +4,13 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use super::DUBBO3_INSTANCE;
 use crate::format::{Export, Format};
 use crate::model::{AddressKind, Nodes, Service, Texts};
 use crate::publish::overlay::{registered_as, requested};
 use crate::publish::source::registers_at_nodes;
 use crate::publish::{Overlay, Refusal, Requested, read_one};
-use crate::rules::Rules;
+use crate::rules::{Rule, Rules};
 
 /// Whether each name is granted.
 type ByName = HashMap<String, bool>;
@@ -27,6 +28,12 @@ pub struct Grants<'a> {
     previous: Option<&'a Rules>,
     /// By format, and by whether the address is that of a node. Matching a pattern for each pod would be slow.
     granted: RefCell<HashMap<(Format, bool), ByName>>,
+    /// Whether the instances of each application may be copied; `None` if no rule allows that to the Service.
+    copied: Option<RefCell<ByName>>,
+}
+
+fn allows_copies(rule: &Rule) -> bool {
+    rule.parameters.iter().any(|pattern| pattern.text() == DUBBO3_INSTANCE)
 }
 
 impl<'a> Grants<'a> {
@@ -39,7 +46,25 @@ impl<'a> Grants<'a> {
     ) -> Self {
         let annotations = rules.complete(service).annotations.into_owned();
         let nodes = nodes.filter(|_| registers_at_nodes(&annotations) == Ok(true));
-        Grants { service, annotations, nodes, rules, previous, granted: RefCell::default() }
+        let mut all = previous.into_iter().chain([rules]).flat_map(|rules| &rules.list);
+        let copied = all.any(|rule| allows_copies(rule) && rule.is_about(service)).then(RefCell::default);
+        Grants { service, annotations, nodes, rules, previous, granted: RefCell::default(), copied }
+    }
+
+    pub(super) fn copies_any(&self) -> bool {
+        self.copied.is_some()
+    }
+
+    /// Whether the Service requests Dubbo 3 instances, and a rule allows copying those of this application.
+    pub(super) fn copies(&self, application: &str) -> bool {
+        let Some(copied) = &self.copied else { return false };
+        *copied.borrow_mut().entry(application.to_owned()).or_insert_with(|| {
+            let all = self.previous.into_iter().chain([self.rules]);
+            requested(&self.annotations, Format::Dubbo).iter().any(|key| key.format == Format::Dubbo3)
+                && all
+                    .flat_map(|rules| rules.naming(self.service, Format::Dubbo3, application))
+                    .any(allows_copies)
+        })
     }
 
     /// Whether the name of an export is granted, in any format that it can be published in.

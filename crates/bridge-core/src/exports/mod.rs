@@ -11,7 +11,9 @@
 mod comparison;
 mod grants;
 mod interner;
+mod own_instance;
 mod partition;
+mod pod_options;
 mod registrations;
 mod resolution;
 #[cfg(test)]
@@ -23,7 +25,9 @@ pub use comparison::Comparison;
 pub(crate) use comparison::behavior;
 pub use grants::Grants;
 pub use interner::Interner;
+pub use own_instance::DUBBO3_INSTANCE;
 pub use partition::{Partition, PodSlice};
+pub use pod_options::{OPTIONAL_NAMES, PodOptions, STRICT, Strictness};
 pub use registrations::{Registration, RegistrationRoots, Registrations};
 pub use resolution::{PodExports, Resolution};
 pub use tracker::{IgnoredRegistration, RecordChange, Tracker};

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::Tracker;
+use super::own_instance::OwnInstance;
 use crate::format::shortened;
 use crate::model::{ChosenPort, Nodes, PodId, Protocol, Service, Slice, SliceEndpoint};
 use crate::publish::overlay::requested;
@@ -34,6 +35,10 @@ pub struct Partition {
     pub(super) cohorts: Vec<(Overlay, Option<CohortMembers>)>,
     /// The endpoints whose exports are not known.
     pub(super) unknown: CohortMembers,
+    /// The strict pods among them whose existing znodes no longer stay.
+    pub(super) withdrawn_pods: HashSet<PodId>,
+    /// The Dubbo 3 instances to copy.
+    pub(super) instances: BTreeMap<PodId, Vec<OwnInstance>>,
     /// The endpoints with exports that are in no cohort, by the reason.
     pub(super) withheld: BTreeMap<String, CohortMembers>,
     pub(super) problems: BTreeSet<Refusal>,
@@ -124,6 +129,8 @@ impl Partition {
             source,
             cohorts: Vec::new(),
             unknown: CohortMembers::new(),
+            withdrawn_pods: HashSet::new(),
+            instances: BTreeMap::new(),
             withheld: BTreeMap::new(),
             problems: BTreeSet::new(),
         }
@@ -169,6 +176,22 @@ impl Partition {
                 partition
                     .withhold("none of a pod's registrations counts any more; see `zoobridge explain`", &own);
                 continue;
+            }
+            // The previous leader's record may be older than the pod's return.
+            let absence = pod.absence.as_ref().filter(|_| tracker.registrations.is_complete());
+            if let Some(absence) = absence.filter(|absence| absence.is_withdrawn) {
+                if absence.is_loss {
+                    partition.withhold(ExportProblem::Withdrawn(member.endpoint.ip.to_string()), &own);
+                    continue;
+                }
+                partition.withdrawn_pods.insert(member.id());
+            }
+            for export in tracker.unpublished(pod, &member) {
+                let name = shortened(export.claim());
+                partition.withhold(ExportProblem::Required { format: export.format, name }, &own);
+            }
+            if !pod.instances.is_empty() && pod.options.is_strict() {
+                partition.instances.insert(member.id(), pod.instances.clone());
             }
             for refusal in pod.withheld.iter().take(MAX_PROBLEMS) {
                 partition.withhold(refusal, &own);

@@ -6,11 +6,13 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::stat::Stat;
 
 use super::Interner;
-use crate::format::{Export, Format, Unreadable, metadata_path, shortened};
+use super::own_instance::MAX_INSTANCE_BYTES;
+use crate::format::{Export, Format, Unreadable, is_instance_of, metadata_path, shortened};
 use crate::model::{Host, ZnodePath};
 use crate::publish::Roots;
 
@@ -32,6 +34,8 @@ pub struct Registration {
 pub(super) struct Unusable {
     pub(super) name: String,
     pub(super) reason: WhyUnusable,
+    /// The data of a Dubbo 3 instance that can be copied.
+    pub(super) instance: Option<Bytes>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -39,8 +43,9 @@ pub(super) enum WhyUnusable {
     #[error("it is persistent, so it may be older than the pod; for Dubbo, set dubbo.provider.dynamic=true")]
     Persistent,
     #[error(
-        "it is an instance of a Dubbo application at port {0}, and names no interfaces; the staging registry needs \
-         register-mode=interface and registry-type=interface"
+        "it is an instance of a Dubbo application at port {port}, and names no interfaces; it is copied only if it has \
+         at most {} KiB, the pod is strict and also registers its interfaces there, the Service requests dubbo3, and a \
+         rule has dubbo3Instance in its parameters", MAX_INSTANCE_BYTES >> 10, port = .0
     )]
     Application(u16),
     #[error("{0}")]
@@ -81,7 +86,7 @@ const MAX_BYTES: usize = 512 << 20;
 impl RegistrationRoots {
     /// The roots below a staging root. They have the default names.
     pub fn staging(staging: &ZnodePath) -> Self {
-        // A misconfigured application registers its instance beside the interfaces.
+        // With a registry group, Dubbo 3 registers its instance beside the interfaces.
         let roots =
             [(Format::Dubbo, "dubbo"), (Format::Curator, "dubbo"), (Format::Curator, "services")].into_iter();
         RegistrationRoots(
@@ -171,10 +176,25 @@ impl RegistrationRoots {
                     .map(|instance| instance.host)
                     .or_else(|| format.host(path.name()))
                     .or_else(in_data)?;
-                (host, Err(Unusable { name: shortened(&service), reason }))
+                let can_be_copied = matches!(reason, WhyUnusable::Application(_))
+                    && data.len() <= MAX_INSTANCE_BYTES
+                    && is_instance_of(&service, data);
+                let instance = can_be_copied.then(|| Bytes::copy_from_slice(data));
+                let name = if can_be_copied { service } else { shortened(&service) };
+                (host, Err(Unusable { name, reason, instance }))
             }
         };
         Some(Registration { ip: host.ip()?, session, modified: stat.mzxid, exports })
+    }
+}
+
+impl Registration {
+    /// Frees the data of a Dubbo 3 instance.
+    pub(super) fn without_instance(self) -> Self {
+        Registration {
+            exports: self.exports.map_err(|unusable| Unusable { instance: None, ..unusable }),
+            ..self
+        }
     }
 }
 
@@ -206,7 +226,9 @@ impl Registrations {
         let Some(Registration { ip, session, modified, exports }) = found else { return changed };
         self.by_path.insert(path, (ip, self.read));
         changed.insert(ip);
-        let exports = exports.unwrap_or_else(|unusable| {
+        let exports = exports.unwrap_or_else(|mut unusable| {
+            unusable.instance.take_if(|_| self.bytes >= MAX_BYTES);
+            self.bytes += unusable.instance.as_ref().map_or(0, Bytes::len);
             self.unusable.insert((ip, path), unusable);
             Vec::new()
         });
@@ -217,7 +239,11 @@ impl Registrations {
             {
                 self.unusable.insert(
                     (ip, path),
-                    Unusable { name: shortened(export.claim()), reason: WhyUnusable::TooMany },
+                    Unusable {
+                        name: shortened(export.claim()),
+                        reason: WhyUnusable::TooMany,
+                        instance: None,
+                    },
                 );
                 break;
             }
@@ -235,7 +261,8 @@ impl Registrations {
 
     fn remove(&mut self, path: u64) -> Option<IpAddr> {
         let (ip, _) = self.by_path.remove(&path)?;
-        self.unusable.remove(&(ip, path));
+        let instance = self.unusable.remove(&(ip, path)).and_then(|unusable| unusable.instance);
+        self.bytes -= instance.map_or(0, |data| data.len());
         let Entry::Occupied(mut stored) = self.by_address.entry(ip) else { return Some(ip) };
         let removed = stored.get_mut().extract_if(.., |registration| registration.path == path);
         self.bytes -= removed.map(|registration| registration.export.bytes()).sum::<usize>();
@@ -247,6 +274,14 @@ impl Registrations {
 
     pub(super) fn unusable_at(&self, ip: IpAddr) -> impl Iterator<Item = &Unusable> {
         self.unusable.range((ip, 0)..=(ip, u64::MAX)).map(|(_, unusable)| unusable)
+    }
+
+    /// The data of an application's Dubbo 3 instance. Of several, every process chooses the same.
+    pub(super) fn instance(&self, application: &str, ip: IpAddr, port: u16) -> Option<&Bytes> {
+        let matching = self.unusable_at(ip).filter(|one| {
+            one.name == application && matches!(one.reason, WhyUnusable::Application(its) if its == port)
+        });
+        matching.filter_map(|one| one.instance.as_ref()).max()
     }
 
     pub(super) fn at(&self, ip: IpAddr) -> &[StoredRegistration] {

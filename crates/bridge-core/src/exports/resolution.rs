@@ -5,9 +5,10 @@ mod pods;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use super::own_instance::{OwnInstance, application_directories, copy_instances};
 use super::partition::{CohortMembers, Partition, subset};
 use crate::format::{BadValue, Registered};
-use crate::model::{AddressKind, Host, Service, Slice, ZnodePath, ready_hosts};
+use crate::model::{AddressKind, Host, PodId, Service, Slice, ZnodePath, ready_hosts};
 use crate::publish::budget::{Measured, Share, measure};
 use crate::publish::overlay::registered_as;
 use crate::publish::{
@@ -25,6 +26,8 @@ pub struct Resolution {
     source: ExportSource,
     cohorts: Vec<Cohort>,
     unknown: CohortMembers,
+    withdrawn_pods: HashSet<PodId>,
+    instances: BTreeMap<PodId, Vec<OwnInstance>>,
     withheld: BTreeMap<String, CohortMembers>,
     problems: BTreeSet<Refusal>,
     /// See [`ResolvedPublications::kept`].
@@ -66,7 +69,7 @@ impl Resolution {
     /// Resolves each cohort. The overlay of `resolver` is not used.
     pub fn new(
         resolver: PublicationResolver<'_>,
-        Partition { source, cohorts, unknown, withheld, problems }: Partition,
+        Partition { source, cohorts, unknown, withdrawn_pods, instances, withheld, problems }: Partition,
     ) -> Self {
         let last_good = LastGood::default();
         let published = 0;
@@ -75,6 +78,8 @@ impl Resolution {
             source,
             cohorts: Vec::new(),
             unknown,
+            withdrawn_pods,
+            instances,
             withheld,
             problems,
             kept: BTreeMap::new(),
@@ -242,7 +247,7 @@ impl Resolution {
     }
 
     pub(super) fn desired_share(
-        self,
+        mut self,
         service: &Service,
         slices: &[&Slice],
         context: &PlanContext<'_>,
@@ -254,6 +259,7 @@ impl Resolution {
         // Each cohort would otherwise read the names of all leaves in each directory.
         let cache = RefCell::new(HashMap::<ZnodePath, FirstReady>::new());
         for Cohort { members, requested, is_fallback, .. } in self.cohorts {
+            let applications = application_directories(&requested.wanted, context.roots);
             let mut desired = with_slices(slices, members.as_ref(), |slices| {
                 let first_ready = |directory: &ZnodePath| {
                     if members.is_none() || shares_addresses {
@@ -272,6 +278,10 @@ impl Resolution {
                 let context = PlanContext { warm_up, beside: &directory_state, ..*context };
                 desired_share(service, slices.iter().copied(), requested, &context, &mut share)
             });
+            let pods = members.iter().flat_map(CohortMembers::values);
+            let instances: Vec<_> =
+                pods.filter_map(|place| self.instances.get(&place.pod)).flatten().collect();
+            copy_instances(&instances, &applications, context.roots, &mut desired);
             if is_fallback {
                 desired.leaves.retain(|path, _| (context.is_there)(path));
                 desired.statics.retain(|path| (context.is_there)(path));
@@ -290,6 +300,7 @@ impl Resolution {
             all.merge(desired);
         }
         all.refusals.extend(self.problems);
+        self.unknown.retain(|_, place| !self.withdrawn_pods.contains(&place.pod));
         if !self.unknown.is_empty() {
             keep_unknown(&mut all, self.source, service, &subset(slices, &self.unknown), context);
         }

@@ -1,6 +1,7 @@
 //! Tests of what is published for pods with annotations and registrations of their own.
 
 mod registered;
+mod strict;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -141,7 +142,8 @@ impl Shop {
         let source = ExportSource::of(service, rules, last_good);
         if source == ExportSource::Registration {
             let grants = Grants::new(service, rules, previous.as_ref(), Some(&self.nodes));
-            for (name, data) in tracker.update(&grants, &slices, self.now).0 {
+            let options = |pod| self.annotations.get(&pod).cloned().map(PodOptions::new);
+            for (name, data) in tracker.update(&grants, &slices, options, self.now).0 {
                 match data {
                     Some(data) => self.records.insert(name, data),
                     None => self.records.remove(&name),
@@ -180,6 +182,10 @@ impl Shop {
         };
         let desired = resolution.desired(service, &[&slice], &context);
         self.exports = for_gates.pods(&desired, &roots());
+        for (pod, exports) in &mut self.exports {
+            exports
+                .require_names(&self.annotations.get(pod).cloned().map(PodOptions::new).unwrap_or_default());
+        }
         self.leaves = desired.leaves.keys().cloned().collect();
         desired
     }

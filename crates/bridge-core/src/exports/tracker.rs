@@ -1,6 +1,8 @@
 //! Attributes registrations to pods, and keeps each pod's exports while it serves.
 
+pub(super) mod absence;
 mod attribution;
+mod instances;
 pub(super) mod pod;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -12,12 +14,13 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use zk_wire::ids::SessionId;
 
-use super::Grants;
 use super::partition::{MAX_PROBLEMS, Member, PodSlice, members};
 use super::registrations::Registrations;
+use super::{Grants, PodOptions};
 use crate::format::Export;
 use crate::model::{PodId, ServiceKey};
 use crate::publish::ExportProblem;
+use absence::{Absence, withdraw_absent};
 use attribution::PodSessions;
 use pod::TrackedPod;
 
@@ -28,6 +31,8 @@ pub use attribution::IgnoredRegistration;
 pub struct Tracker {
     /// What is below the staging root.
     pub registrations: Registrations,
+    /// The start of the clock, in milliseconds since 1970.
+    pub(crate) began_ms: i64,
     services: HashMap<ServiceKey, Tracked>,
     /// The Services that have an endpoint at each address.
     addresses: BTreeSet<(IpAddr, ServiceKey)>,
@@ -48,8 +53,8 @@ struct Tracked {
     ports: BTreeSet<u16>,
     /// See [`Grants::application`].
     application: String,
-    /// Some of the registrations whose names are not granted.
-    ungranted: Vec<ExportProblem>,
+    /// What to report, such as registrations whose names are not granted.
+    problems: Vec<ExportProblem>,
     /// The stored list of pods.
     index: Index,
     /// The names of the stored sets.
@@ -65,7 +70,7 @@ struct Ownership {
 
 type Index = BTreeMap<u64, PodRecord>;
 
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct PodRecord {
     /// Empty if the pod does not serve.
     set: String,
@@ -73,6 +78,9 @@ struct PodRecord {
     /// The address of its node, if it has registered that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     node: Option<IpAddr>,
+    /// See [`Absence::record`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lost_ms: Option<i64>,
 }
 
 /// A pod's readiness gate stays closed until its exports have not changed for this long.
@@ -94,10 +102,10 @@ impl Tracker {
             );
             tracked.sets.insert(name.to_owned());
         }
-        for (&id, PodRecord { set, sessions, node }) in &tracked.index {
+        for (&id, PodRecord { set, sessions, node, lost_ms }) in &tracked.index {
             let pod = PodId::from_bits(id);
             let exports = sets.get(&**set).cloned().unwrap_or_default();
-            tracked.pods.insert(pod, TrackedPod::restored(&exports, *node));
+            tracked.pods.insert(pod, TrackedPod::restored(&exports, *node, *lost_ms));
             for &(ip, session) in sessions {
                 self.owners.insert((ip, SessionId(session)), Ownership { pod, contested: None });
             }
@@ -146,7 +154,7 @@ impl Tracker {
     }
 
     pub(super) fn problems(&self, key: &ServiceKey) -> &[ExportProblem] {
-        self.services.get(key).map_or(&[], |tracked| &tracked.ungranted)
+        self.services.get(key).map_or(&[], |tracked| &tracked.problems)
     }
 
     /// Whether any Service publishes the registrations of this pod at this port.
@@ -157,12 +165,21 @@ impl Tracker {
         })
     }
 
-    /// Whether the pod has registered so recently that more may follow.
+    /// What a strict pod registers, and none of its Services publishes.
+    pub(super) fn unpublished<'p>(&self, pod: &'p TrackedPod, member: &Member<'_>) -> Vec<&'p Arc<Export>> {
+        let is_published = |export: &Arc<Export>| {
+            let mut all = self.services_at(member.endpoint.ip).filter_map(|key| self.pod(key, member.id()));
+            all.any(|same| !same.unpublished.contains(export) && same.exports().any(|its| its == export))
+        };
+        pod.unpublished.iter().filter(|export| !is_published(export)).take(MAX_PROBLEMS).collect()
+    }
+
+    /// Whether the pod has registered so recently that more may follow, or is strict and not known to be registered.
     pub fn is_registering(&self, key: &ServiceKey, pod: PodId, now: Duration) -> bool {
-        self.services
-            .get(key)
-            .and_then(|service| service.pods.get(&pod))
-            .is_some_and(|pod| now < pod.changed + QUIET)
+        self.services.get(key).and_then(|service| service.pods.get(&pod)).is_some_and(|pod| {
+            let is_registered = self.registrations.is_complete() && pod.absence.is_none();
+            now < pod.changed + QUIET || pod.options.is_strict() && !is_registered
+        })
     }
 
     /// Forgets a Service that does not publish registrations.
@@ -176,10 +193,12 @@ impl Tracker {
     }
 
     /// Updates the exports of a Service's pods. Returns the changed records, and when to update it again.
+    /// `options` returns `None` for a pod that is not known.
     pub fn update(
         &mut self,
         grants: &Grants<'_>,
         slices: &[PodSlice<'_>],
+        options: impl Fn(PodId) -> Option<PodOptions>,
         now: Duration,
     ) -> (Vec<RecordChange>, Option<Duration>) {
         let key = &grants.service.key;
@@ -205,26 +224,19 @@ impl Tracker {
         tracked.addresses = addresses;
         tracked.ports = ports;
         tracked.application = grants.application().to_owned();
-        for id in by_pod.keys() {
-            tracked.pods.entry(*id).or_default();
+        for (&id, members) in &by_pod {
+            let pod = tracked.pods.entry(id).or_default();
+            if let Some(options) = options(id) {
+                pod.options = options;
+            }
+            if !self.registrations.is_complete() {
+                pod.instances = self.instances_of(pod, members, grants, false);
+            }
         }
         let mut changes = Vec::new();
         // A part of a registration is worse than the record, or than the znodes that exist.
         if self.registrations.is_complete() {
-            let mut index = Index::new();
-            let mut ungranted = BTreeSet::new();
-            for (&id, members) in &by_pod {
-                let pod = tracked.pods.entry(id).or_default();
-                index.insert(id.to_bits(), self.update_pod(pod, members, grants, now, &mut wake));
-                ungranted.extend(
-                    self.addresses_of(pod, members, grants)
-                        .iter()
-                        .flat_map(|address| self.ungranted(address)),
-                );
-            }
-            let ungranted = ungranted.into_iter().take(MAX_PROBLEMS);
-            tracked.ungranted =
-                ungranted.map(|(format, name)| ExportProblem::NotGranted { format, name }).collect();
+            let mut index = self.update_pods(&mut tracked, &by_pod, grants, now, &mut wake);
             // The next leader must not attribute the session of a deleted pod to a new pod at its address either.
             for (&id, record) in &tracked.index {
                 let is_its = |(ip, session): &&(IpAddr, i64)| {
@@ -233,13 +245,53 @@ impl Tracker {
                         .is_some_and(|owner| owner.pod.to_bits() == id)
                 };
                 let sessions = record.sessions.iter().filter(is_its).copied().collect();
-                index.entry(id).or_insert(PodRecord { set: String::new(), sessions, node: None });
+                index.entry(id).or_insert(PodRecord { sessions, ..PodRecord::default() });
             }
-            index.retain(|_, record| !record.set.is_empty() || !record.sessions.is_empty());
+            index.retain(|_, record| {
+                !record.set.is_empty() || !record.sessions.is_empty() || record.lost_ms.is_some()
+            });
             changes = tracked.store(index);
         }
         self.services.insert(key.clone(), tracked);
         (changes, wake.into_iter().min())
+    }
+
+    fn wall_ms(&self, now: Duration) -> i64 {
+        self.began_ms.saturating_add(i64::try_from(now.as_millis()).unwrap_or(i64::MAX))
+    }
+
+    /// Updates all pods of a Service and its problems, and returns their records.
+    fn update_pods(
+        &mut self,
+        tracked: &mut Tracked,
+        by_pod: &BTreeMap<PodId, Vec<Member<'_>>>,
+        grants: &Grants<'_>,
+        now: Duration,
+        wake: &mut Vec<Duration>,
+    ) -> Index {
+        let mut index = Index::new();
+        let mut ungranted = BTreeSet::new();
+        for (&id, members) in by_pod {
+            let pod = tracked.pods.entry(id).or_default();
+            index.insert(id.to_bits(), self.update_pod(pod, members, grants, now, wake));
+            let addresses = self.addresses_of(pod, members, grants);
+            ungranted.extend(addresses.iter().flat_map(|address| self.ungranted(pod, address)));
+        }
+        let time = (now, self.wall_ms(now));
+        tracked.problems = withdraw_absent(&mut tracked.pods, by_pod, grants.rules.hold_for(), time, wake);
+        for (id, absence) in tracked.pods.iter().filter_map(|(id, pod)| Some((id, pod.absence.as_ref()?))) {
+            let record = index.entry(id.to_bits()).or_default();
+            record.lost_ms = absence.record();
+            if absence.is_withdrawn {
+                record.set.clear();
+            }
+        }
+        let ungranted = ungranted.into_iter().take(MAX_PROBLEMS);
+        tracked.problems.extend(ungranted.map(|(format, name)| ExportProblem::NotGranted { format, name }));
+        if tracked.pods.values().any(|pod| !pod.instances.is_empty() && !pod.options.is_strict()) {
+            tracked.problems.push(ExportProblem::NotCopied);
+        }
+        index
     }
 
     /// Queues the other Services at these addresses.
@@ -282,14 +334,29 @@ impl Tracker {
         });
         let mut conditions = members.iter().map(|member| member.endpoint.conditions);
         let serves = conditions.clone().any(|one| one.is_up() || one.serving && one.terminating);
-        wake.extend(pod.update(stored.collect(), serves, grants, now));
+        let stored: Vec<_> = stored.collect();
+        if !serves || !stored.is_empty() || pod.is_revoked {
+            pod.absence = None;
+        } else if pod.absence.is_none() && (pod.has_exports() || pod.options.is_strict()) {
+            pod.absence = Some(Absence::new(pod.has_exports(), self.wall_ms(now)));
+        }
+        let before: Vec<_> = pod.exports().take_while(|_| !pod.instances.is_empty()).cloned().collect();
+        wake.extend(pod.update(stored, serves, grants, now));
+        // An instance has the revision of the exports, so it is valid for as long as they are.
+        let instances = self.instances_of(pod, members, grants, pod.exports().eq(&before));
+        let unpublished = self.unpublished_of(pod, &used, &sessions);
+        if instances != pod.instances || unpublished != pod.unpublished {
+            pod.changed = now;
+        }
+        pod.instances = instances;
+        pod.unpublished = unpublished;
         let has_gate = conditions.any(|one| one.awaits_bridge);
         wake.extend(Some(pod.changed + QUIET).filter(|until| has_gate && now < *until));
         wake.extend(sessions.wake);
         pod.node = pod.node.filter(|_| pod.has_exports());
         let set = if serves && pod.has_exports() { pod.set().to_owned() } else { String::new() };
         let sessions = sessions.own.into_iter().map(|(ip, session)| (ip, session.0)).collect();
-        PodRecord { set, sessions, node: pod.node }
+        PodRecord { set, sessions, node: pod.node, lost_ms: None }
     }
 }
 

@@ -226,6 +226,12 @@ pub(crate) fn metadata_path(root: &ZnodePath, application: &str, data: &[u8]) ->
     all.child(application).ok()?.child(metadata(&record, REVISION)?.as_str()?).ok()
 }
 
+/// Whether the data is a Dubbo 3 instance of this application.
+pub(crate) fn is_instance_of(application: &str, data: &[u8]) -> bool {
+    let record: Value = serde_json::from_slice(data).unwrap_or_default();
+    record["name"] == application && record["payload"]["@class"] == CLASS
+}
+
 /// The release of Dubbo, which an instance names if it serves its metadata itself.
 pub(crate) fn release_of_instance(data: &[u8]) -> Option<String> {
     let record = json(data).ok()?;

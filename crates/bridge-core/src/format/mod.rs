@@ -47,7 +47,7 @@ pub(crate) use dubbo::address as dubbo_address;
 pub use dubbo::{DubboError, HARMLESS as HARMLESS_DUBBO_PARAMETERS};
 pub use dubbo_overrides::Overrides;
 pub(crate) use dubbo_url::former_dubbo_service;
-pub(crate) use dubbo3::{metadata_path, release_of_instance};
+pub(crate) use dubbo3::{is_instance_of, metadata_path, release_of_instance};
 pub use export::{Export, ServiceExport, annotations_of};
 pub use instance::{Drain, Instance};
 pub use member::GroupFormat;

@@ -53,6 +53,43 @@ pub enum ExportProblem {
         /// The service or interface.
         name: String,
     },
+    /// A strict pod exports a name that is not published.
+    #[error(
+        "a pod exports {name:?}, which no Service publishes as {format}; grant the name in zoobridge.yaml and request \
+         the format, or list the name in the pod's annotation zoobridge.io/optional-names"
+    )]
+    Required {
+        /// The format in which it is missing.
+        format: Format,
+        /// The service or interface.
+        name: String,
+    },
+    /// Strict pods have lost their registrations.
+    #[error(
+        "the ready pods at {0} have lost their registrations, and are withdrawn until they register again; unless they \
+         were taken offline, check whether they hang or cannot reach ZooKeeper"
+    )]
+    Withdrawn(String),
+    /// Most pods have lost their registrations together.
+    #[error(
+        "most pods have lost their registrations together, so those at {0} stay published for at most \
+         deletionGuard.holdFor; check their access to ZooKeeper and the bridge's to paths.staging, or delete them"
+    )]
+    Held(String),
+    /// Pods that are not strict have lost their registrations.
+    #[error(
+        "the ready pods at {0} have lost their registrations, and stay published even if they hang; to withdraw such \
+         pods, annotate them with zoobridge.io/strict: \"true\", which needs readinessGates or podAnnotations in \
+         zoobridge.yaml"
+    )]
+    NotWithdrawn(String),
+    /// Only the instances of strict pods are copied.
+    #[error(
+        "the Dubbo 3 instances of some pods are not copied, so consumers with another metadata centre miss them; \
+         annotate the pods with zoobridge.io/strict: \"true\", which needs readinessGates or podAnnotations in \
+         zoobridge.yaml"
+    )]
+    NotCopied,
     /// Pods have registered a port that the Service does not have.
     #[error(
         "a pod has registered {name:?} at port {port}, which is not published; add a port with this targetPort"
@@ -103,6 +140,7 @@ impl ExportProblem {
     /// See [`Refusal::is_warning`].
     pub(crate) fn is_warning(&self) -> bool {
         matches!(self, ExportProblem::SelfRegistered(_) | ExportProblem::NotGranted { .. })
+            || matches!(self.reason(), Reason::RegistrationLost | Reason::NotStrict)
     }
 
     pub(crate) fn reason(&self) -> Reason {
@@ -111,7 +149,9 @@ impl ExportProblem {
             | ExportProblem::UnknownPods(_)
             | ExportProblem::SelfRegistered(_)
             | ExportProblem::Unregistered { .. } => Reason::ExportsUnknown,
-            ExportProblem::NotGranted { .. } => Reason::NotGranted,
+            ExportProblem::NotGranted { .. } | ExportProblem::Required { .. } => Reason::NotGranted,
+            ExportProblem::Withdrawn(_) | ExportProblem::Held(_) => Reason::RegistrationLost,
+            ExportProblem::NotWithdrawn(_) | ExportProblem::NotCopied => Reason::NotStrict,
             ExportProblem::Port { .. } => Reason::PortNotFound,
             ExportProblem::Tokens(_) => Reason::Conflict,
             ExportProblem::Differs(_) => Reason::RegistrationDiffers,

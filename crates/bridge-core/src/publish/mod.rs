@@ -262,6 +262,17 @@ pub enum Refusal {
     /// The exports of the Service's pods are unknown or invalid.
     #[error("{0}")]
     Exports(ExportProblem),
+    /// A name that seems to be a list is published as it is.
+    #[doc(hidden)]
+    #[error(
+        "annotation zoobridge.io/{viewed} is published as one name, with its semicolon; for a second name, add a view, \
+         such as zoobridge.io/second.{}",
+        .viewed.format
+    )]
+    OneName {
+        /// The format and the view.
+        viewed: PublicationKey,
+    },
 }
 
 /// What follows from a parameter without a grant.
@@ -283,6 +294,7 @@ impl Refusal {
                 self,
                 Refusal::Joined { .. }
                     | Refusal::ListTooLong { .. }
+                    | Refusal::OneName { .. }
                     | Refusal::Ignored { what: Ignored::MoreAddresses, .. }
             ),
         }
@@ -293,7 +305,9 @@ impl Refusal {
     pub fn reason(&self) -> Reason {
         match self {
             Refusal::UnknownAnnotation { .. } => Reason::UnknownAnnotation,
-            Refusal::BadAnnotation { .. } | Refusal::TooManyViews { .. } => Reason::BadAnnotation,
+            Refusal::BadAnnotation { .. } | Refusal::OneName { .. } | Refusal::TooManyViews { .. } => {
+                Reason::BadAnnotation
+            }
             Refusal::NotGranted { .. } => Reason::NotGranted,
             Refusal::ParameterNotGranted { .. } => Reason::ParameterNotGranted,
             Refusal::AddressNotGranted { .. } => Reason::AddressNotGranted,
@@ -340,6 +354,7 @@ impl Refusal {
             | Refusal::Endpoints { viewed, .. }
             | Refusal::Ignored { viewed, .. }
             | Refusal::Twice { viewed, .. }
+            | Refusal::OneName { viewed }
             | Refusal::Taken { viewed, .. }
             | Refusal::Joined { viewed, .. }
             | Refusal::OtherFormat { viewed, .. }

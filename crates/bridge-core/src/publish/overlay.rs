@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::source::{ANNOTATION, Annotations, ExportSource};
+use crate::exports::PodOptions;
 use crate::format::{Export, Format, ServiceExport, annotations_of};
 use crate::model::{Service, Texts, ViewName};
 use crate::rules::{PublicationKey, Rules};
@@ -110,7 +111,9 @@ impl Overlay {
             }
         };
         let mut service = service.clone();
-        for (name, value) in added.into_iter().filter(|(name, _)| name != ANNOTATION) {
+        for (name, value) in
+            added.into_iter().filter(|(name, _)| name != ANNOTATION && !PodOptions::has_annotation(name))
+        {
             service.annotations.insert(name, value);
         }
         Cow::Owned(service)

@@ -8,6 +8,7 @@ use super::options::{InvalidOption, PublishOptions};
 use super::overlay::Overlay;
 use super::source::{self, ExportSource};
 use super::{BadValue, Refusal};
+use crate::exports::PodOptions;
 use crate::format::{BadAnnotation, Format, FormatRequest, Target};
 use crate::model::{ANNOTATION_PREFIX, Service, ViewName, nearest};
 use crate::rules::{Completed, Grant, PublicationKey, Rules};
@@ -114,6 +115,11 @@ pub(super) fn read(
     for view in read {
         for viewed in rules.formats().map(|format| PublicationKey { view: view.clone(), format }) {
             let requested = Requested::of(service, overlay, rules, &completed, &viewed);
+            let is_typed = overlay.covers(viewed.format) && overlay.registered(viewed.format).is_empty();
+            let has_semicolon = |publication: &Publication| publication.target.name().contains([';', '；']);
+            if is_typed && requested.wanted.iter().any(has_semicolon) {
+                general.refusals.push(Refusal::OneName { viewed: viewed.clone() });
+            }
             if !requested.wanted.is_empty() || !requested.refusals.is_empty() || !requested.denied.is_empty()
             {
                 reading.each.insert(viewed, requested);
@@ -226,6 +232,9 @@ fn suggestion(annotation: &str, rules: &Rules) -> Option<String> {
 
 /// Suggests a similar annotation for one that does not exist, or lists all of them.
 fn hint(annotation: &str, rules: &Rules) -> String {
+    if PodOptions::has_annotation(annotation) {
+        return "it belongs on the pod template".to_owned();
+    }
     if let Some(near) = suggestion(annotation, rules) {
         return format!("did you mean {near}?");
     }
@@ -459,6 +468,15 @@ mod tests {
         let Requested { wanted, refusals, .. } = publications(&service(annotations), &rules);
         let wanted = wanted.iter().map(|one| format!("{} {}", one.viewed, one.target.name()));
         wanted.chain(refusals.iter().map(ToString::to_string)).collect()
+    }
+
+    #[test]
+    fn a_name_with_a_semicolon_is_published_with_a_warning() {
+        for name in ["a;b", "a；b"] {
+            let [published, warning] = &messages(&[("curator", name)])[..] else { panic!("{name}") };
+            assert_eq!(*published, format!("curator {name}"));
+            assert!(warning.contains("as one name"), "{warning}");
+        }
     }
 
     #[test]

@@ -42,6 +42,12 @@ pub enum Reason {
     ExportsUnknown,
     /// Pods register something else than the bridge would publish for them.
     RegistrationDiffers,
+    /// Strict pods are ready, and no longer registered.
+    #[doc(hidden)]
+    RegistrationLost,
+    /// A strict pod would be treated differently.
+    #[doc(hidden)]
+    NotStrict,
 }
 
 impl Reason {
@@ -66,6 +72,8 @@ impl Reason {
         Reason::OverBudget,
         Reason::ExportsUnknown,
         Reason::RegistrationDiffers,
+        Reason::RegistrationLost,
+        Reason::NotStrict,
     ];
 
     /// The reason of the Event: one word in CamelCase.
@@ -91,6 +99,8 @@ impl Reason {
             Reason::OverBudget => "OverBudget",
             Reason::ExportsUnknown => "ExportsUnknown",
             Reason::RegistrationDiffers => "RegistrationDiffers",
+            Reason::RegistrationLost => "RegistrationLost",
+            Reason::NotStrict => "NotStrict",
         }
     }
 }

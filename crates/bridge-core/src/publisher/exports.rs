@@ -56,6 +56,12 @@ impl Exports {
         Exports { sources, tracker, report_after, ..Exports::default() }
     }
 
+    /// Sets the start of the clock, in milliseconds since 1970.
+    pub(super) fn with_clock(mut self, began_ms: i64) -> Self {
+        self.tracker.began_ms = began_ms;
+        self
+    }
+
     /// The Services that have exports or records.
     pub(super) fn services(&self) -> Vec<ServiceKey> {
         BTreeSet::from_iter(self.tracker.services().cloned()).into_iter().collect()
@@ -98,7 +104,9 @@ impl Exports {
         let pod_slices = with_pods(store, key, slices);
         let (changes, wake) = match source {
             ExportSource::Service | ExportSource::Pod => (self.tracker.forget(key), None),
-            ExportSource::Registration => self.tracker.update(grants, &pod_slices, now),
+            ExportSource::Registration => {
+                self.tracker.update(grants, &pod_slices, |pod| store.pod_options(pod), now)
+            }
         };
         self.record(key, changes);
         let before = self.unknown.remove(key).unwrap_or_default();
@@ -197,7 +205,7 @@ impl Exports {
         }
     }
 
-    /// Whether a pod has registered so recently that more may follow.
+    /// See [`Tracker::is_registering`].
     pub(super) fn is_registering(&self, key: &ServiceKey, pod: PodId, now: Duration) -> bool {
         self.tracker.is_registering(key, pod, now)
     }

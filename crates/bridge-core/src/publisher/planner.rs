@@ -204,6 +204,7 @@ impl Planner {
     /// Makes it the planner of a leader, with all safeguards.
     pub fn leading(self, Leading { policy, groups, guard, exports, began_ms }: Leading) -> Self {
         let limits = Limits::new(policy, self.rules.coalesce_for());
+        let exports = exports.with_clock(began_ms);
         Planner { limits, guard, exports, began_ms: Some(began_ms), ..self.with_groups(groups, began_ms) }
     }
 

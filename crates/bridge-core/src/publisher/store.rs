@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::exports::PodOptions;
 use crate::model::{Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice};
 use crate::publish::Annotations;
 
@@ -36,6 +37,9 @@ pub trait StoreView {
 
     /// The annotations of a pod; `None` if it is not known.
     fn pod_annotations(&self, pod: PodId) -> Option<Arc<Annotations>>;
+
+    /// The options of a pod; `None` if it is not known.
+    fn pod_options(&self, pod: PodId) -> Option<PodOptions>;
 
     /// All nodes; `None` if the bridge does not watch them, or before their list is complete.
     fn nodes(&self) -> Option<&Nodes>;

@@ -10,7 +10,7 @@ use kube::Resource;
 use kube::core::NamespaceResourceScope;
 use kube::runtime::watcher::Event;
 use serde::Deserialize;
-use zoobridge_core::exports::Interner;
+use zoobridge_core::exports::{Interner, PodOptions};
 use zoobridge_core::model::{ANNOTATION_PREFIX, PodId};
 use zoobridge_core::publish::Annotations;
 
@@ -34,6 +34,8 @@ pub(super) struct PodAnnotations {
     staged: Option<HashMap<PodId, Arc<Annotations>>>,
     distinct: Interner<Annotations>,
     pub(super) complete_once: bool,
+    /// Whether Services may take their exports from them. Otherwise only the pods' options are stored.
+    pub(super) has_exports: bool,
 }
 
 impl PodMetadata {
@@ -81,7 +83,8 @@ impl PodAnnotations {
             Some(annotations) => pods.insert(pod, annotations),
             None => pods.remove(&pod),
         };
-        BTreeSet::from_iter((!is_staged && before != annotations).then_some(pod))
+        let matters = self.has_exports || before.iter().chain(&annotations).any(|set| !set.is_empty());
+        BTreeSet::from_iter((!is_staged && matters && before != annotations).then_some(pod))
     }
 
     /// If the metadata is malformed, the last known annotations stay.
@@ -91,8 +94,10 @@ impl PodAnnotations {
         }
         let all = object.metadata.known.annotations.iter().flatten();
         let ours = all.filter_map(|(name, value)| {
-            Some((name.strip_prefix(ANNOTATION_PREFIX)?.to_owned(), value.clone()))
+            let name = name.strip_prefix(ANNOTATION_PREFIX)?;
+            (self.has_exports || PodOptions::has_annotation(name)).then(|| (name.to_owned(), value.clone()))
         });
-        Some(self.distinct.intern(ours.collect()))
+        let ours = ours.collect();
+        Some(self.distinct.intern(ours))
     }
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use kube::runtime::watcher;
 use litemap::LiteMap;
-use zoobridge_core::exports::ExportSources;
+use zoobridge_core::exports::{ExportSources, PodOptions};
 use zoobridge_core::model::{
     GatedPod, Kind, Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice,
 };
@@ -80,7 +80,7 @@ pub struct Store {
     leases: LeaseStore,
     /// `None` if the bridge does not watch pods.
     pods: Option<PodStore>,
-    /// `None` if Services may not take their exports from the annotations of pods.
+    /// `None` if the bridge watches neither pods nor their metadata.
     annotations: Option<PodAnnotations>,
     /// The Services that have a `deletionTimestamp`.
     being_deleted: BTreeSet<ServiceKey>,
@@ -136,15 +136,18 @@ impl Store {
             are_nodes_members: extra.members.contains(&MemberSource::Nodes),
             leases: LeaseStore::of(&extra.leases().cloned().collect()),
             pods: extra.pods.then(PodStore::default),
+            annotations: extra.pods.then(PodAnnotations::default),
             ..Store::default()
         }
     }
 
     /// Also keeps what these sources of exports need.
     #[must_use]
-    pub fn with_exports(self, sources: &ExportSources) -> Self {
-        let annotations = sources.pod_annotations.then(PodAnnotations::default);
-        Store { annotations, ..self }
+    pub fn with_exports(mut self, sources: &ExportSources) -> Self {
+        if sources.pod_annotations {
+            self.annotations.get_or_insert_default().has_exports = true;
+        }
+        self
     }
 
     /// Applies an event. Returns the Services and the source of members that may have changed.
@@ -274,7 +277,14 @@ impl Store {
     /// The annotations of a pod; `None` if it is not known.
     #[must_use]
     pub fn pod_annotations(&self, pod: PodId) -> Option<Arc<Annotations>> {
-        self.annotations.as_ref()?.get(pod)
+        self.annotations.as_ref().filter(|pods| pods.has_exports)?.get(pod)
+    }
+
+    /// The options of a pod; `None` if it is not known.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pod_options(&self, pod: PodId) -> Option<PodOptions> {
+        self.annotations.as_ref()?.get(pod).map(PodOptions::new)
     }
 
     /// The key of every Service that exists or has slices.

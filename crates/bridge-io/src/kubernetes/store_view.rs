@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use zoobridge_core::exports::PodOptions;
 use zoobridge_core::model::{Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice};
 use zoobridge_core::publish::Annotations;
 use zoobridge_core::publisher::StoreView;
@@ -39,6 +40,10 @@ impl StoreView for Store {
 
     fn pods_of<'s>(&'s self, key: &ServiceKey) -> impl Iterator<Item = &'s [Option<PodId>]> + use<'s> {
         Store::pods_of(self, key)
+    }
+
+    fn pod_options(&self, pod: PodId) -> Option<PodOptions> {
+        Store::pod_options(self, pod)
     }
 
     fn pod_annotations(&self, pod: PodId) -> Option<Arc<Annotations>> {

@@ -61,7 +61,8 @@ pub fn observations_with(
             .boxed()
     });
     let leases = futures::stream::select_all(leases);
-    let needs_all = sources.pod_annotations;
+    // A pod that registers below the staging root may be strict without a gate.
+    let needs_all = sources.pod_annotations || extra.pods && sources.staging.is_some();
     let pods = if extra.pods {
         let pods = watch(Api::<PodObject>::all(client.clone()), config, counted(Watched::Pod));
         pods.filter(move |event| std::future::ready(needs_all || matters(event)))

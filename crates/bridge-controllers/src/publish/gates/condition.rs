@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use kube::api::{Patch, PatchParams};
-use kube::{Api, Client};
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::{Api, Client, ResourceExt};
 use serde_json::json;
+use zoobridge_core::exports::Strictness;
 use zoobridge_core::model::{GATE, GatedPod};
 use zoobridge_io::kubernetes::PodObject;
 
@@ -16,6 +18,8 @@ pub(super) struct GateCondition {
     pub(super) is_true: bool,
     reason: &'static str,
     message: String,
+    /// Whether it would be false for a strict pod, and the pod does not say whether it is one.
+    pub(super) is_lenient: bool,
 }
 
 /// The timeout of a write.
@@ -26,7 +30,7 @@ const MESSAGE_CHARS: usize = 1_000;
 impl GateCondition {
     pub(super) fn registered() -> Self {
         let message = "all znodes of the pod are in ZooKeeper".to_owned();
-        GateCondition { is_true: true, reason: "Registered", message }
+        GateCondition { is_true: true, reason: "Registered", message, is_lenient: false }
     }
 
     /// Nothing is to be published for the pod, so it waits for nothing.
@@ -36,12 +40,37 @@ impl GateCondition {
         } else {
             joined(reasons)
         };
-        GateCondition { is_true: true, reason: "NotPublished", message }
+        GateCondition { is_true: true, reason: "NotPublished", message, is_lenient: false }
+    }
+
+    /// No consumer can find the pod, for these reasons if a Service requests that.
+    pub(super) fn without_publication(reasons: &BTreeSet<String>, strictness: Strictness) -> Self {
+        match strictness {
+            Strictness::Unset => GateCondition { is_lenient: true, ..GateCondition::not_published(reasons) },
+            Strictness::Off => GateCondition::not_published(reasons),
+            _ if !reasons.is_empty() => GateCondition::refused(reasons),
+            Strictness::Preview => GateCondition::not_published(reasons),
+            Strictness::On | Strictness::Invalid => {
+                let message = "no Service that is published in ZooKeeper selects this pod; create it, or make the \
+                               pod's labels match its selector; for a preview, set zoobridge.io/strict: preview";
+                GateCondition {
+                    is_true: false,
+                    reason: "NotSelected",
+                    message: message.to_owned(),
+                    is_lenient: false,
+                }
+            }
+        }
+    }
+
+    pub(super) fn invalid_strictness() -> Self {
+        let reason = "the pod's annotation zoobridge.io/strict must be true, false or preview";
+        GateCondition::refused(&[reason.to_owned()].into())
     }
 
     /// The pod cannot be registered without user action.
     pub(super) fn refused(reasons: &BTreeSet<String>) -> Self {
-        GateCondition { is_true: false, reason: "Refused", message: joined(reasons) }
+        GateCondition { is_true: false, reason: "Refused", message: joined(reasons), is_lenient: false }
     }
 }
 
@@ -55,17 +84,33 @@ fn joined(reasons: &BTreeSet<String>) -> String {
 pub(super) async fn write_condition(
     client: Client,
     pod: &GatedPod,
-    GateCondition { is_true, reason, message }: &GateCondition,
+    GateCondition { is_true, reason, message, .. }: &GateCondition,
 ) -> Result<(), kube::Error> {
     let status = if *is_true { "True" } else { "False" };
     let mut condition = json!({"type": GATE, "status": status, "reason": reason, "message": message});
     if pod.is_registered != Some(*is_true) {
         condition["lastTransitionTime"] = format!("{:.0}", Timestamp::now()).into();
     }
-    let patch = json!({"metadata": {"uid": &*pod.uid}, "status": {"conditions": [condition]}});
-    let api: Api<PodObject> = Api::namespaced(client, &pod.key.namespace);
-    let params = PatchParams::default();
-    let patch = Patch::Strategic(patch);
-    let written = tokio::time::timeout(TIMEOUT, api.patch_status(&pod.key.name, &params, &patch)).await;
-    written.map_err(|late| kube::Error::Service(late.into()))?.map(drop)
+    let mut patch = json!({"metadata": {"uid": &*pod.uid}, "status": {"conditions": [condition]}});
+    let write = async {
+        // The gate may have opened since the watch reported the pod, or may do so while this request is delayed.
+        if !is_true {
+            let Some(version) = version_while_closed(client.clone(), pod).await? else { return Ok(()) };
+            patch["metadata"]["resourceVersion"] = version.into();
+        }
+        let api: Api<PodObject> = Api::namespaced(client, &pod.key.namespace);
+        api.patch_status(&pod.key.name, &PatchParams::default(), &Patch::Strategic(patch)).await.map(drop)
+    };
+    tokio::time::timeout(TIMEOUT, write).await.map_err(|late| kube::Error::Service(late.into()))?
+}
+
+/// The pod's current resourceVersion; `None` if it is gone, or its gate is open. The bridge may list pods, but not get them.
+async fn version_while_closed(client: Client, pod: &GatedPod) -> Result<Option<String>, kube::Error> {
+    let named = ListParams::default().fields(&format!("metadata.name={}", pod.key.name));
+    let listed = Api::<Pod>::namespaced(client, &pod.key.namespace).list(&named).await?;
+    let is_closed = |pod: &&Pod| {
+        let mut conditions = pod.status.iter().flat_map(|status| &status.conditions).flatten();
+        !conditions.any(|condition| condition.type_ == GATE && condition.status == "True")
+    };
+    Ok(listed.items.iter().find(is_closed).and_then(ResourceExt::resource_version))
 }

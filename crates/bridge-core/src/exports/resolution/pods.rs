@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::IpAddr;
 
 use super::{Cohort, Resolution};
+use crate::exports::PodOptions;
 use crate::exports::partition::CohortMembers;
 use crate::format::{BadValue, DubboError, Format, Target};
 use crate::model::{AddressKind, PodId};
@@ -18,6 +19,18 @@ pub struct PodExports {
     pub is_unknown: bool,
     /// Why consumers lack some or all of its exports.
     pub withheld: BTreeSet<String>,
+    /// The names that it exports, and that no rule grants in a requested format.
+    ungranted: BTreeSet<(Format, String)>,
+}
+
+impl PodExports {
+    /// For a strict pod, counts the names without a grant as withheld, unless they are optional.
+    pub(crate) fn require_names(&mut self, options: &PodOptions) {
+        let is_optional = options.optional_names();
+        let required = self.ungranted.iter().filter(|(_, name)| options.is_strict() && !is_optional(name));
+        let problems = required.cloned().map(|(format, name)| ExportProblem::Required { format, name });
+        self.withheld.extend(problems.map(|problem| problem.to_string()));
+    }
 }
 
 fn ready_pods(members: &CohortMembers) -> BTreeSet<PodId> {
@@ -50,6 +63,7 @@ impl Resolution {
         let refusals = || desired.refusals.iter().filter(|refusal| !refusal.is_warning());
         for cohort in self.cohorts.iter().filter(|cohort| !cohort.is_fallback) {
             let reasons: BTreeSet<_> = cohort.withholding().map(Refusal::to_string).collect();
+            let ungranted = cohort.ungranted();
             for pod in cohort.members.iter().flat_map(ready_pods) {
                 let pod = pods.entry(pod).or_default();
                 let is_missing = |Publication { viewed, target, wishes, grant }: &Publication| {
@@ -72,6 +86,7 @@ impl Resolution {
                     pod.withheld.extend(refusals().map(Refusal::to_string));
                 }
                 pod.withheld.extend(reasons.iter().cloned());
+                pod.ungranted.extend(ungranted.iter().cloned());
             }
         }
         pods
@@ -79,6 +94,19 @@ impl Resolution {
 }
 
 impl Cohort {
+    /// The refused names, except those that another view or a held rule publishes in the same format.
+    fn ungranted(&self) -> Vec<(Format, String)> {
+        let is_published = |format: Format, name: &str| {
+            let of_format = self.requested.wanted.iter().filter(|wanted| wanted.viewed.format == format);
+            of_format.flat_map(|wanted| wanted.target.claims()).any(|claim| claim.name == name)
+        };
+        let refused = self.requested.refusals.iter().filter_map(|refusal| match refusal {
+            Refusal::NotGranted { viewed, name, .. } => Some((viewed.format, name.clone())),
+            _ => None,
+        });
+        refused.filter(|(format, name)| !is_published(*format, name)).collect()
+    }
+
     /// The refusals that withhold all of its exports, or one under a granted name.
     pub(super) fn withholding(&self) -> impl Iterator<Item = &Refusal> {
         let is_kept = |format: Format, target: &dyn Target| {

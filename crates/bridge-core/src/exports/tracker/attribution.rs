@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -100,14 +101,46 @@ impl Tracker {
     }
 
     /// The names without a grant that seem to be the pod's.
-    pub(super) fn ungranted(&self, address: &PodAddress<'_>) -> Vec<(Format, String)> {
+    pub(super) fn ungranted(&self, pod: &TrackedPod, address: &PodAddress<'_>) -> Vec<(Format, String)> {
+        let is_optional = pod.options.optional_names();
         let is_shared = address.grants.service.ports.is_empty() && !self.neighbors(address).is_empty();
         let exports = self.registrations.at(address.ip).iter().map(|one| &*one.export);
         exports
-            .filter(|export| address.has_port(export) && !address.counts(export))
+            .filter(|export| {
+                address.has_port(export) && !address.counts(export) && !is_optional(export.claim())
+            })
             .filter(|export| !is_shared || application(export) == address.grants.application())
             .map(|export| (export.format, shortened(export.claim())))
             .collect()
+    }
+
+    /// See [`TrackedPod::unpublished`]. Only the pod can write in its sessions, so no other client can close its gate.
+    pub(super) fn unpublished_of(
+        &self,
+        pod: &TrackedPod,
+        addresses: &[&PodAddress<'_>],
+        sessions: &PodSessions,
+    ) -> BTreeSet<Arc<Export>> {
+        let is_optional = pod.options.optional_names();
+        let mut is_requested = BTreeMap::new();
+        let mut all = BTreeSet::new();
+        for address in addresses.iter().filter(|_| pod.options.is_strict()) {
+            let stored = self.registrations.at(address.ip).iter();
+            for StoredRegistration { export, .. } in
+                stored.filter(|one| sessions.own.contains(&(address.ip, one.session)))
+            {
+                let has_format = *is_requested
+                    .entry(export.format)
+                    .or_insert_with(|| !requested(&address.grants.annotations, export.format).is_empty());
+                if !(has_format && address.counts(export)
+                    || export.is_disabled
+                    || is_optional(export.claim()))
+                {
+                    all.insert(Arc::clone(export));
+                }
+            }
+        }
+        all
     }
 
     /// Adds the sessions at one address of a pod.
@@ -200,9 +233,11 @@ impl Tracker {
                 let stored = self.registrations.at(address.ip).iter();
                 let stored =
                     stored.filter_map(|one| Some((&*one.export.name, self.why_ignored(pod, &address, one)?)));
+                let copied = || pod.instances.iter().filter(|_| pod.options.is_strict());
                 let unusable = self
                     .registrations
                     .unusable_at(address.ip)
+                    .filter(|one| copied().all(|copy| copy.data != one.instance))
                     .map(|one| (&*one.name, one.reason.to_string()));
                 all.extend(stored.chain(unusable).map(|(name, because)| IgnoredRegistration {
                     address: address.ip,

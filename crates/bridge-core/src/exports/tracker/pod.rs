@@ -4,6 +4,7 @@
 //! - If a znode is gone and its session has others, the pod has deleted it. The export goes after [`REREGISTRATION`].
 //! - Otherwise the session may have expired, and the export stays while the pod serves. If the application has
 //!   registered other exports since, it is dropped after [`SETTLE`] without a change.
+//! - A strict pod drops it after [`GRACE`] if it has any other registration. If it has none, see [`Absence`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,8 +13,10 @@ use std::time::Duration;
 
 use zk_wire::ids::SessionId;
 
-use crate::exports::Grants;
+use super::absence::{Absence, GRACE};
+use crate::exports::own_instance::OwnInstance;
 use crate::exports::registrations::{MAX_EXPORTS, StoredRegistration};
+use crate::exports::{Grants, PodOptions};
 use crate::format::Export;
 use crate::guard::fingerprint;
 use crate::publish::Refusal;
@@ -33,6 +36,13 @@ pub(in crate::exports) struct TrackedPod {
     pub(in crate::exports) withheld: Vec<Refusal>,
     /// Whether it has no exports because they no longer count.
     pub(in crate::exports) is_revoked: bool,
+    /// Its last known options.
+    pub(in crate::exports) options: PodOptions,
+    pub(in crate::exports) absence: Option<Absence>,
+    /// What the sessions of a strict pod register, and this Service does not publish. Optional names are omitted.
+    pub(super) unpublished: BTreeSet<Arc<Export>>,
+    /// The Dubbo 3 instances that are copied if it is strict.
+    pub(in crate::exports) instances: Vec<OwnInstance>,
     /// The name of the record of `exports`; empty if it is not computed yet.
     pub(super) set: String,
     /// Since when these exports have had no znode.
@@ -42,9 +52,10 @@ pub(in crate::exports) struct TrackedPod {
 }
 
 impl TrackedPod {
-    pub(super) fn restored(exports: &[Arc<Export>], node: Option<IpAddr>) -> Self {
+    pub(super) fn restored(exports: &[Arc<Export>], node: Option<IpAddr>, lost_ms: Option<i64>) -> Self {
+        let absence = lost_ms.map(|since_ms| Absence::restored(since_ms, exports.is_empty()));
         let exports = exports.iter().map(|export| (Arc::clone(export), SessionId::NONE)).collect();
-        TrackedPod { exports, node, ..TrackedPod::default() }
+        TrackedPod { exports, node, absence, ..TrackedPod::default() }
     }
 
     pub(in crate::exports) fn exports(&self) -> impl Iterator<Item = &Arc<Export>> {
@@ -53,6 +64,14 @@ impl TrackedPod {
 
     pub(super) fn has_exports(&self) -> bool {
         !self.exports.is_empty()
+    }
+
+    /// Drops all exports, since the pod has no registration.
+    pub(super) fn withdraw(&mut self) {
+        self.exports = Box::default();
+        self.absent.clear();
+        self.instances.clear();
+        self.set.clear();
     }
 
     /// Drops the exports that no longer count.
@@ -119,6 +138,8 @@ impl TrackedPod {
             let Some(since) = self.absent.get(export) else { continue };
             if sessions.contains(session) {
                 deadlines.insert(Arc::clone(export), *since + REREGISTRATION);
+            } else if self.options.is_strict() && !stored.is_empty() {
+                deadlines.insert(Arc::clone(export), self.changed + GRACE);
             } else if applications.contains(&(export.format, export.setting("application"))) {
                 deadlines.insert(Arc::clone(export), self.changed + SETTLE);
             }

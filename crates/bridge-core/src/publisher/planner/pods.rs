@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Planner;
-use crate::exports::{Grants, IgnoredRegistration, PodExports};
-use crate::model::{Host, PodId, Service, Slice, ZnodePath};
+use crate::exports::{Grants, IgnoredRegistration, PodExports, Resolution};
+use crate::model::{AddressKind, Host, PodId, Service, Slice, ZnodePath};
 use crate::owner::Owner;
-use crate::publish::{Desired, ExportSource, Refusal};
+use crate::publish::{Desired, ExportSource, Publication, Refusal};
 use crate::publisher::store::StoreView;
 
 /// The registration state of a pod for one or several Services. Of several, the maximum applies.
@@ -15,6 +15,8 @@ use crate::publisher::store::StoreView;
 pub enum RegistrationState {
     /// There is nothing to publish, for these reasons if the Service asks for something.
     NotPublished(BTreeSet<String>),
+    /// Only other addresses than the pod's are published, with these refusals.
+    Indirect(BTreeSet<String>),
     /// All its leaves exist.
     Registered,
     /// Leaves are about to be written.
@@ -28,6 +30,8 @@ pub struct ServicePods<'a> {
     service: &'a Service,
     source: ExportSource,
     desired: Desired,
+    /// See [`Planner::has_other_addresses`].
+    is_indirect: bool,
     /// Empty if the Service's annotations have the exports.
     pods: BTreeMap<PodId, PodExports>,
 }
@@ -46,11 +50,16 @@ impl Planner {
     ) -> ServicePods<'a> {
         let desired = self.desired(store, &Owner::Service(service.key.clone()), now);
         let source = self.guard.source(service, &self.rules);
-        let pods = match source {
+        let resolution = self.resolve(store, service, &slices(store, service), now);
+        let is_indirect = self.has_other_addresses(&resolution, &desired);
+        let mut pods = match source {
             ExportSource::Service => BTreeMap::new(),
-            _ => self.resolve(store, service, &slices(store, service), now).pods(&desired, &self.roots),
+            _ => resolution.pods(&desired, &self.roots),
         };
-        ServicePods { service, source, desired, pods }
+        for (pod, exports) in &mut pods {
+            exports.require_names(&store.pod_options(*pod).unwrap_or_default());
+        }
+        ServicePods { service, source, desired, is_indirect, pods }
     }
 
     /// Why consumers lack exports of a Service's ready pods.
@@ -74,11 +83,23 @@ impl Planner {
         self.exports.ignored(store, &grants, &slices(store, service))
     }
 
+    /// Whether the Service is published at addresses that lead to a pod only after its gate has opened.
+    fn has_other_addresses(&self, resolution: &Resolution, desired: &Desired) -> bool {
+        let is_refused = |directory: ZnodePath| {
+            desired.refusals.iter().any(|refusal| !refusal.is_warning() && refusal.path() == Some(&directory))
+        };
+        resolution.wanted().any(|Publication { viewed, target, wishes, grant }| {
+            let kind = wishes.selection.address;
+            let directory = self.roots.0.get(&viewed.format).and_then(|root| target.directory(root).ok());
+            kind != AddressKind::Pod && grant.addresses.contains(&kind) && !directory.is_none_or(is_refused)
+        })
+    }
+
     /// The registration state of a pod that the Service selects.
     pub fn registration(
         &self,
         store: &impl StoreView,
-        ServicePods { service, source, desired, pods }: &ServicePods<'_>,
+        ServicePods { service, source, desired, is_indirect, pods }: &ServicePods<'_>,
         pod: PodId,
         now: Duration,
     ) -> RegistrationState {
@@ -128,6 +149,7 @@ impl Planner {
             (true, true) if leaves().next().is_some() || desired.theirs.keys().any(is_its) => {
                 RegistrationState::Registered
             }
+            (true, true) if *is_indirect => RegistrationState::Indirect(reasons()),
             (true, true) => RegistrationState::NotPublished(reasons()),
         }
     }

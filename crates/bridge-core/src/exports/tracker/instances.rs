@@ -1,0 +1,49 @@
+//! Finds the Dubbo 3 instances of a pod. Dubbo registers them in a second session, so the application, the address and
+//! the port of the pod's interfaces identify them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{TrackedPod, Tracker};
+use crate::exports::Grants;
+use crate::exports::own_instance::OwnInstance;
+use crate::exports::partition::Member;
+
+impl Tracker {
+    /// The instances that rules allow to be copied. One whose znode is gone stays if `keeps_absent`.
+    pub(super) fn instances_of(
+        &self,
+        pod: &TrackedPod,
+        members: &[Member<'_>],
+        grants: &Grants<'_>,
+        keeps_absent: bool,
+    ) -> Vec<OwnInstance> {
+        let mut applications = BTreeMap::<_, BTreeSet<_>>::new();
+        for export in pod.exports().take_while(|_| grants.copies_any()) {
+            if let Some(application) = export.setting("application") {
+                applications.entry(application).or_default().insert(export.port);
+            }
+        }
+        applications.retain(|application, _| grants.copies(application));
+        let addresses: BTreeSet<_> =
+            members.iter().map(|member| pod.node.unwrap_or(member.endpoint.ip)).collect();
+        let mut instances = Vec::new();
+        for ip in addresses {
+            for (&application, ports) in &applications {
+                let instance =
+                    |port, data| OwnInstance { application: application.to_owned(), ip, port, data };
+                if !self.registrations.is_complete() {
+                    instances.extend(ports.iter().map(|port| instance(*port, None)));
+                    continue;
+                }
+                let staged = ports.iter().find_map(|&port| {
+                    Some(instance(port, Some(self.registrations.instance(application, ip, port)?.clone())))
+                });
+                let absent = pod.instances.iter().find(|known| {
+                    keeps_absent && known.data.is_some() && known.application == application && known.ip == ip
+                });
+                instances.extend(staged.or_else(|| absent.cloned()));
+            }
+        }
+        instances
+    }
+}
