@@ -22,6 +22,7 @@ use crate::world::{event, eventually, leaves, session};
 const SPRING: &str = "org.springframework.cloud.zookeeper.discovery.ZookeeperInstance";
 const DUBBO3: &str = "org.apache.dubbo.registry.zookeeper.ZookeeperInstance";
 const TOKEN: &str = "0b1c2d3e-0000-4000-8000-00000000000a";
+const MOVING: &str = "paths: {staging: /staging}\nreadinessGates: true\npodAnnotations: true\n";
 
 impl Shop {
     fn files(&self, keys: &str) -> Files {
@@ -34,7 +35,10 @@ impl Shop {
             "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name},
             "spec": {"replicas": replicas, "selector": {"matchLabels": {"app": app, "track": name}}, "template": {
                 "metadata": {"labels": {"app": app, "track": name, "commit": "abc"}},
-                "spec": {"containers": [{"name": "c", "image": "i"}]},
+                "spec": {"containers": [{
+                    "name": "c", "image": "i", "readinessProbe": {"httpGet": {"port": 8080}},
+                    "env": [{"name": "DUBBO_REGISTRY_ADDRESS", "value": "zookeeper://app:secret@zk:2181"}],
+                }]},
             }},
         });
         let deployments = Api::<Deployment>::default_namespaced(self.sides.client.clone());
@@ -66,8 +70,8 @@ impl Shop {
     }
 
     /// Applies the Services that `adopt` prints. Returns its output, and the keys for the configuration.
-    async fn adopt(&self, option: &str) -> (String, String) {
-        let files = self.files("rules: []");
+    async fn adopt(&self, keys: &str, option: &str) -> (String, String) {
+        let files = self.files(&format!("{keys}rules: []"));
         let (code, text) = files.run(&["adopt", option]).await;
         let (_, report) = files.json(&["adopt", option]).await;
         let (_, keys) = files.run(&["adopt", option, "--rules"]).await;
@@ -90,6 +94,29 @@ impl Shop {
             .unwrap();
         }
         (text, keys)
+    }
+
+    /// Gives the running pods of a Deployment the labels and annotations of its patch, and returns the pod template's.
+    async fn patch_pods(&self, keys: &str, name: &str) -> Value {
+        let (_, report) = self.files(keys).json(&["adopt"]).await;
+        let mut patches = report["services"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .flat_map(|service| service["patches"].as_array().unwrap());
+        let template = &patches.find(|patch| patch["name"] == name).unwrap()["patch"]["spec"]["template"];
+        let pods = Api::<Pod>::default_namespaced(self.sides.client.clone());
+        for pod in pods.list(&ListParams::default().labels(&format!("track={name}"))).await.unwrap() {
+            let patch = Patch::Merge(json!({"metadata": template["metadata"]}));
+            pods.patch(&pod.metadata.name.unwrap(), &PatchParams::default(), &patch).await.unwrap();
+        }
+        template.clone()
+    }
+
+    /// The rules that `adopt` prints beside these, and its notes about them.
+    async fn rules(&self, existing: Value) -> (Value, String) {
+        let (_, report) = self.files(&format!("{MOVING}rules: {existing}")).json(&["adopt", "default"]).await;
+        (report["config"]["rules"].clone(), report["ruleNotes"].to_string())
     }
 
     async fn tree(&self) -> Tree {
@@ -184,7 +211,9 @@ async fn the_bridge_publishes_the_same_after_the_output_is_applied() {
     let [carts, orders, _] = &report["services"].as_array().unwrap()[..] else { panic!("{report}") };
     assert_eq!(carts["manifest"]["spec"]["selector"], json!({"app": "carts", "track": "carts"}));
     assert_eq!(orders["manifest"]["metadata"]["name"], "orders-zk");
-    assert_eq!(orders["manifest"]["metadata"]["annotations"]["zoobridge.io/exports"], "registration");
+    let annotations = &orders["manifest"]["metadata"]["annotations"];
+    assert_eq!(annotations["zoobridge.io/dubbo-application"], "orders", "there is no staging root");
+    assert!(orders["notes"].to_string().contains("will miss its pods"), "{orders}");
     let rule = json!({
         "namespaces": ["default"], "formats": ["curator", "dubbo", "dubbo3", "spring"], "shared": true,
         "names": ["c[*][[]1[]]", "carts", "no", "orders", "shop.A", "shop.B", "shop.S", "stock"],
@@ -194,7 +223,7 @@ async fn the_bridge_publishes_the_same_after_the_output_is_applied() {
     let (_, elsewhere) = shop.files("rules: []").json(&["adopt", "kube-system"]).await;
     assert_eq!(elsewhere["services"], json!([]));
 
-    let (text, keys) = shop.adopt("--annotations").await;
+    let (text, keys) = shop.adopt("", "--annotations").await;
     assert!(text.contains("# not adopted: 192.0.2.1:20880 matches no pod (shop.A)"), "{text}");
     assert!(!text.contains(['\u{1b}', '\u{9b}', '\u{ffff}']), "{text:?}");
     let bridge = shop.bridge(&keys).await;
@@ -234,17 +263,19 @@ async fn pods_that_differ_are_adopted_by_their_registrations() {
     };
     let pods = register("/dubbo").await;
     let expected = shop.exports().await;
-    let (text, keys) = shop.adopt("default").await;
-    assert_eq!(text.matches("zoobridge.io/exports: registration").count(), 2, "{text}");
-    assert!(!text.contains(TOKEN), "{text}");
+    let (text, keys) = shop.adopt("", "default").await;
+    assert_eq!(text.matches("zoobridge.io/exports: registration").count(), 3, "{text}");
+    assert!(!text.contains(TOKEN) && !text.contains("secret"), "{text}");
     assert_eq!(text.matches("# Then patch deployment").count(), 3, "{text}");
-    let (text, _) = shop.adopt("--annotations").await;
+    let (text, _) = shop.adopt("", "--annotations").await;
     assert!(!text.contains("-zk2"), "{text}");
-    for part in ["dubbo.tag of shop.A differs", "token of shop.S is specific to a pod", "group=staging/dubbo"]
-    {
+    for part in ["dubbo.tag of shop.A differs", "token of shop.S is specific to a pod"] {
         assert!(text.contains(part), "{text}");
     }
     assert!(!text.contains(TOKEN), "{text}");
+    for name in ["orders", "next", "stock"] {
+        shop.patch_pods(&keys, name).await;
+    }
     let bridge = shop.bridge(&keys).await;
     let _staged = register("/staging/dubbo").await;
     pods.close().await.unwrap();
@@ -302,7 +333,7 @@ async fn an_application_without_interfaces_or_labels_of_its_own_is_adopted() {
     )
     .await;
     provider(&shop.reader, "/dubbo", "com.acme.Bank", "dubbo://192.0.2.1:20880/com.acme.Bank").await;
-    let files = shop.files("readinessGates: true\nrules: []");
+    let files = shop.files(&format!("{MOVING}rules: []"));
     let (_, report) = files.json(&["adopt"]).await;
     let rule = &report["config"]["rules"][0];
     assert_eq!(rule["names"], json!(["com.acme.Orders", "com.acme.stock.*", "stock"]));
@@ -312,15 +343,114 @@ async fn an_application_without_interfaces_or_labels_of_its_own_is_adopted() {
     assert_eq!(stock["manifest"]["spec"]["selector"], label);
     assert_eq!(stock["patches"][0]["patch"]["spec"]["template"]["metadata"]["labels"], label);
 
-    let (_, patch) = files.run(&["adopt", "--patch", "orders", "--registry", "main"]).await;
+    let arguments =
+        ["adopt", "--patch", "orders", "--registry", "main", "--address", "zookeeper://main:2181"];
+    let (code, refusal) = files.run(&arguments[..5]).await;
+    assert!(code == 1 && refusal.contains("--address") && refusal.contains("--no-properties"), "{refusal}");
+    let (code, patch) = files.run(&["adopt", "--patch", "orders", "--no-properties"]).await;
+    assert!(code == 0 && patch.contains("orders-zk") && !patch.contains("env:"), "{patch}");
+    let (_, patch) = files.run(&arguments).await;
     for part in [
-        "-Ddubbo.registries.main.address=zookeeper://127.0.0.1:",
-        "path: \"/ready\"",
+        "-Ddubbo.registries.main.address=zookeeper://main:2181?",
+        "zoobridge.io/strict: \"true\"",
         "zoobridge.io/registered",
     ] {
         assert!(patch.contains(part), "{patch}");
     }
     assert_eq!(files.run(&["adopt", "--patch", "job"]).await.0, 1);
+}
+
+async fn interface(session: &Session, root: &str, ip: &str, name: &str) {
+    provider(session, root, name, &format!("dubbo://{ip}:20880/{name}?application=at-{ip}")).await;
+}
+
+#[tokio::test]
+async fn no_pattern_covers_a_name_of_another_team() {
+    let shop = Shop::new(json!({})).await;
+    let (_, ip) = shop.run("orders", "orders", 1).await.remove(0);
+    for package in ["empty", "granted", "own", "staged", "wide"] {
+        interface(&shop.reader, "/dubbo", &ip, &format!("com.{package}.Orders")).await;
+    }
+    create(&shop.reader, "/dubbo/com.empty.sub.Invoices", "", CreateMode::Persistent).await;
+    interface(&shop.reader, "/staging/dubbo", "192.0.2.1", "com.staged.Invoices").await;
+    interface(&shop.reader, "/dubbo", "192.0.2.1", "com.bank.Bank").await;
+    for mistake in ["com.bank.Bank", "com.granted.Invoices"] {
+        interface(&shop.reader, "/staging/dubbo", &ip, mistake).await;
+    }
+    let billing = json!({"namespaces": ["billing"], "formats": ["dubbo"], "names": ["com.granted.Invoices", "com.wi*"]});
+    let (rules, notes) = shop.rules(json!([billing, {"formats": ["curator"]}])).await;
+    let names =
+        ["com.empty.Orders", "com.granted.Orders", "com.own.*", "com.staged.Orders", "com.wide.Orders"];
+    assert_eq!((&rules[0]["names"], &rules[1]), (&json!(names), &Value::Null));
+    for part in
+        ["stages com.bank.Bank", "stages com.granted.Invoices", "provides com.wide.Orders", "keep your rules"]
+    {
+        assert!(notes.contains(part), "{notes}");
+    }
+}
+
+#[tokio::test]
+async fn a_second_wave_loses_no_grant() {
+    let shop = Shop::new(json!({})).await;
+    let (_, orders) = shop.run("orders", "orders", 1).await.remove(0);
+    let (_, stock) = shop.run("stock", "stock", 1).await.remove(0);
+    interface(&shop.reader, "/staging/dubbo", &orders, "com.orders.Orders").await;
+    interface(&shop.reader, "/dubbo", &stock, "com.stock.Stock").await;
+    assert_eq!(shop.rules(json!([])).await.0[0]["names"], json!(["com.orders.*", "com.stock.*"]));
+
+    let first = json!({"namespaces": ["default"], "formats": ["dubbo"], "names": ["com.orders.*", "com.stopped.*"], "mode": "static"});
+    let (rules, _) = shop.rules(json!([first])).await;
+    assert_eq!((&rules[0]["names"], &rules[1]), (&json!(["com.stock.*"]), &first));
+    assert_eq!(shop.rules(rules.clone()).await.0, rules);
+}
+
+#[tokio::test]
+async fn an_existing_service_keeps_its_selector_ports_and_annotations() {
+    let shop = Shop::new(json!({})).await;
+    let (_, ip) = shop.run("canary", "orders", 1).await.remove(0);
+    interface(&shop.reader, "/dubbo", &ip, "shop.A").await;
+    let ports = json!([{"name": "tcp-20880", "port": 20880}, {"name": "tcp-50051", "port": 50051}]);
+    let metadata = json!({
+        "namespace": "default", "name": "orders-zk", "labels": {"app.kubernetes.io/created-by": "zoobridge-adopt"},
+        "annotations": {"zoobridge.io/exports": "registration", "zoobridge.io/dubbo": "", "zoobridge.io/dubbo3": ""},
+    });
+    let spec = json!({"selector": {"app": "orders"}, "ports": [ports[1]]});
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec});
+    shop.services().patch("orders-zk", &PatchParams::apply("test"), &Patch::Apply(service)).await.unwrap();
+    let (_, report) = shop.files("rules: []").json(&["adopt"]).await;
+    let manifest = &report["services"][0]["manifest"];
+    assert_eq!(manifest["metadata"], metadata);
+    assert_eq!((&manifest["spec"]["selector"], &manifest["spec"]["ports"]), (&spec["selector"], &ports));
+}
+
+#[tokio::test]
+async fn spring_cloud_and_curator_move_to_the_annotations_of_each_workload() {
+    let shop = Shop::new(json!({})).await;
+    let pods = session(shop.sides.zookeeper()).await;
+    let spring = |version: &str| json!({"@class": SPRING, "metadata": {"version": version}});
+    let workloads = [
+        ("web", "web", spring("v1")),
+        ("canary", "web", spring("v2")),
+        ("shards", "shards", json!({"shard": 1})),
+    ];
+    for (name, app, payload) in &workloads {
+        let (_, ip) = shop.run(name, app, 1).await.remove(0);
+        instance(&pods, app, json!({"address": ip, "port": 8080, "payload": payload})).await;
+    }
+    let expected = shop.exports().await;
+    let (code, refusal) = shop.files("rules: []").run(&["adopt", "--patch", "shards"]).await;
+    assert!(code == 1 && refusal.contains("podAnnotations"), "{refusal}");
+    let (text, rules) = shop.adopt(MOVING, "default").await;
+    assert!(text.matches("zoobridge.io/exports: pod").count() == 3 && !text.contains("staging"), "{text}");
+    let keys = format!("{MOVING}{rules}");
+    for (name, app, _) in workloads {
+        let template = shop.patch_pods(&keys, name).await;
+        assert_eq!(template.to_string().contains("SPRING_CLOUD_ZOOKEEPER_DISCOVERY_REGISTER"), app == "web");
+    }
+    pods.close().await.unwrap();
+    let _bridge = shop.bridge(&keys).await;
+    eventually(async || shop.exports().await == expected).await;
+    assert_eq!(shop.rules(json!([])).await.0[0]["names"], json!(["shards", "web"]), "bridged names count");
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::providers::ProviderPod;
-use super::{Adopted, ServiceClaims};
+use super::{Adopted, ServiceClaims, is_dubbo};
 use crate::exports::behavior;
 use crate::format::{Export, Format, FormatRequest, ServiceExport, annotations_of, shortened};
 use crate::model::{Host, Service, ServiceKey, ViewName};
@@ -12,9 +12,13 @@ use crate::publish::{Annotations, ExportSource, MAX_VIEWS};
 
 /// An object can have 256 KiB of annotations, and `kubectl apply` stores them twice.
 const MAX_BYTES: usize = 120 << 10;
+/// From this release on, the group of a registry is also the root of its instances.
+const STAGES_INSTANCES: [u32; 2] = [3, 2];
+/// Who cannot use a Dubbo 3 instance that the bridge builds.
+pub const MISSING_CONSUMERS: &str = "consumers that discover by application will miss its pods, unless their metadata center is this registry";
 
 /// Everything about the Service of these providers, except its name and selector.
-pub(super) fn describe(providers: &[&ProviderPod<'_>], preferred: Option<ExportSource>) -> Adopted {
+pub(super) fn describe(providers: &[&ProviderPod<'_>], source: ExportSource) -> Adopted {
     let exports = || providers.iter().flat_map(|provider| &provider.exports);
     let mut adopted = Adopted {
         ports: exports().flat_map(|export| export.ssl_port.into_iter().chain([export.port])).collect(),
@@ -23,12 +27,17 @@ pub(super) fn describe(providers: &[&ProviderPod<'_>], preferred: Option<ExportS
         release: exports().filter_map(release).min(),
         ..Adopted::default()
     };
-    let has_only_dubbo = exports().all(|export| matches!(export.format, Format::Dubbo | Format::Dubbo3));
-    let by_registration = preferred.map_or(has_only_dubbo, |source| source == ExportSource::Registration);
     // A pod that starts or stops may have registered only a part.
-    let has_ready = providers.iter().any(|provider| provider.pod.is_ready);
-    let providers: Vec<_> =
-        providers.iter().copied().filter(|provider| provider.pod.is_ready || !has_ready).collect();
+    let ready = providers.iter().filter(|provider| provider.pod.is_ready);
+    let ready: BTreeSet<_> = ready.map(|provider| &provider.pod.workload).collect();
+    let has_ready = |workload: &ServiceKey| {
+        if source == ExportSource::Pod { ready.contains(workload) } else { !ready.is_empty() }
+    };
+    let providers: Vec<_> = providers
+        .iter()
+        .copied()
+        .filter(|provider| provider.pod.is_ready || !has_ready(&provider.pod.workload))
+        .collect();
     let mut valid = BTreeSet::new();
     for export in providers.iter().flat_map(|provider| &provider.exports).collect::<BTreeSet<_>>() {
         match claims(export, ExportSource::Registration) {
@@ -43,27 +52,40 @@ pub(super) fn describe(providers: &[&ProviderPod<'_>], preferred: Option<ExportS
             }
         }
     }
-    let first = providers
-        .iter()
-        .take(1)
-        .flat_map(|provider| &provider.exports)
-        .filter(|provider| valid.contains(provider));
-    let listed = why_pods_differ(&providers).map_or_else(|| listed(&Vec::from_iter(first)), Err);
-    match listed {
-        Ok(annotations) if !by_registration => adopted.annotations = annotations,
-        listed => {
-            adopted.notes.extend(
-                listed
-                    .err()
-                    .filter(|_| !by_registration)
-                    .map(|why| format!("annotations cannot describe its pods: {why}")),
-            );
-            adopted.needs_staging = true;
-            adopted.annotations.insert(ANNOTATION.to_owned(), ExportSource::Registration.name().to_owned());
-            if adopted.grants.contains_key(&Format::Dubbo3) {
-                adopted.annotations.extend(adopted.grants.keys().map(|key| (key.to_string(), String::new())));
+    match source {
+        ExportSource::Registration => use_staging(&mut adopted),
+        ExportSource::Service => match common_annotations(&providers, &valid) {
+            Ok(annotations) => adopted.annotations = annotations,
+            Err(note) => {
+                adopted.notes.insert(note);
+                use_staging(&mut adopted);
+            }
+        },
+        // All registrations of a pod are turned off together, so none may be left out.
+        ExportSource::Pod if !adopted.notes.is_empty() => {
+            return Adopted { notes: adopted.notes, ..Adopted::default() };
+        }
+        ExportSource::Pod => {
+            adopted.annotations.insert(ANNOTATION.to_owned(), source.name().to_owned());
+            for of_workload in providers.chunk_by(|one, next| one.pod.workload == next.pod.workload) {
+                match common_annotations(of_workload, &valid) {
+                    Ok(annotations) => {
+                        adopted.pod_annotations.insert(of_workload[0].pod.workload.clone(), annotations)
+                    }
+                    Err(note) => return Adopted { notes: [note].into(), ..Adopted::default() },
+                };
             }
         }
+    }
+    if adopted.grants.contains_key(&Format::Dubbo3) && !adopted.stages_instances {
+        adopted
+            .notes
+            .insert(format!("{MISSING_CONSUMERS}; to avoid that, use a staging root and Dubbo 3.2 or later"));
+    }
+    if !adopted.needs_staging && adopted.grants.keys().copied().any(is_dubbo) {
+        let note = "these annotations do not follow later releases, and only a readiness probe withdraws a JVM that \
+                    hangs; to avoid both, set paths.staging";
+        adopted.notes.insert(note.to_owned());
     }
     if adopted.has_host_ports {
         adopted.annotations.insert(ADDRESS_ANNOTATION.to_owned(), "node".to_owned());
@@ -81,6 +103,26 @@ pub(super) fn describe(providers: &[&ProviderPod<'_>], preferred: Option<ExportS
         adopted.notes.insert(note.to_owned());
     }
     adopted
+}
+
+fn use_staging(adopted: &mut Adopted) {
+    adopted.needs_staging = true;
+    adopted.annotations.insert(ANNOTATION.to_owned(), ExportSource::Registration.name().to_owned());
+    if adopted.grants.contains_key(&Format::Dubbo3) {
+        adopted.annotations.extend(adopted.grants.keys().map(|key| (key.to_string(), String::new())));
+        adopted.stages_instances = adopted.release >= Some(STAGES_INSTANCES);
+    }
+}
+
+/// The annotations that list the `valid` exports of each of these pods. The error says why none can.
+fn common_annotations(
+    providers: &[&ProviderPod<'_>],
+    valid: &BTreeSet<&Export>,
+) -> Result<Annotations, String> {
+    let first = providers.iter().take(1).flat_map(|provider| &provider.exports);
+    let first: Vec<_> = first.filter(|export| valid.contains(export)).collect();
+    let listed = why_pods_differ(providers).map_or_else(|| listed(&first), Err);
+    listed.map_err(|why| format!("annotations cannot describe its pods: {why}"))
 }
 
 fn release(export: &Export) -> Option<[u32; 2]> {
@@ -166,7 +208,7 @@ fn sets(exports: &[&Export]) -> Vec<(Format, Annotations)> {
 }
 
 /// What rules must grant for an export. The error says why the bridge would refuse it from this source.
-fn claims(export: &Export, source: ExportSource) -> Result<ServiceClaims, String> {
+pub(super) fn claims(export: &Export, source: ExportSource) -> Result<ServiceClaims, String> {
     let mut service = Service::named(ServiceKey::new("namespace", "name"));
     let mut grants = ServiceClaims::default();
     service.annotations = sets(&[export]).into_iter().flat_map(|(_, set)| set).collect();

@@ -9,6 +9,14 @@ use crate::exports::RegistrationRoots;
 use crate::format::{Export, Format, release_of_instance, shortened};
 use crate::model::{Host, ZnodePath};
 
+/// Who has written an instance, and where.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    SelfRegistered,
+    Staged,
+    Bridged,
+}
+
 /// A pod and what it has registered.
 #[derive(Debug)]
 pub(super) struct ProviderPod<'a> {
@@ -42,10 +50,17 @@ impl ProviderPod<'_> {
     }
 }
 
-/// The pods that have registered something. Adds a note about every other instance.
-pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec<ProviderPod<'a>>, Users) {
-    let mut users = Users::new();
-    let roots = RegistrationRoots::real(live.roots);
+/// The pods that have instances of this origin. Adds a note about every other instance.
+pub(super) fn read<'a>(
+    live: &'a Live<'_>,
+    origin: Origin,
+    users: &mut Users,
+    notes: &mut BTreeSet<String>,
+) -> Vec<ProviderPod<'a>> {
+    let roots = match origin {
+        Origin::Staged => live.sources.staging.as_ref().map(RegistrationRoots::staging).unwrap_or_default(),
+        Origin::SelfRegistered | Origin::Bridged => RegistrationRoots::real(live.roots),
+    };
     let mut by_host = BTreeMap::<_, Vec<_>>::new();
     for (index, pod) in live.pods.iter().enumerate() {
         let node = pod.node_address.filter(|_| !pod.is_host_network && !pod.host_ports.is_empty());
@@ -56,6 +71,9 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec
     let mut providers = BTreeMap::new();
     let mut skipped = BTreeMap::<_, BTreeSet<_>>::new();
     for (&path, &(data, is_ephemeral)) in &live.znodes {
+        if live.bridged.contains(path) != (origin == Origin::Bridged) {
+            continue;
+        }
         let Some((root, service)) = roots.locate(path) else { continue };
         let metadata = roots.metadata_of(path, data);
         let metadata = metadata.map(|path| live.znodes.get(&path).map_or(&[][..], |(data, _)| *data));
@@ -70,7 +88,6 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec
         let format = exports.first().map_or(Format::Dubbo3, |export| export.format);
         let port = root.instance(&service, path.name(), data).map_or(0, |instance| instance.port);
         let is_below = |root: &ZnodePath| path.is_below(root);
-        users.entry(service.clone()).or_default();
         let application =
             exports.first().and_then(|export| export.setting("application")).unwrap_or(&service);
         let mut pods = pod_at(&by_host, &host, port, format);
@@ -79,11 +96,21 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec
             let at_host = by_host.get(&host.to_string()).into_iter().flatten();
             pods.extend(at_host.filter(|(_, pod)| pod.is_host_network && *pod.workload.name == *application));
         }
+        let namespace = pods.first().map(|(_, pod)| pod.workload.namespace.to_string());
+        for name in exports.iter().map(Export::claim).chain([&*service]) {
+            let namespaces = users.entry(name.to_owned()).or_default();
+            // Any pod can stage any name, so that does not make it a provider.
+            if origin != Origin::Staged {
+                namespaces.insert(namespace.clone());
+            }
+        }
         let why = match pods[..] {
             [] => "matches no pod".to_owned(),
             [_, _, ..] => "matches several pods".to_owned(),
-            _ if !is_ephemeral => "is persistent, so it may be older than the pod at its address".to_owned(),
-            _ if !live.roots.0.get(&format).is_some_and(is_below) => {
+            _ if !is_ephemeral && origin != Origin::Bridged => {
+                "is persistent, so it may be older than the pod at its address".to_owned()
+            }
+            _ if origin != Origin::Staged && !live.roots.0.get(&format).is_some_and(is_below) => {
                 format!("is not below the root of {format}")
             }
             [(index, pod)] => {
@@ -138,12 +165,15 @@ pub(super) fn read<'a>(live: &'a Live<'_>, notes: &mut BTreeSet<String>) -> (Vec
         names.extend((services.len() > 3).then(|| format!("and {} more", services.len() - 3)));
         notes.insert(format!("not adopted: {why} ({})", names.join(", ")));
     }
-    for ProviderPod { pod, exports, .. } in providers.values() {
+    for ProviderPod { pod, exports, .. } in providers.values().filter(|_| origin != Origin::Staged) {
         for export in exports {
-            users.entry(export.claim().to_owned()).or_default().insert(pod.workload.namespace.to_string());
+            users
+                .entry(export.claim().to_owned())
+                .or_default()
+                .insert(Some(pod.workload.namespace.to_string()));
         }
     }
-    (providers.into_values().filter(|provider| !provider.exports.is_empty()).collect(), users)
+    providers.into_values().filter(|provider| !provider.exports.is_empty()).collect()
 }
 
 /// The interfaces of each Dubbo 3 application, according to the directory `mapping`.

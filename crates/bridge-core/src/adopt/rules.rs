@@ -2,13 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Adopted;
-use crate::format::Format;
-use crate::model::ServiceKey;
-use crate::rules::{Pattern, grants_parameter};
+use super::annotations::claims;
+use super::providers::{self, Origin};
+use super::{Adopted, Live, ServiceClaims, service};
+use crate::exports::{DUBBO3_INSTANCE, RegistrationRoots};
+use crate::format::{Format, shortened};
+use crate::model::{Service, ServiceKey};
+use crate::publish::ExportSource;
+use crate::rules::{NamePattern, Pattern, Rule, grants_parameter, matches};
 
 /// What a namespace is granted.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct NamespaceRule {
     /// The formats.
     pub formats: BTreeSet<Format>,
@@ -20,30 +24,178 @@ pub struct NamespaceRule {
     pub has_host_ports: bool,
 }
 
-/// The namespaces whose pods provide each name in the registry.
-pub(super) type Users = BTreeMap<String, BTreeSet<String>>;
+/// The namespaces whose pods provide each name in the registry. `None` stands for providers that match no known pod.
+pub(super) type Users = BTreeMap<String, BTreeSet<Option<String>>>;
 
 /// The Dubbo parameters that make consumers load code.
 const DENIED: [&str; 6] = ["!filter", "!listener", "!local", "!mock", "!router", "!stub"];
 
-pub(super) fn rules(
-    services: &BTreeMap<ServiceKey, Adopted>,
-    users: &Users,
-) -> BTreeMap<String, NamespaceRule> {
-    let mut rules = BTreeMap::new();
-    for (key, adopted) in services {
-        let rule = rules.entry(key.namespace.to_string()).or_insert_with(|| {
-            let parameters = ["*"].into_iter().chain(DENIED).map(str::to_owned).collect();
-            NamespaceRule { parameters, ..NamespaceRule::default() }
-        });
-        rule.has_host_ports |= adopted.has_host_ports;
-        for (format, grants) in &adopted.grants {
-            rule.formats.insert(*format);
-            rule.names.extend(grants.names.iter().map(|name| pattern(name, &key.namespace, users)));
-            rule.parameters.retain(|pattern| !grants.parameters.iter().any(|used| denies(pattern, used)));
+/// The characters that end the literal beginning of a pattern.
+const WILDCARDS: [char; 4] = ['*', '?', '[', '{'];
+
+impl Default for NamespaceRule {
+    fn default() -> Self {
+        let parameters = ["*"].into_iter().chain(DENIED).map(str::to_owned).collect();
+        NamespaceRule { formats: BTreeSet::new(), names: BTreeSet::new(), parameters, has_host_ports: false }
+    }
+}
+
+impl NamespaceRule {
+    fn allow_parameters(&mut self, used: &BTreeSet<String>) {
+        self.parameters.retain(|pattern| !used.iter().any(|used| denies(pattern, used)));
+    }
+
+    fn allow_instances(&mut self) {
+        if !self.parameters.iter().any(|pattern| pattern == DUBBO3_INSTANCE) {
+            self.parameters.push(DUBBO3_INSTANCE.to_owned());
         }
     }
+}
+
+/// The namespace of a rule that applies to exactly one.
+pub fn only_namespace(rule: &Rule) -> Option<&str> {
+    let [namespace] = &rule.namespaces[..] else { return None };
+    Some(namespace.text()).filter(|text| !text.contains(WILDCARDS))
+}
+
+/// All names that have a directory, without their users. An empty directory may be that of a stopped application.
+pub(super) fn directories(live: &Live<'_>) -> Users {
+    let mut roots = RegistrationRoots::real(live.roots).0;
+    roots.extend(live.sources.staging.iter().flat_map(|staging| RegistrationRoots::staging(staging).0));
+    let mut users = Users::new();
+    for path in live.znodes.keys() {
+        let parent = path.parent();
+        let formats = roots.iter().filter(|(_, root)| parent.as_ref() == Some(root));
+        users.extend(
+            formats.filter_map(|(format, _)| Some((format.service_of(path.name())?, BTreeSet::new()))),
+        );
+    }
+    users
+}
+
+/// Grants what these Services claim, and what pods that have moved need beyond the existing rules.
+pub(super) fn rules(
+    live: &Live<'_>,
+    services: &BTreeMap<ServiceKey, Adopted>,
+    mut users: Users,
+    notes: &mut BTreeSet<String>,
+) -> BTreeMap<String, NamespaceRule> {
+    let mut rules = BTreeMap::<String, NamespaceRule>::new();
+    for (key, adopted) in services {
+        let rule = rules.entry(key.namespace.to_string()).or_default();
+        rule.has_host_ports |= adopted.has_host_ports;
+        if adopted.stages_instances {
+            rule.allow_instances();
+        }
+        for (format, grants) in &adopted.grants {
+            rule.formats.insert(*format);
+            rule.names.extend(grants.names.iter().cloned());
+            rule.allow_parameters(&grants.parameters);
+        }
+    }
+    for origin in [Origin::Bridged, Origin::Staged] {
+        add_moved(live, origin, &mut users, &mut rules, notes);
+    }
+    for (namespace, rule) in &mut rules {
+        for (name, pattern) in
+            rule.names.iter().filter_map(|name| Some((name, foreign_grant(live, namespace, name)?)))
+        {
+            let name = shortened(name);
+            notes.insert(format!(
+                "{namespace} provides {name}, which {pattern:?} also grants to another namespace"
+            ));
+        }
+        let patterns = rule.names.iter().map(|name| {
+            let package =
+                package(name).filter(|prefix| is_exclusive(live, &users, namespace, &rule.names, prefix));
+            package.map_or_else(|| glob::Pattern::escape(name), |prefix| glob::Pattern::escape(prefix) + "*")
+        });
+        rule.names = patterns.collect();
+    }
     rules
+}
+
+/// Adds the exact names that pods have in instances of this origin, and that no rule grants.
+fn add_moved(
+    live: &Live<'_>,
+    origin: Origin,
+    users: &mut Users,
+    rules: &mut BTreeMap<String, NamespaceRule>,
+    notes: &mut BTreeSet<String>,
+) {
+    let mut seen = BTreeSet::new();
+    let providers = providers::read(live, origin, users, &mut BTreeSet::new());
+    for provider in &providers {
+        let pod = provider.pod;
+        let namespace = &*pod.workload.namespace;
+        let service = match service::earlier(live, &[provider]) {
+            Some(earlier) => Service::named(earlier.key.clone()),
+            None if origin == Origin::Staged => Service::named(pod.workload.clone()),
+            None => continue,
+        };
+        for export in provider.exports.iter().filter(|export| seen.insert((&pod.workload, *export))) {
+            let Ok(ServiceClaims { names, parameters }) = claims(export, ExportSource::Registration) else {
+                continue;
+            };
+            // A staged interface may be published only by application.
+            let formats =
+                [export.format].into_iter().chain((export.format == Format::Dubbo).then_some(Format::Dubbo3));
+            for name in names {
+                let is_granted =
+                    formats.clone().any(|format| live.rules.naming(&service, format, &name).next().is_some());
+                if is_granted || origin == Origin::Staged && matches(&pod.optional_names, &name) {
+                    continue;
+                }
+                if is_foreign(live, users, namespace, &name) {
+                    let name = shortened(&name);
+                    notes.insert(format!(
+                        "not granted: {} stages {name}, which others provide or are granted",
+                        pod.workload
+                    ));
+                    continue;
+                }
+                let rule = rules.entry(namespace.to_owned()).or_default();
+                rule.has_host_ports |= provider.has_host_port();
+                rule.formats.insert(export.format);
+                if origin == Origin::Bridged {
+                    rule.allow_parameters(&parameters);
+                } else if export.format == Format::Dubbo3 && name != export.claim() {
+                    rule.allow_instances();
+                }
+                rule.names.insert(name);
+            }
+        }
+    }
+}
+
+/// Whether a name belongs to others, and consumers find no pod of the namespace under it.
+fn is_foreign(live: &Live<'_>, users: &Users, namespace: &str, name: &str) -> bool {
+    match users.get(name).filter(|providers| !providers.is_empty()) {
+        Some(providers) => !providers.contains(&Some(namespace.to_owned())),
+        None => foreign_grant(live, namespace, name).is_some(),
+    }
+}
+
+/// A pattern that grants this name only to other namespaces.
+fn foreign_grant<'a>(live: &Live<'a>, namespace: &str, name: &str) -> Option<&'a str> {
+    let service = Service::named(ServiceKey::new(namespace, ""));
+    let foreign = existing(live).into_iter().filter(|rule| !matches(&rule.namespaces, namespace));
+    let mut patterns = foreign.flat_map(|rule| &rule.names);
+    let grants = |pattern: &&NamePattern| {
+        beginning(pattern).is_some_and(|beginning| name.starts_with(beginning))
+            && pattern.matches(&service, name)
+    };
+    patterns.find(grants).map(NamePattern::text)
+}
+
+/// The rules for this ensemble.
+fn existing<'a>(live: &Live<'a>) -> Vec<&'a Rule> {
+    live.rules.list.iter().filter(|rule| rule.ensembles.contains(live.rules.ensemble())).collect()
+}
+
+/// The literal beginning of a pattern. One without it, such as `*`, says nothing about who owns a name.
+fn beginning(pattern: &NamePattern) -> Option<&str> {
+    pattern.text().split(WILDCARDS).next().filter(|text| !text.is_empty())
 }
 
 fn denies(pattern: &str, parameter: &str) -> bool {
@@ -52,14 +204,31 @@ fn denies(pattern: &str, parameter: &str) -> bool {
     !grants_parameter(&patterns, parameter)
 }
 
-/// The package of an interface, if the namespace provides everything in it. Otherwise exactly the name.
-fn pattern(name: &str, namespace: &str, users: &Users) -> String {
-    let class = name
-        .rsplit_once('.')
-        .filter(|(package, class)| package.contains('.') && class.starts_with(char::is_uppercase));
-    let own = class.map(|(package, _)| format!("{package}.")).filter(|prefix| {
-        let mut inside = users.range(prefix.clone()..).take_while(|(other, _)| other.starts_with(prefix));
-        inside.all(|(_, namespaces)| namespaces.contains(namespace))
-    });
-    own.map_or_else(|| glob::Pattern::escape(name), |prefix| glob::Pattern::escape(&prefix) + "*")
+/// The package of an interface, with the final dot.
+fn package(name: &str) -> Option<&str> {
+    let (package, class) = name.rsplit_once('.')?;
+    (package.contains('.') && class.starts_with(char::is_uppercase)).then(|| &name[..=package.len()])
+}
+
+/// Whether the namespace provides or `claims` every name with this prefix, and no other is granted one.
+fn is_exclusive(
+    live: &Live<'_>,
+    users: &Users,
+    namespace: &str,
+    claims: &BTreeSet<String>,
+    prefix: &str,
+) -> bool {
+    let own = Some(namespace.to_owned());
+    let mut inside = users.range(prefix.to_owned()..).take_while(|(name, _)| name.starts_with(prefix));
+    let overlaps = |pattern: &NamePattern| {
+        beginning(pattern).is_some_and(|text| {
+            text.starts_with(prefix) || text != pattern.text() && prefix.starts_with(text)
+        })
+    };
+    let mut others = existing(live).into_iter().filter(|rule| only_namespace(rule) != Some(namespace));
+    inside.all(|(name, providers)| claims.contains(name) || providers.contains(&own))
+        && !others.any(|rule| {
+            rule.names.iter().any(overlaps)
+                || rule.annotations.values().any(|value| value.text().contains(prefix))
+        })
 }

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::providers::ProviderPod;
-use super::{Adopted, Labels, Live, Pod};
+use super::{Adopted, ExistingService, Labels, Live, Pod, are_patchable};
 use crate::model::ServiceKey;
+use crate::publish::source::ANNOTATION;
 
-/// The label for pods that no other labels tell apart.
+/// The label that a patch sets. Pods without a patch need it only if no other labels tell them apart.
 const LABEL: &str = "zoobridge.io/service";
 /// A label whose name ends with one of these differs between the pods or the releases of a workload.
 const UNSTABLE: [&str; 7] = ["chart", "generation", "hash", "pod-index", "pod-name", "revision", "version"];
@@ -31,6 +32,14 @@ pub(super) fn selector(live: &Live<'_>, providers: &[&ProviderPod<'_>]) -> Optio
     (!selector.is_empty() && !others.any(|pod| selects(&selector, pod))).then_some(selector)
 }
 
+/// The Service of an earlier run that selects any of these providers.
+pub(super) fn earlier<'a>(live: &'a Live<'_>, providers: &[&ProviderPod<'_>]) -> Option<&'a ExistingService> {
+    live.services.iter().filter(|service| service.is_adopted).find(|service| {
+        let mut pods = providers.iter().map(|provider| provider.pod);
+        pods.any(|pod| pod.workload.namespace == service.key.namespace && selects(&service.selector, pod))
+    })
+}
+
 /// Returns the Service's name, and sets its selector. `is_taken` has the Services of other applications.
 pub(super) fn choose(
     live: &Live<'_>,
@@ -48,15 +57,27 @@ pub(super) fn choose(
                 service.is_adopted && (selects_any(&service.selector) || service.selector.contains_key(LABEL))
             })
     };
-    let key = names(&workload.name).map(|name| ServiceKey::new(&workload.namespace, &name)).find(is_free)?;
-    // Pods that have moved already depend on the selector.
-    let earlier = existing().find(|service| service.key == key).map(|service| service.selector.clone());
+    let has_patch = adopted.needs_patch() && are_patchable(providers);
+    let selecting = earlier(live, providers).filter(|_| has_patch).map(|service| service.key.clone());
+    let named = names(&workload.name).map(|name| ServiceKey::new(&workload.namespace, &name));
+    let key = selecting.into_iter().chain(named).find(is_free)?;
+    // Pods that have moved already depend on the selector, the ports and the annotations.
+    let earlier = existing().find(|service| service.key == key);
+    if let Some(earlier) = earlier.filter(|_| adopted.needs_patch()) {
+        adopted.ports.extend(&earlier.ports);
+        if !adopted.needs_staging
+            || earlier.annotations.get(ANNOTATION) == adopted.annotations.get(ANNOTATION)
+        {
+            adopted.annotations.extend(earlier.annotations.clone());
+        }
+    }
     adopted.exists = earlier.is_some();
     adopted.selector = earlier
-        .or_else(|| selector(live, providers))
+        .map(|service| service.selector.clone())
+        .or_else(|| selector(live, providers).filter(|_| !has_patch))
         .unwrap_or_else(|| [(LABEL.to_owned(), key.name.to_string())].into());
     adopted.needs_label = adopted.selector.contains_key(LABEL);
-    if adopted.needs_label {
+    if adopted.needs_label && !has_patch {
         adopted.notes.insert(format!(
             "no stable labels select only its pods, so they need the label {LABEL}={}",
             key.name

@@ -1,35 +1,73 @@
-//! Lists pods, Services and Deployments, and reduces them to what `adopt` needs.
+//! Lists pods, Services and workloads, and reduces them to what `adopt` needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use anyhow::Context;
-use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, Service};
-use kube::api::ListParams;
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use zoobridge_core::adopt::{self, ExistingService};
+use zoobridge_core::exports::OPTIONAL_NAMES;
 use zoobridge_core::model::{ANNOTATION_PREFIX, ServiceKey};
+use zoobridge_core::rules::Pattern;
 
 use super::patch::Workload;
 use super::{CREATED_BY, CREATOR};
 use crate::cli::tools::observed::{LIST_TIMEOUT, PAGE, refused};
 
+const DEPLOYMENT: &str = "Deployment";
+pub(super) const ROLLOUT: &str = "Rollout";
+/// The kinds of workloads that get a patch, each with its group and version.
+const KINDS: [(&str, &str, &str); 4] = [
+    (DEPLOYMENT, "apps", "v1"),
+    ("StatefulSet", "apps", "v1"),
+    ("DaemonSet", "apps", "v1"),
+    (ROLLOUT, "argoproj.io", "v1alpha1"),
+];
+
 /// The objects of some namespaces.
 pub(super) struct ClusterObjects {
     pods: BTreeMap<ServiceKey, Pod>,
     services: BTreeMap<ServiceKey, Service>,
-    deployments: BTreeMap<ServiceKey, Deployment>,
+    /// By kind, or why they cannot be listed.
+    workloads: BTreeMap<&'static str, Result<BTreeMap<ServiceKey, DynamicObject>, String>>,
 }
 
 impl ClusterObjects {
     /// Lists these namespaces, or all if there are none.
     pub(super) async fn read(client: &Client, namespaces: &[String]) -> anyhow::Result<Self> {
-        let (pods, services, deployments) =
-            tokio::try_join!(list(client, namespaces), list(client, namespaces), list(client, namespaces))?;
-        Ok(ClusterObjects { pods, services, deployments })
+        let pods = list::<Pod>(namespaces, "pods", Api::all(client.clone()), |name| {
+            Api::namespaced(client.clone(), name)
+        });
+        let services = list::<Service>(namespaces, "services", Api::all(client.clone()), |name| {
+            Api::namespaced(client.clone(), name)
+        });
+        let (pods, services) = tokio::try_join!(pods, services)?;
+        let mut workloads = BTreeMap::new();
+        for (kind, group, version) in KINDS {
+            if kind != DEPLOYMENT && !pods.iter().any(|(key, pod)| workload_of(key, pod).1 == kind) {
+                continue;
+            }
+            let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
+            let everywhere = Api::<DynamicObject>::all_with(client.clone(), &resource);
+            let namespaced = |name: &str| Api::namespaced_with(client.clone(), name, &resource);
+            match list(namespaces, &resource.plural, everywhere, namespaced).await {
+                // Selectors depend on Deployments. The other kinds are needed only for their patches.
+                Err(error) if kind == DEPLOYMENT => return Err(error),
+                listed => workloads.insert(kind, listed.map_err(|error| format!("{error:#}"))),
+            };
+        }
+        Ok(ClusterObjects { pods, services, workloads })
+    }
+
+    /// The `spec` of a workload. The error says why it is unknown.
+    fn spec(&self, kind: &str, key: &ServiceKey) -> Result<&Value, String> {
+        let listed = self.workloads.get(kind).map(Result::as_ref).transpose().map_err(String::clone)?;
+        let found = listed.and_then(|listed| listed.get(key)).map(|found| &found.data["spec"]);
+        found.ok_or_else(|| "it is no Deployment, StatefulSet, DaemonSet or Argo Rollout".to_owned())
     }
 
     /// The pods that have not finished.
@@ -44,11 +82,10 @@ impl ClusterObjects {
             return None;
         }
         let (workload, kind) = workload_of(key, pod);
-        let deployment = self
-            .deployments
-            .get(&workload)
-            .filter(|_| matches!(kind, "ReplicaSet" | "Deployment"))
-            .and_then(|found| found.spec.as_ref());
+        let owner = self.spec(kind, &workload).ok();
+        let optional_names = pod.annotations().get(&format!("{ANNOTATION_PREFIX}{OPTIONAL_NAMES}"));
+        let optional_names =
+            optional_names.into_iter().flat_map(|names| names.split(',')).flat_map(str::split_whitespace);
         let addresses = status.pod_ips.iter().flatten().map(|pod_ip| &pod_ip.ip).chain(&status.pod_ip);
         let addresses: BTreeSet<_> = addresses.filter_map(|ip| ip.parse().ok()).collect();
         let ports = spec.containers.iter().flat_map(|container| container.ports.iter().flatten());
@@ -61,6 +98,8 @@ impl ClusterObjects {
             .any(|condition| condition.type_ == "Ready" && condition.status == "True");
         Some(adopt::Pod {
             workload,
+            is_patchable: owner.is_some(),
+            optional_names: optional_names.flat_map(|name| Pattern::try_from(name.to_owned())).collect(),
             hostname: spec.hostname.clone().unwrap_or_else(|| key.name.to_string()),
             addresses: addresses.into_iter().collect(),
             node_address: status.host_ip.as_ref().and_then(|ip| ip.parse().ok()),
@@ -69,59 +108,71 @@ impl ClusterObjects {
             is_ready: is_ready && pod.metadata.deletion_timestamp.is_none(),
             ports: ports.collect(),
             labels: pod.labels().clone(),
-            selected_by: deployment.and_then(|spec| spec.selector.match_labels.clone()),
+            selected_by: owner
+                .and_then(|spec| serde_json::from_value(spec["selector"]["matchLabels"].clone()).ok()),
         })
     }
 
     pub(super) fn services(&self) -> Vec<ExistingService> {
         let existing = |(key, service): (&ServiceKey, &Service)| {
-            let annotations =
-                service.annotations().keys().filter_map(|name| name.strip_prefix(ANNOTATION_PREFIX));
+            let annotations = service.annotations().iter().filter_map(|(name, value)| {
+                Some((name.strip_prefix(ANNOTATION_PREFIX)?.to_owned(), value.clone()))
+            });
+            let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
             ExistingService {
                 key: key.clone(),
                 selector: service.spec.as_ref().and_then(|spec| spec.selector.clone()).unwrap_or_default(),
                 is_adopted: service.labels().get(CREATED_BY).is_some_and(|creator| creator == CREATOR),
-                annotations: annotations.map(str::to_owned).collect(),
+                annotations: annotations.collect(),
+                ports: ports.flat_map(|port| u16::try_from(port.port)).collect(),
             }
         };
         self.services.iter().map(existing).collect()
     }
 
-    /// The workload with this name, if `kubectl patch` can change its pods.
-    pub(super) fn workload<'a>(&'a self, key: &'a ServiceKey) -> Option<Workload<'a>> {
-        let (name, pod) = self
-            .pods
-            .range(ServiceKey::new(&key.namespace, "")..)
-            .find(|(name, pod)| workload_of(name, pod).0 == *key)?;
-        let (kind, spec) = match workload_of(name, pod).1 {
-            "ReplicaSet" | "Deployment" => {
-                ("Deployment", &self.deployments.get(key)?.spec.as_ref()?.template.spec)
-            }
-            kind @ ("StatefulSet" | "DaemonSet") => (kind, &pod.spec),
-            _ => return None,
-        };
-        Some(Workload { key, kind: kind.to_lowercase(), spec: spec.as_ref()? })
+    /// The object that has the pod template of this workload. The error says why it is unknown.
+    pub(super) fn workload(&self, key: &ServiceKey) -> Result<Workload<'_>, String> {
+        let pods = self.pods.range(ServiceKey::new(&key.namespace, "")..);
+        let mut workloads = pods.map(|(name, pod)| workload_of(name, pod));
+        let mut kind = workloads.find(|(workload, _)| workload == key).map_or("", |(_, kind)| kind);
+        let mut key = key.clone();
+        let reference = &self.spec(kind, &key)?["workloadRef"];
+        if let Some(name) = reference["name"].as_str() {
+            kind = reference["kind"].as_str().unwrap_or_default();
+            key = ServiceKey::new(&key.namespace, name);
+        }
+        Ok(Workload { template: &self.spec(kind, &key)?["template"], key, kind })
     }
 }
 
-/// The workload of a pod, and the kind of its owner.
+/// The workload of a pod, and its kind.
 fn workload_of<'p>(key: &ServiceKey, pod: &'p Pod) -> (ServiceKey, &'p str) {
     let owner = pod.owner_references().iter().find(|owner| owner.controller == Some(true));
     let name = owner.map_or(&*key.name, |owner| owner.name.as_str());
     // The name of a ReplicaSet is that of its Deployment, and the hash of its template.
     let hash = pod.labels().iter().find(|(name, _)| name.ends_with("pod-template-hash"));
     let deployment = hash.and_then(|(_, hash)| name.strip_suffix(&format!("-{hash}")));
-    (ServiceKey::new(&key.namespace, deployment.unwrap_or(name)), owner.map_or("", |owner| &owner.kind))
+    let kind = match owner.map_or("", |owner| owner.kind.as_str()) {
+        "ReplicaSet" if pod.labels().contains_key("rollouts-pod-template-hash") => ROLLOUT,
+        "ReplicaSet" => DEPLOYMENT,
+        kind => kind,
+    };
+    (ServiceKey::new(&key.namespace, deployment.unwrap_or(name)), kind)
 }
 
-async fn list<K>(client: &Client, namespaces: &[String]) -> anyhow::Result<BTreeMap<ServiceKey, K>>
+async fn list<K>(
+    namespaces: &[String],
+    plural: &str,
+    everywhere: Api<K>,
+    namespaced: impl Fn(&str) -> Api<K>,
+) -> anyhow::Result<BTreeMap<ServiceKey, K>>
 where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
+    K: Resource + Clone + Debug + DeserializeOwned,
 {
-    let apis = namespaces.iter().map(|namespace| Api::<K>::namespaced(client.clone(), namespace));
+    let apis = namespaces.iter().map(|namespace| namespaced(namespace));
     let mut all = BTreeMap::new();
-    let failed = || format!("cannot list {}", K::plural(&()));
-    for api in apis.chain(namespaces.is_empty().then(|| Api::all(client.clone()))) {
+    let failed = || format!("cannot list {plural}");
+    for api in apis.chain(namespaces.is_empty().then_some(everywhere)) {
         let mut page = Some(ListParams::default().limit(PAGE));
         while let Some(params) = page {
             let listed = tokio::time::timeout(LIST_TIMEOUT, api.list(&params)).await.with_context(failed)?;

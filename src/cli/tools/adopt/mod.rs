@@ -1,9 +1,14 @@
 //! `zoobridge adopt`: prints the rules, Services and patches that publish what pods register themselves.
 
+mod address;
 mod cluster;
+mod json_patch;
 mod patch;
+mod properties;
+mod rules;
 mod yaml;
 
+use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
@@ -11,11 +16,12 @@ use anyhow::bail;
 use serde::Serialize;
 use serde_json::{Value, json};
 use zk_wire::ids::SessionId;
-use zoobridge_core::adopt::{Adopted, Adoption, Live, NamespaceRule, adopt};
+use zoobridge_core::adopt::{Adopted, Adoption, Live, adopt};
 use zoobridge_core::format::{Format, printable};
 use zoobridge_core::model::{ANNOTATION_PREFIX, ServiceKey};
-use zoobridge_core::publish::ExportSource;
+use zoobridge_core::publish::{Annotations, ExportSource};
 
+use self::address::Staging;
 use self::cluster::ClusterObjects;
 use self::patch::{Patch, PatchSettings};
 use super::observed::read_ensemble;
@@ -44,6 +50,12 @@ pub(in crate::cli) struct Args {
     /// The id of the Dubbo registry, as in `dubbo.registries.ID.address`.
     #[arg(long, value_name = "ID")]
     registry: Option<String>,
+    /// The address of the application's only Dubbo registry, or of that of --registry, if the pod template lacks it.
+    #[arg(long, value_name = "URL", requires = "patch")]
+    address: Option<String>,
+    /// Leave the application's properties out of the patch, because you change them yourself.
+    #[arg(long, conflicts_with_all = ["address", "registry"])]
+    no_properties: bool,
     /// Print the rules for zoobridge.yaml instead of the Services. JSON always has both.
     #[arg(long)]
     rules: bool,
@@ -57,6 +69,11 @@ struct AdoptReport {
     config: Value,
     /// What is not adopted.
     notes: Vec<String>,
+    #[serde(rename = "ruleNotes")]
+    rule_notes: Vec<String>,
+    /// Why a workload has no patch. The notes of its Service say so too.
+    #[serde(skip)]
+    refusals: BTreeMap<ServiceKey, String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -84,13 +101,16 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
             ClusterObjects::read(&client, &args.namespaces),
             read_ensemble(config, &client, &namespace)
         )?;
-        let foreign = tree.znodes.iter().filter(|(path, _)| !tree.is_leaf_of(&ours, path));
-        let znodes = foreign.map(|(path, znode)| {
+        let znodes = tree.znodes.iter().map(|(path, znode)| {
             (path, (znode.data.as_deref().unwrap_or_default(), znode.stat.ephemeral_owner != SessionId::NONE))
         });
         let roots = config.roots()?;
+        let sources = config.export_sources();
         let live = Live {
             roots: &roots,
+            sources: &sources,
+            rules: &config.rules,
+            bridged: tree.znodes.keys().filter(|path| tree.is_leaf_of(&ours, path)).collect(),
             znodes: znodes.collect(),
             pods: cluster.pods(),
             services: cluster.services(),
@@ -106,27 +126,23 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
             .extend(tree.unreadable.iter().map(|path| format!("not adopted: no permission to read {path}")));
         let dubbo = roots.0.get(&Format::Dubbo).map_or("", |root| root.as_str());
         let chroot = config.zookeeper.connect.chroot();
-        let servers = config.zookeeper.connect.servers().map(|server| server.to_string());
-        let target = PatchSettings {
-            servers: servers
-                .map(|server| server.strip_suffix(chroot).unwrap_or(&server).to_owned())
-                .collect(),
-            root: format!("{chroot}{dubbo}"),
-            staging: format!(
-                "{chroot}{}",
-                config.export_sources().staging.as_ref().map_or(STAGING, |root| root.as_str())
-            ),
+        let settings = PatchSettings {
+            staging: Staging {
+                dubbo_root: format!("{chroot}{dubbo}"),
+                root: format!("{chroot}{}", sources.staging.as_ref().map_or(STAGING, |root| root.as_str())),
+            },
             registry: args.registry.as_deref(),
+            address: args.address.as_deref(),
+            sets_properties: !args.no_properties,
             has_gates: config.readiness_gates,
+            rules: &config.rules,
         };
-        let report = report(config, &target, &cluster, adoption);
+        let report = report(config, &args.namespaces, &settings, &cluster, adoption);
         if let Some(name) = &args.patch {
-            match report.patches_of(name).count() {
-                0 => bail!(
-                    "there is no patch for {name}; without --patch, the comments say what is not adopted"
-                ),
-                1 => {}
-                _ => bail!("several namespaces have a workload {name}; name one namespace"),
+            report.check_patch(name)?;
+            if !config.readiness_gates {
+                // Nobody reads the comments of a patch that is piped into kubectl.
+                tracing::warn!("{}", patch::WITHOUT_GATES);
             }
         }
         Ok(report.into())
@@ -143,55 +159,58 @@ impl AdoptReport {
     fn patches_of(&self, name: &str) -> impl Iterator<Item = &Patch> {
         self.services.iter().flat_map(|service| &service.patches).filter(move |patch| patch.name == name)
     }
+
+    /// Fails unless exactly one workload with this name has a patch.
+    fn check_patch(&self, name: &str) -> anyhow::Result<()> {
+        let refusal = self.refusals.iter().find(|(key, _)| &*key.name == name);
+        match (self.patches_of(name).count(), refusal) {
+            (1, None) => Ok(()),
+            (0, Some((key, why))) => bail!("there is no patch for {key}: {}", printable(why)),
+            (0, None) => bail!(
+                "there is no patch for {name}: it has moved already, or is not adopted; without --patch, the \
+                 comments say what is not adopted"
+            ),
+            _ => bail!("several namespaces have a workload {name}; name one namespace"),
+        }
+    }
 }
 
 fn report(
     config: &Config,
-    target: &PatchSettings<'_>,
+    namespaces: &[String],
+    settings: &PatchSettings<'_>,
     cluster: &ClusterObjects,
-    Adoption { services, rules, notes }: Adoption,
+    Adoption { services, rules, mut rule_notes, notes }: Adoption,
 ) -> AdoptReport {
-    let rules: Vec<_> = rules.iter().map(|(namespace, granted)| rule(config, namespace, granted)).collect();
-    let mut keys = json!({"rules": rules});
+    let mut keys = json!({"rules": rules::of_namespaces(&config.rules, namespaces, &rules, &mut rule_notes)});
     if config.export_sources().staging.is_none() && services.values().any(|adopted| adopted.needs_staging) {
         keys["paths"] = json!({"staging": STAGING});
     }
-    let services = services.iter().map(|(key, adopted)| {
+    let mut refusals = BTreeMap::new();
+    let mut manifests = Vec::new();
+    for (key, adopted) in &services {
         let mut notes = Vec::from_iter(adopted.notes.iter().cloned());
-        let formats = || adopted.grants.keys().filter(|_| adopted.needs_staging);
-        notes.extend(formats().filter_map(|format| setting(*format, &target.staging)));
-        let has_dubbo = formats().any(|format| matches!(format, Format::Dubbo | Format::Dubbo3));
+        let formats = adopted.grants.keys().filter(|_| adopted.needs_staging);
+        notes.extend(formats.filter_map(|format| setting(*format, &settings.staging.root)));
         let mut patches = Vec::new();
-        for name in adopted.workloads.iter().filter(|_| has_dubbo) {
-            let workload = cluster
-                .workload(name)
-                .ok_or_else(|| "it is no Deployment, StatefulSet or DaemonSet".to_owned());
-            match workload.and_then(|workload| target.patch(workload, adopted)) {
+        for name in &adopted.workloads {
+            match settings.patch(name, cluster.workload(name), adopted) {
                 Ok(patch) => patches.push(patch),
-                Err(why) => notes.push(format!(
-                    "{name} has no patch: {why}; configure its pods with {}",
-                    target.property(None)
-                )),
+                Err(why) => {
+                    notes.extend(adopted.needs_patch().then(|| format!("{name} has no patch: {why}")));
+                    refusals.insert(name.clone(), why);
+                }
             }
         }
-        Manifest { manifest: manifest(key, adopted), exists: adopted.exists, patches, notes }
-    });
-    AdoptReport { services: services.collect(), config: keys, notes: notes.into_iter().collect() }
-}
-
-fn rule(
-    config: &Config,
-    namespace: &str,
-    NamespaceRule { formats, names, parameters, has_host_ports }: &NamespaceRule,
-) -> Value {
-    let mut rule = json!({"namespaces": [namespace], "formats": formats, "names": names, "parameters": parameters, "shared": true});
-    if *has_host_ports {
-        rule["addresses"] = json!(["pod", "node"]);
+        manifests.push(Manifest { manifest: manifest(key, adopted), exists: adopted.exists, patches, notes });
     }
-    if !config.ensemble.is_default() {
-        rule["ensembles"] = json!([config.ensemble.as_str()]);
+    AdoptReport {
+        services: manifests,
+        config: keys,
+        notes: notes.into_iter().collect(),
+        rule_notes: rule_notes.into_iter().collect(),
+        refusals,
     }
-    rule
 }
 
 /// How a Spring Cloud or Curator application registers below the staging root.
@@ -207,12 +226,12 @@ fn setting(format: Format, staging: &str) -> Option<String> {
     Some(format!("configure its pods with {setting}"))
 }
 
+/// Annotations with their prefix.
+fn prefixed(annotations: &Annotations) -> Value {
+    annotations.iter().map(|(name, value)| (format!("{ANNOTATION_PREFIX}{name}"), value.as_str())).collect()
+}
+
 fn manifest(key: &ServiceKey, adopted: &Adopted) -> Value {
-    let annotations: Value = adopted
-        .annotations
-        .iter()
-        .map(|(name, value)| (format!("{ANNOTATION_PREFIX}{name}"), value.as_str()))
-        .collect();
     let ports: Value =
         adopted.ports.iter().map(|port| json!({"name": format!("tcp-{port}"), "port": port})).collect();
     json!({
@@ -222,42 +241,49 @@ fn manifest(key: &ServiceKey, adopted: &Adopted) -> Value {
             "namespace": &*key.namespace,
             "name": &*key.name,
             "labels": {CREATED_BY: CREATOR},
-            "annotations": annotations,
+            "annotations": prefixed(&adopted.annotations),
         },
         "spec": {"clusterIP": "None", "ipFamilyPolicy": "PreferDualStack", "selector": adopted.selector, "ports": ports},
     })
 }
 
-fn print_patch(Patch { patch, notes, .. }: &Patch) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    notes.iter().try_for_each(|note| comment("# ", note))?;
-    write!(out, "{}", yaml::document(patch))
+fn print_notes(prefix: &str, notes: &[String]) -> io::Result<()> {
+    notes.iter().try_for_each(|note| comment(prefix, &yaml::escaped(&printable(note))))
 }
 
-fn human(AdoptReport { services, config, notes }: &AdoptReport, only_rules: bool) -> io::Result<()> {
+fn print_patch(Patch { patch, notes, .. }: &Patch) -> io::Result<()> {
+    print_notes("# ", notes)?;
+    write!(io::stdout(), "{}", yaml::document(patch))
+}
+
+fn human(
+    AdoptReport { services, config, notes, rule_notes, .. }: &AdoptReport,
+    only_rules: bool,
+) -> io::Result<()> {
     let mut out = io::stdout().lock();
     if only_rules {
-        return write!(out, "{}", yaml::document(config));
+        write!(out, "{}", yaml::document(config))?;
+        return print_notes("# ", rule_notes);
     }
-    notes.iter().try_for_each(|note| comment("# ", &yaml::escaped(&printable(note))))?;
+    print_notes("# ", notes)?;
     if services.is_empty() {
         return writeln!(out, "# There is nothing to adopt.");
     }
     writeln!(out, "# Add this to zoobridge.yaml first; --rules prints it without comment signs:")?;
     yaml::document(config).lines().try_for_each(|line| writeln!(out, "#   {line}"))?;
+    print_notes("#   # ", rule_notes)?;
     for Manifest { manifest, patches, notes, .. } in services {
         writeln!(out, "---")?;
-        notes.iter().try_for_each(|note| comment("# ", &yaml::escaped(&printable(note))))?;
+        print_notes("# ", notes)?;
         write!(out, "{}", yaml::document(manifest))?;
-        for Patch { namespace, kind, name, patch, notes } in patches {
+        // A patch may repeat a password from the pod template, so it stays out of this file.
+        for Patch { namespace, kind, name, .. } in patches {
             comment(
                 "# ",
                 &format!(
-                    "Then patch {kind} {namespace}/{name}, and its manifest; --patch {name} prints this:"
+                    "Then patch {kind} {namespace}/{name}, and its manifest, with what --patch {name} prints."
                 ),
             )?;
-            notes.iter().try_for_each(|note| comment("#   # ", note))?;
-            yaml::document(patch).lines().try_for_each(|line| writeln!(out, "#   {line}"))?;
         }
     }
     Ok(())

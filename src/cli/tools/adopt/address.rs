@@ -1,0 +1,63 @@
+//! Extends the address of a Dubbo registry, so that the application registers below the staging root. Pure.
+
+/// The roots, each with the chroot.
+pub(super) struct Staging {
+    pub(super) root: String,
+    pub(super) dubbo_root: String,
+}
+
+/// They separate the registries in one address (Dubbo's `REGISTRY_SPLIT_PATTERN`).
+pub(super) const SEPARATORS: [char; 2] = ['|', ';'];
+/// The parameters that the new address sets itself.
+const REPLACED: [&str; 5] = ["group", "register", "subscribe", "register-mode", "registry-type"];
+
+impl Staging {
+    /// Two registries in place of `current`: one for discovery, and one below the staging root. The error says why
+    /// that is not safe. It never quotes the address, which may have a password.
+    pub(super) fn address(&self, current: &str, with_instances: bool) -> Result<String, &'static str> {
+        if !current.starts_with("zookeeper://") {
+            return Err("the registry's address does not begin with zookeeper://");
+        }
+        let (server, query) = current.split_once('?').unwrap_or((current, ""));
+        let is_plain = !current.contains(['"', '\'', '\\', '`', ' '])
+            && current.matches(['(', '{']).count() == current.matches([')', '}']).count();
+        let parameters: Option<Vec<_>> =
+            query.split_terminator('&').map(|pair| pair.split_once('=')).collect();
+        let parameters =
+            parameters.filter(|_| is_plain).ok_or("the registry's address is not a plain URL")?;
+        let parameter =
+            |wanted: &str| parameters.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value);
+        if parameter("register").is_some_and(|value| value != "true") {
+            return Err("the registry's address has its own parameter `register`");
+        }
+        let kept = parameters.iter().filter(|(name, _)| !REPLACED.contains(name));
+        let kept: String = kept.flat_map(|&(name, value)| [name, "=", value, "&"]).collect();
+        // Since Dubbo 3.1, a group also replaces `/services` as the root of application-level discovery.
+        let root = Some(self.dubbo_root.trim_start_matches('/')).filter(|root| *root != "dubbo");
+        let group = parameter("group").or(root).map(|group| format!("group={group}&")).unwrap_or_default();
+        let subscribe = parameter("subscribe").unwrap_or("true");
+        let mode = if with_instances { "all" } else { "interface" };
+        // The first address inherits all parameters of the second, except the one that comes first there.
+        Ok(format!(
+            "{server}?{group}{kept}register=false&subscribe={subscribe}|{server}{}{kept}register=true&\
+             subscribe=false&register-mode={mode}&registry-type=interface",
+            self.group(),
+        ))
+    }
+
+    /// Whether an address has the staging registry already.
+    pub(super) fn is_in(&self, address: &str) -> bool {
+        address.contains(&self.group())
+    }
+
+    fn group(&self) -> String {
+        format!("?group={}/dubbo&", self.root.trim_start_matches('/'))
+    }
+}
+
+/// The variables in the hosts and ports of an address, in the syntax of Kubernetes or of a shell.
+pub(super) fn variables(address: &str) -> impl Iterator<Item = &str> {
+    let servers = address.split('?').next().and_then(|text| text.rsplit('@').next()).unwrap_or_default();
+    let references = servers.split('$').skip(1).map(|text| text.trim_start_matches(['(', '{']));
+    references.filter_map(|text| text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next())
+}
