@@ -21,6 +21,7 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
     (
         "Make a change",
         &[
+            ("preview", "Show which names gain or lose providers with new values"),
             ("plan", "Show the znodes that should exist"),
             ("diff", "Show the writes that the bridge would make now"),
             ("config", "Check a configuration file, or roll back a binding"),

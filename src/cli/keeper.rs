@@ -42,7 +42,7 @@ struct MonitoredKeeper {
 
 /// Runs until it is asked to stop.
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
-    let ensembles = crate::config::keeper::load(&args.file.config)?;
+    let ensembles = crate::config::keeper::load(args.file.path())?;
     let (client, namespace) = super::kubernetes().await?;
     let deployment = watch::Sender::default();
     let mut states = Vec::new();

@@ -7,11 +7,12 @@ pub(crate) mod help;
 mod keeper;
 pub(crate) mod kubernetes;
 mod manual;
+mod remote;
 mod run;
 mod server;
+mod source;
 mod tools;
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use std::time::Duration;
@@ -20,21 +21,12 @@ use clap::{Parser, Subcommand};
 use zoobridge_io::kubernetes::api_error::with_causes;
 
 use self::kubernetes::kubernetes;
+use self::source::{ConfigFile, DEFAULT_CONFIG};
 use crate::cli::help::examples;
 use crate::config::Config;
 use crate::dev::{bench, demo};
 use crate::release::{RELEASE, REVISION, VERSION};
 use crate::telemetry::{self, LogFormat, WarnOnce};
-
-// The option for the configuration file.
-#[derive(Debug, clap::Args)]
-struct ConfigFile {
-    /// The bridge's configuration file.
-    #[arg(long, value_name = "FILE", env = "ZOOBRIDGE_CONFIG", default_value = DEFAULT_CONFIG)]
-    config: PathBuf,
-}
-
-const DEFAULT_CONFIG: &str = "/etc/zoobridge/zoobridge.yaml";
 
 /// A two-way service-discovery bridge between Kubernetes and ZooKeeper.
 #[derive(Debug, Parser)]
@@ -100,8 +92,8 @@ enum Command {
     ///
     /// It checks the configuration, the API server, clock skew, RBAC, the ZooKeeper servers and their voters, the
     /// session timeout, the leader, expired sessions, ACLs, `maxClientCnxns`, unwritten endpoints, holds, failing writes,
-    /// keepers, certificates, imports and refusals. It writes nothing. Run it in the bridge's pod, since it checks the RBAC permissions of its
-    /// own account.
+    /// keepers, certificates, imports and refusals. It writes nothing. With a configuration file, it checks the RBAC
+    /// permissions of its own account instead of the bridge's.
     #[command(after_help = examples(&["doctor", "doctor -o json"]))]
     Doctor(tools::SummaryArgs),
     /// Explains for each endpoint of a Service whether and why it is published, and which rule grants it.
@@ -138,6 +130,15 @@ enum Command {
     /// read the last known good records.
     #[command(after_help = examples(&["plan -n shop", "plan --config new.yaml shop/orders"]))]
     Plan(tools::SomeArgs),
+    /// Shows which names would gain or lose providers with other Helm values. Exit code 3 if one would lose any.
+    ///
+    /// It compares `config` in the values with what is published now, and writes nothing. It shows the result after all
+    /// holds of the deletion guard, and can include a change that the bridge is still writing.
+    #[command(after_help = examples(&["preview -f values.yaml", "preview -f platform.yaml --subchart zoobridge"]))]
+    Preview(tools::PreviewArgs),
+    /// Serves a tool on another machine, which starts it through `pods/exec`.
+    #[command(hide = true)]
+    Relay(ConfigFile),
     /// Runs the bridge between Kubernetes and ZooKeeper.
     #[command(after_help = examples(&["run --config zoobridge.yaml", "run --dry-run"]))]
     Run(run::Args),
@@ -244,6 +245,10 @@ impl Cli {
 
     /// `candidate` is the file of `config check --live`.
     fn try_run(mut self, candidate: Option<Box<Config>>) -> anyhow::Result<ExitCode> {
+        if let Command::Relay(file) = &self.command {
+            remote::relay::run(file)?;
+            return Ok(ExitCode::SUCCESS);
+        }
         // Commands report errors of their clients themselves, so the log shows only warnings.
         let default = match self.command {
             Command::Keeper(_) | Command::Run(_) | Command::Server(_) => "info",
@@ -299,6 +304,9 @@ impl Cli {
                 Command::Keeper(args) => keeper::run(args).await?,
                 Command::Man(args) => manual::man(&args)?,
                 Command::Plan(args) => return tools::plan(args).await,
+                Command::Preview(args) => return tools::preview(args).await,
+                // It has its own runtime.
+                Command::Relay(_) => {}
                 Command::Run(args) => run::run(args).await?,
                 Command::Server(args) => server::run(args).await?,
                 Command::Status(args) => return tools::status(args).await,

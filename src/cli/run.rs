@@ -32,12 +32,15 @@ pub(super) struct Args {
     /// With --dry-run: show only this ensemble.
     #[arg(long, value_name = "NAME", requires = "dry_run")]
     ensemble: Option<EnsembleName>,
+    /// If ZooKeeper refuses this replica, stay unready and retry instead of exiting. The Helm chart sets it.
+    #[arg(long, env = "ZOOBRIDGE_RETRY_IF_REFUSED")]
+    retry_if_refused: bool,
 }
 
 /// Runs the bridge until it is asked to stop.
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let metrics = ReloadMetrics::default();
-    let (config, reload) = Reload::start(&args.file.config, metrics.clone())?;
+    let (config, reload) = Reload::start(args.file.path(), metrics.clone())?;
     let rules = reload.rules();
     let (connection, namespace) = super::kubernetes::kubernetes_to_watch().await?;
     let client = connection.client();
@@ -48,7 +51,6 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     }
     let store = |config: &Config| config.credentials(client.clone(), &namespace);
     let ensembles = Ensembles::new(&config, &rules, &client, &namespace, store)?;
-    let _preflight = ensembles.start_preflight();
     let monitored = MonitoredBridges::new(&metrics, ensembles.instruments());
     let _certificates = monitored.watch_certificates(&ensembles);
     let _http = HttpServer::start(config.http.address, monitored).await.context("http.address")?;
@@ -61,13 +63,20 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
             stop_request
         })
     };
-    let (elector, leadership) = elector(&config, &connection, &namespace);
-    let _page = status_page(config.http.status_page, ensembles.overview(leadership.me())).await;
+    let me = format!("{}_{}", pod_name(), Uuid::new_v4());
+    let _page = status_page(config.http.status_page, ensembles.overview(&me)).await;
     let mut summaries = JoinSet::new();
     for Directions { bridge, imports } in ensembles.instruments() {
-        summaries.spawn(store_summaries(bridge, imports, leadership.me().to_owned()));
+        summaries.spawn(store_summaries(bridge, imports, me.clone()));
     }
-    ensembles.run_elected(elector, leadership, stop.clone()).await?;
+    let candidate = || elector(&config, &connection, &namespace, me.clone());
+    if args.retry_if_refused {
+        ensembles.run_despite_refusals(candidate, stop.clone()).await?;
+    } else {
+        let _preflight = ensembles.start_preflight();
+        let (elector, leadership) = candidate();
+        ensembles.run_elected(elector, leadership, stop.clone()).await?;
+    }
     if !stop.is_cancelled() {
         bail!("the bridge stopped unexpectedly");
     }
@@ -85,11 +94,9 @@ async fn status_page(address: Option<SocketAddr>, overview: Overview) -> Option<
     started.inspect_err(warn).ok()
 }
 
-/// Creates a candidate for the Lease, with a unique identity. Without leader election, this process is the only
+/// Creates a candidate for the Lease, with the unique identity `me`. Without leader election, this process is the only
 /// replica.
-fn elector(config: &Config, connection: &Connection, namespace: &str) -> (Elector, Leadership) {
-    let pod = pod_name();
-    let me = format!("{pod}_{}", Uuid::new_v4());
+fn elector(config: &Config, connection: &Connection, namespace: &str, me: String) -> (Elector, Leadership) {
     if !config.leader_election.enabled {
         return connection.sole_replica(&me);
     }

@@ -330,7 +330,7 @@ impl Config {
     }
 }
 
-fn read_file(path: &Path) -> Result<String, ConfigError> {
+pub(crate) fn read_file(path: &Path) -> Result<String, ConfigError> {
     let bytes = text::read(path).map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
     Ok(text::unicode(&bytes))
 }

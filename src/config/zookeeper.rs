@@ -109,7 +109,7 @@ impl ZooKeeper {
     }
 
     /// Whether the bridge has an identity that a server can recognize.
-    pub(super) fn has_identity(&self) -> bool {
+    pub(crate) fn has_identity(&self) -> bool {
         self.files().is_somebody()
     }
 

@@ -11,6 +11,7 @@ mod isolated;
 mod monitored;
 mod overview;
 mod preflight;
+mod refused;
 mod restarting;
 
 use std::sync::Arc;

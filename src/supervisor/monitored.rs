@@ -150,7 +150,11 @@ impl Watched {
 
     fn ready_despite_outages(&self) -> Result<(), Reason> {
         let Status { failed, other_cluster, .. } = *self.instruments.status().borrow();
-        if self.was_ready.load(Ordering::Relaxed) && !failed && !other_cluster {
+        if self.was_ready.load(Ordering::Relaxed)
+            && !failed
+            && !other_cluster
+            && self.instruments.refusal().is_none()
+        {
             return Ok(());
         }
         let ready = self.instruments.ready();

@@ -8,6 +8,7 @@ pub mod kubernetes;
 pub mod metrics;
 pub mod preflight;
 pub mod pulse;
+pub mod remote;
 pub mod replica;
 #[cfg(feature = "simulation")]
 pub mod simulation;

@@ -207,7 +207,7 @@ impl Connector {
     /// No server accepted the connection.
     pub async fn connect(&mut self) -> Result<Stream, ConnectError> {
         self.in_use = None;
-        if self.hosts.is_empty() {
+        if self.hosts.is_empty() && !crate::tunnel::is_installed() {
             self.hosts = self.to.servers.iter().map(|(host, _)| Host::new(host)).collect();
         }
         let end = Instant::now() + self.round;
@@ -253,6 +253,10 @@ impl Connector {
 
     async fn connect_to(&mut self, index: usize, lap: usize, end: Instant) -> Result<Stream, Failure> {
         let (host, port) = &self.to.servers[index];
+        if let Some(connecting) = crate::tunnel::connect(host, *port) {
+            let opened = crate::tunnel::open(connecting, host, self.tls.as_ref(), end).await;
+            return opened.map_err(|reason| Failure { reason, is_silent: false });
+        }
         let unresolved = |reason: String| Failure { reason, is_silent: false };
         let addresses =
             self.hosts[index].addresses(*port, end).await.map_err(|error| unresolved(error.to_string()))?;

@@ -61,6 +61,8 @@ mod relay;
 mod sasl;
 mod session;
 mod tls;
+#[doc(hidden)]
+pub mod tunnel;
 mod watches;
 
 pub use connector::{ConnectError, ConnectString, ConnectStringError, Connector, Stream};

@@ -16,9 +16,13 @@ use axum::http::header::USER_AGENT;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::ValueHint::Other;
-use kube::Client;
+use k8s_openapi::api::authorization::v1::{
+    ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
+};
+use kube::api::PostParams;
 use kube::client::ClientBuilder;
 use kube::config::{Cluster, Config, ExecAuthCluster, Kubeconfig, KubeconfigError};
+use kube::{Api, Client};
 use serde_json::Value;
 use tower::util::MapRequestLayer;
 use zoobridge_core::model::is_label;
@@ -40,7 +44,7 @@ pub(super) struct Target {
     /// The kubeconfig file. By default, those in KUBECONFIG, `~/.kube/config`, or the pod's ServiceAccount.
     #[arg(long, value_name = "FILE", global = true, help_heading = HEADING)]
     kubeconfig: Option<PathBuf>,
-    /// The kubeconfig context. It does not change which ZooKeeper is used.
+    /// The kubeconfig context. With a configuration file, it does not change which ZooKeeper is used.
     #[arg(long, value_name = "NAME", value_hint = Other, global = true, help_heading = HEADING)]
     context: Option<String>,
     /// For `adopt`, `diff`, `explain`, `history`, `plan` and `verify`, the namespace of the Services. For other
@@ -54,12 +58,24 @@ pub(super) struct Target {
     /// bridge has recorded in ZooKeeper, or else that of the context or the pod.
     #[arg(long, value_name = "NAMESPACE", value_parser = namespace, value_hint = Other, global = true, help_heading = HEADING)]
     bridge_namespace: Option<String>,
+    /// The bridge's Deployment, if the cluster has several and there is no configuration file.
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = deployment, value_hint = Other, global = true, help_heading = HEADING)]
+    installation: Option<DeploymentName>,
+}
+
+/// The value of `--installation`.
+#[derive(Debug, Clone)]
+pub(super) struct DeploymentName {
+    pub(super) namespace: String,
+    pub(super) name: String,
 }
 
 const HEADING: &str = "Kubernetes options";
 
 /// Like KUBECONFIG, the options apply to the whole process.
 static TARGET: OnceLock<Target> = OnceLock::new();
+/// The context of the first connection. A later `kubectl config use-context` must not redirect a running tool.
+static CONTEXT: OnceLock<String> = OnceLock::new();
 
 impl Target {
     /// Applies the options to all later connections.
@@ -68,9 +84,33 @@ impl Target {
     }
 }
 
-/// Whether `--bridge-namespace` is set.
+/// The Deployment that `--installation` names.
+pub(super) fn named_installation() -> Option<&'static DeploymentName> {
+    TARGET.get()?.installation.as_ref()
+}
+
+fn deployment(text: &str) -> Result<DeploymentName, String> {
+    let parts = text.split_once('/').filter(|(_, name)| name.split('.').all(is_label));
+    let (first, name) = parts.ok_or("expected NAMESPACE/NAME, as in zoobridge/zoobridge")?;
+    Ok(DeploymentName { namespace: namespace(first)?, name: name.to_owned() })
+}
+
+/// The cluster of the connections so far, for messages.
+pub(super) fn context_name() -> String {
+    CONTEXT.get().map_or("the cluster of this pod".to_owned(), |name| format!("the context {name}"))
+}
+
+/// Whether the client's user has a permission.
+pub(super) async fn is_allowed(client: &Client, attributes: ResourceAttributes) -> kube::Result<bool> {
+    let spec = SelfSubjectAccessReviewSpec { resource_attributes: Some(attributes), ..Default::default() };
+    let review = SelfSubjectAccessReview { spec, ..SelfSubjectAccessReview::default() };
+    let review = Api::all(client.clone()).create(&PostParams::default(), &review).await?;
+    Ok(review.status.is_some_and(|status| status.allowed))
+}
+
+/// Whether `--bridge-namespace` is set, or the installation was found in the cluster.
 pub(super) fn has_bridge_namespace() -> bool {
-    TARGET.get().is_some_and(|target| target.bridge_namespace.is_some())
+    super::remote::current().is_some() || TARGET.get().is_some_and(|target| target.bridge_namespace.is_some())
 }
 
 /// Whether `-n` or `--bridge-namespace` names the namespace of the bridge.
@@ -105,7 +145,7 @@ pub(super) async fn kubernetes_to_watch() -> anyhow::Result<(Connection, String)
 }
 
 /// A client that sends each request once, and the bridge's namespace.
-fn transport(read_timeout: Duration) -> anyhow::Result<(Client, String)> {
+pub(super) fn transport(read_timeout: Duration) -> anyhow::Result<(Client, String)> {
     let mut config = config()?;
     config.connect_timeout = Some(REQUEST_TIMEOUT);
     config.read_timeout = Some(read_timeout);
@@ -114,7 +154,8 @@ fn transport(read_timeout: Duration) -> anyhow::Result<(Client, String)> {
     tracing::info!(api = %config.cluster_url, "using this Kubernetes API");
     let named =
         TARGET.get().and_then(|target| target.bridge_namespace.as_ref().or(target.namespace.as_ref()));
-    let namespace = named.unwrap_or(&config.default_namespace).clone();
+    let installed = super::remote::current().map(|remote| &remote.bridge.namespace);
+    let namespace = installed.or(named).unwrap_or(&config.default_namespace).clone();
     if !proxy::is_optional(&config) {
         return Ok((client(config)?, namespace));
     }
@@ -135,7 +176,11 @@ fn transport(read_timeout: Duration) -> anyhow::Result<(Client, String)> {
 pub(crate) fn config() -> anyhow::Result<Config> {
     let Target { kubeconfig, context, .. } = TARGET.get_or_init(Target::default);
     let files = kubeconfig.clone().map_or_else(files, |file| vec![file]);
-    let mut config = match read(&files, context.as_deref())?.as_ref().map(chosen) {
+    let merged = read(&files, context.as_ref().or(CONTEXT.get()).map(String::as_str))?;
+    if let Some(name) = merged.as_ref().and_then(|merged| merged.current_context.clone()) {
+        let _ = CONTEXT.set(name);
+    }
+    let mut config = match merged.as_ref().map(chosen) {
         Some(config) => config.with_context(|| format!("the kubeconfig {}", listed(&files)))?,
         // A typo must not select the pod's own cluster.
         None if kubeconfig.is_some() => {

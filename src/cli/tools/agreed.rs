@@ -71,7 +71,7 @@ struct Difference {
 
 impl BindingArgs {
     async fn open(&self) -> anyhow::Result<Opened> {
-        let config = Config::load(&self.file.config)?;
+        let config = self.file.load()?;
         let each = config.each();
         let mut names = Vec::new();
         for config in &each {
@@ -261,6 +261,7 @@ async fn now(opened: &Opened, client: &Client) -> anyhow::Result<Vec<Difference>
 /// Writes the values of an earlier revision to the binding's source side. The bridge then writes the other side.
 pub(in crate::cli) async fn rollback(args: BindingArgs, number: u64, yes: bool) -> anyhow::Result<ExitCode> {
     let opened = args.open().await?;
+    crate::cli::remote::announce()?;
     if opened.spec.binding.is_secret() {
         bail!("cannot roll a Secret back: the bridge keeps none of its values");
     }

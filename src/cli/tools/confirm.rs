@@ -40,6 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
+    crate::cli::remote::announce()?;
     let id = args.hold.as_deref();
     let is_found = std::cell::Cell::new(false);
     let of = async |config: &Config| {

@@ -47,7 +47,7 @@ pub(in crate::cli) fn meant(config: &Config, name: Option<&EnsembleName>) -> any
 impl ToolOptions {
     /// The configuration of each selected ensemble.
     pub(super) fn load(&self) -> anyhow::Result<Vec<Config>> {
-        meant(&Config::load(&self.file.config)?, self.ensemble.as_ref())
+        meant(&self.file.load()?, self.ensemble.as_ref())
     }
 
     /// Runs the tool for each selected ensemble and prints the results. With several ensembles, each result has the

@@ -29,6 +29,7 @@ pub(in crate::cli) struct Args {
 /// Refuses while the bridge still has a live session.
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let meant = args.common.load()?;
+    crate::cli::remote::announce()?;
     args.common.each(&meant, async |config| remove(&args, config).await, Removed::human).await
 }
 

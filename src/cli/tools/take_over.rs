@@ -45,6 +45,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let configs = args.common.load()?;
+    crate::cli::remote::announce()?;
     let cluster = cluster_id().await?;
     let at_ensemble = async |config: &Config| {
         let session = session(config).await?;

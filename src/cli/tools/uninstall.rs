@@ -33,7 +33,15 @@ pub(in crate::cli) struct Args {
 
 /// Removes nothing while a replica leads. If it fails half-way, run it again to remove the rest.
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
+    if args.yes && args.common.file.is_absent() {
+        bail!(
+            "the removal needs a stopped bridge, so it cannot pass through a replica. In the bridge's namespace, run \
+             `kubectl scale deployment zoobridge --replicas 0` and \
+             `kubectl create job uninstall --from cronjob/zoobridge-uninstall`; see docs/operations/uninstall.md"
+        );
+    }
     let meant = args.common.load()?;
+    crate::cli::remote::announce()?;
     let (client, namespace) = kubernetes().await?;
     let namespace = bridge_namespace(&meant[0], &client, namespace).await?;
     let lease = ObservedLease::read(&meant[0], &client, &namespace).await?;

@@ -10,6 +10,7 @@ use zoobridge_controllers::publish::Write;
 use zoobridge_controllers::report::Verb;
 use zoobridge_core::import::Source;
 use zoobridge_core::model::{Host, ServiceKey, ZnodePath, ready_hosts};
+use zoobridge_core::publish::Roots;
 use zoobridge_core::publisher::{Applied, AppliedBindings};
 use zoobridge_core::rules::Rules;
 
@@ -21,7 +22,7 @@ use crate::cli::kubernetes;
 use crate::config::Config;
 
 /// What is withdrawn, from where, and how much.
-type Row = [String; 3];
+pub(super) type Row = [String; 3];
 
 /// Exit code 3 if anything would be withdrawn.
 pub(in crate::cli) async fn run(candidate: &Config) -> anyhow::Result<ExitCode> {
@@ -44,10 +45,19 @@ pub(in crate::cli) async fn run(candidate: &Config) -> anyhow::Result<ExitCode> 
 
 async fn withdrawals(config: &Config, client: &Client, namespace: &str) -> anyhow::Result<Vec<Row>> {
     let observed = ObservedState::read_without_holds(config, client, namespace).await?;
-    let mut rows = of_publications(config, &observed)?;
+    withdrawn(config, client, &observed).await
+}
+
+/// `observed` must be planned with `config`, without holds.
+pub(super) async fn withdrawn(
+    config: &Config,
+    client: &Client,
+    observed: &ObservedState,
+) -> anyhow::Result<Vec<Row>> {
+    let mut rows = of_publications(config, observed)?;
     let applied = Applied::stored(&observed.records);
     if let Some(applied) = &applied {
-        rows.extend(of_names(config, &observed, applied, &rows).await?);
+        rows.extend(of_names(config, observed, applied, &rows).await?);
         let roots = config.roots()?.0;
         for (format, root) in &applied.roots {
             if roots.get(format).is_none_or(|new| new.as_str() != root) {
@@ -55,7 +65,7 @@ async fn withdrawals(config: &Config, client: &Client, namespace: &str) -> anyho
             }
         }
     }
-    rows.extend(of_imports(config, &observed));
+    rows.extend(of_imports(config, observed));
     if let Some(applied) = &applied {
         rows.extend(of_bindings(config, client, &applied.bindings).await?);
     }
@@ -152,16 +162,10 @@ fn of_publications(config: &Config, observed: &ObservedState) -> anyhow::Result<
             }
         }
     }
-    let places = |verb: Verb| {
-        let paths = observed.dry_run_result.writes.iter().filter_map(move |(_, write)| match write {
-            Write::Leaf(its, path) if *its == verb => Some(path),
-            _ => None,
-        });
-        let place = |path: &ZnodePath| Some((path.parent()?, roots.endpoint_of(path)?.1));
-        paths.filter_map(place).collect::<BTreeSet<_>>()
-    };
     let mut counts = BTreeMap::<_, usize>::new();
-    for (directory, host) in places(Verb::Delete).difference(&places(Verb::Create)) {
+    for (directory, host) in
+        places(&roots, observed, Verb::Delete).difference(&places(&roots, observed, Verb::Create))
+    {
         if let Some(service) = services.get(host) {
             *counts.entry((service.to_string(), directory.to_string())).or_default() += 1;
         }
@@ -170,4 +174,13 @@ fn of_publications(config: &Config, observed: &ObservedState) -> anyhow::Result<
         .into_iter()
         .map(|((service, directory), count)| [service, directory, count.to_string()])
         .collect())
+}
+
+/// The directory and the host of each leaf that the dry run writes with this verb.
+pub(super) fn places(roots: &Roots, observed: &ObservedState, verb: Verb) -> BTreeSet<(ZnodePath, Host)> {
+    let paths = observed.dry_run_result.writes.iter().filter_map(|(_, write)| match write {
+        Write::Leaf(its, path) if *its == verb => Some(path),
+        _ => None,
+    });
+    paths.filter_map(|path| Some((path.parent()?, roots.endpoint_of(path)?.1))).collect()
 }

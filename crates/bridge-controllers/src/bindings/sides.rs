@@ -410,8 +410,11 @@ async fn hasher(binding: &Binding) -> Result<Hasher, Unreadable> {
     let Some(file) = &binding.hash_key_file else { return Ok(Hasher::default()) };
     // The messages omit the path: a user may have written the key itself in its place.
     let unusable = |text| Unreadable { reason: Some(BindingReason::Missing), text };
-    let key =
-        tokio::fs::read(file).await.map_err(|error| unusable(format!("cannot read hashKeyFile: {error}")))?;
+    let key = match zoobridge_io::remote::pod() {
+        Some(pod) => pod.read(file),
+        None => tokio::fs::read(file).await,
+    };
+    let key = key.map_err(|error| unusable(format!("cannot read hashKeyFile: {error}")))?;
     Hasher::keyed(&key).ok_or_else(|| {
         unusable(format!(
             "hashKeyFile has {} bytes; it needs at least {} random bytes",

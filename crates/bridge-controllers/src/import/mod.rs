@@ -40,4 +40,5 @@ pub use metrics::ImportInstruments;
 pub use objects::ImportOwner;
 pub use observe::KUBERNETES_SLICES;
 pub use records::OMITTED_PODS;
+pub use resolver::look_up_all;
 pub use zoobridge_core::import::ImportStatus;

@@ -123,7 +123,10 @@ impl Resolver {
 }
 
 /// Looks up each name once, as the importer does.
-pub(super) async fn look_up_all(names: BTreeSet<HostName>) -> BTreeMap<HostName, Lookup> {
+pub async fn look_up_all(names: BTreeSet<HostName>) -> BTreeMap<HostName, Lookup> {
+    if let Some(pod) = zoobridge_io::remote::pod() {
+        return pod.look_up(names).await;
+    }
     let client = if names.is_empty() { None } else { DnsClient::of_system() };
     let Some(client) = client else { return BTreeMap::new() };
     let lookups = names.into_iter().map(|name| {

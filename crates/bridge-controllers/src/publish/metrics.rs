@@ -36,6 +36,8 @@ pub struct Instruments {
     status: Arc<watch::Sender<Status>>,
     leader: Arc<watch::Sender<Option<Arc<str>>>>,
     takeover_error: Arc<watch::Sender<Option<String>>>,
+    /// What ZooKeeper refused when this replica last tried to lead.
+    refusal: Arc<watch::Sender<Option<String>>>,
     pulse: Arc<Pulse>,
 }
 
@@ -172,6 +174,7 @@ impl Instruments {
             status: Arc::default(),
             leader: Arc::default(),
             takeover_error: Arc::default(),
+            refusal: Arc::default(),
             pulse: Arc::default(),
         }
     }
@@ -193,6 +196,9 @@ impl Instruments {
     /// Why it is not ready.
     #[doc(hidden)]
     pub fn ready(&self) -> Result<(), Cow<'static, str>> {
+        if let Some(refusal) = self.refusal() {
+            return Err(refusal.into());
+        }
         let status = *self.status.borrow();
         status.ready()?;
         match &*self.takeover_error.borrow() {
@@ -206,7 +212,23 @@ impl Instruments {
     /// Reports why this replica could not take over, or that it could.
     #[doc(hidden)]
     pub fn set_takeover_error(&self, error: Option<String>) {
+        if error.is_none() {
+            self.refusal.send_replace(None);
+        }
         self.takeover_error.send_replace(error);
+    }
+
+    /// Reports that ZooKeeper has refused this replica. That lasts until it leads, or could take over.
+    #[doc(hidden)]
+    pub fn set_refusal(&self, reason: String) {
+        self.refusal.send_replace(Some(reason));
+    }
+
+    /// See [`Instruments::set_refusal`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refusal(&self) -> Option<String> {
+        self.refusal.borrow().clone()
     }
 
     /// The name of the leader, if it is another replica and known.
@@ -258,7 +280,9 @@ impl Instruments {
     /// Reports the status, and that the main loop still runs.
     pub fn report_status(&self, status: Status) {
         self.pulse.beat();
-        if !status.leading {
+        if status.leading {
+            self.refusal.send_if_modified(|refusal| refusal.take().is_some());
+        } else {
             self.apply.revoked.set(0);
         }
         self.status.send_if_modified(|before| std::mem::replace(before, status) != status);

@@ -182,7 +182,8 @@ impl Identity {
 }
 
 fn read(key: &'static str, path: &Path) -> Result<Vec<u8>, IdentityError> {
-    text::read(path).map_err(|why| IdentityError::Read { key, path: path.to_owned(), why })
+    let contents = crate::remote::pod().map_or_else(|| text::read(path), |pod| pod.read(path));
+    contents.map_err(|why| IdentityError::Read { key, path: path.to_owned(), why })
 }
 
 /// The users in a file. Each needs a name and a password.

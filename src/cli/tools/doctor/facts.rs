@@ -171,6 +171,8 @@ pub(super) enum RecordReaders {
 #[derive(Debug)]
 pub(super) struct Directory {
     pub(super) path: ZnodePath,
+    /// Whether it is among the own znodes of this `cluster`.
+    pub(super) is_own: bool,
     /// The ACL permissions that the bridge needs there.
     pub(super) needed: i32,
     /// The ACL, and the permissions that it grants the bridge; `None` if it may not be read.

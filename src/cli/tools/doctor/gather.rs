@@ -8,13 +8,10 @@ use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822;
-use k8s_openapi::api::authorization::v1::{
-    ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
-};
+use k8s_openapi::api::authorization::v1::ResourceAttributes;
 use k8s_openapi::apimachinery::pkg::version::Info;
-use kube::api::PostParams;
+use kube::Client;
 use kube::client::Body;
-use kube::{Api, Client};
 use zk_client::RequestError;
 use zk_wire::acl::perms;
 use zk_wire::codes::ErrorCode;
@@ -86,7 +83,7 @@ pub(super) async fn permissions(
         let queries = config.rights(namespace).into_iter().map(|right| async move {
             let mut missing = Vec::new();
             for &verb in right.verbs {
-                if !may(client, &right, verb).await.map_err(|error| said(&error))? {
+                if !may(client, &right, verb).await? {
                     missing.push(verb);
                 }
             }
@@ -97,7 +94,7 @@ pub(super) async fn permissions(
     .await
 }
 
-async fn may(client: &Client, right: &Permission, verb: &str) -> kube::Result<bool> {
+async fn may(client: &Client, right: &Permission, verb: &str) -> Known<bool> {
     let (resource, subresource) = match right.resource.split_once('/') {
         Some((resource, subresource)) => (resource, Some(subresource.to_owned())),
         None => (right.resource, None),
@@ -111,10 +108,10 @@ async fn may(client: &Client, right: &Permission, verb: &str) -> kube::Result<bo
         name: right.name.clone(),
         ..ResourceAttributes::default()
     };
-    let spec = SelfSubjectAccessReviewSpec { resource_attributes: Some(attributes), ..Default::default() };
-    let review = SelfSubjectAccessReview { spec, ..SelfSubjectAccessReview::default() };
-    let review = Api::all(client.clone()).create(&PostParams::default(), &review).await?;
-    Ok(review.status.is_some_and(|status| status.allowed))
+    match crate::cli::remote::current() {
+        Some(remote) => remote.is_allowed(attributes).await.map_err(|error| error.to_string()),
+        None => crate::cli::kubernetes::is_allowed(client, attributes).await.map_err(|error| said(&error)),
+    }
 }
 
 /// Collects all facts about one ensemble.
@@ -298,6 +295,7 @@ async fn read_acls(
     let lost = |error: RequestError| error.to_string();
     let ensemble = config.zookeeper.ensemble().map_err(|error| error.to_string())?;
     let ours = &ensemble.ids().await.map_err(lost)?;
+    let own = &config.own().map_err(|error| error.to_string())?.root;
     let reading = wanted.into_iter().map(|(mut path, mut needed)| async move {
         loop {
             let request = ZkRequest::GetAcl(PathRequest { path: path.to_string() });
@@ -315,7 +313,8 @@ async fn read_acls(
                 Ok(_) | Err(RequestError::Refused(_)) => None,
                 Err(error) => return Err(error),
             };
-            return Ok(Directory { path, needed, acl });
+            let is_own = path == *own || path.is_below(own);
+            return Ok(Directory { path, is_own, needed, acl });
         }
     });
     let read: Vec<_> = futures::stream::iter(reading).buffered(REQUESTS).try_collect().await.map_err(lost)?;

@@ -443,6 +443,14 @@ fn failing_writes(answers: &[String]) -> Option<Check> {
     })
 }
 
+/// Changing the ACL is no remedy, since that needs the missing identity.
+const OTHER_IDENTITY: &str = "another identity has created the bridge's own znodes, such as the generated password of an \
+    earlier installation. If you passed --config, first run doctor without it, to use the bridge's identity. Otherwise:\n\
+    - Restore the Secret with that identity (zoobridge-passwords, with the chart), and restart the bridge.\n\
+    - If it is lost, or another cluster uses this name, choose another `cluster`. Imported Services of the old name keep \
+    their last endpoints until you hand them over with the command in their Event OtherBridge. The old persistent \
+    znodes stay, also the providers of rules with `mode: static`, until an administrator of ZooKeeper deletes them";
+
 fn access(directories: &[Directory]) -> Check {
     let short = |directory: &&Directory, may: fn(&Directory) -> i32| directory.needed & !may(directory) != 0;
     let sure = |directory: &Directory| directory.acl.as_ref().map_or(0, |(_, access)| access.sure);
@@ -462,7 +470,7 @@ fn access(directories: &[Directory]) -> Check {
             return Check::ok("ACLs", found);
         }
     };
-    let named = which.iter().take(EXAMPLES).map(|Directory { path, needed, acl }| {
+    let named = which.iter().take(EXAMPLES).map(|Directory { path, needed, acl, .. }| {
         let path = printable(path.as_str());
         match acl {
             None => format!("{path}: no permission to read its ACL"),
@@ -474,6 +482,9 @@ fn access(directories: &[Directory]) -> Check {
         }
     });
     let found = examples(named.collect(), which.len());
+    if verdict == Verdict::Problem && which.iter().any(|directory| directory.is_own) {
+        return Check::new("ACLs", verdict, found).remedy(OTHER_IDENTITY);
+    }
     Check::new("ACLs", verdict, found).remedy(
         "add the bridge's identity to the ACL (zkCli: setAcl), or give the bridge an identity that is in the ACL \
          (zookeeper.digestFile, saslFile or tls). This check uses the identity in the file that doctor has read: if \

@@ -16,7 +16,6 @@ use std::cmp::Reverse;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use anyhow::bail;
 use futures::future::{join_all, try_join_all};
 use serde::Serialize;
 use zoobridge_core::format::printable;
@@ -27,7 +26,7 @@ use super::size::Args;
 use super::table::table;
 use super::{exit, meant, terminal};
 use crate::cli::kubernetes;
-use crate::config::{Config, ConfigError};
+use crate::config::Config;
 use chart_pods::ChartPods;
 use facts::FileFacts;
 use judge::{Check, Verdict};
@@ -42,15 +41,12 @@ const THREE_COLUMNS: usize = 120;
 
 /// Exit code 3 if there is a problem.
 pub(in crate::cli) async fn run(Args { common: args, full }: Args) -> anyhow::Result<ExitCode> {
-    let path = &args.file.config;
-    let read = Config::load(path);
+    let text = args.file.read()?;
+    let read = text.parse(Config::parse);
     // This includes warnings.
-    let diagnostics = match Config::check_file(path) {
-        Err(ConfigError::Read { path, source }) => bail!("cannot read {}: {source}", path.display()),
-        Err(error) => error.to_string(),
-        Ok(()) => String::new(),
-    };
-    let file = FileFacts { path: path.clone(), diagnostics, is_usable: read.is_ok() };
+    let diagnostics =
+        text.parse(Config::parse_checked).err().map(|error| error.to_string()).unwrap_or_default();
+    let file = FileFacts { path: text.origin, diagnostics, is_usable: read.is_ok() };
     let mut checks = vec![judge::file(&file)];
 
     let found = kubernetes().await.map_err(|error| with_causes(error.as_ref()));

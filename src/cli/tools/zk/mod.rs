@@ -26,7 +26,7 @@ use super::readable::{self, Data};
 use super::{ConfigFile, meant};
 use crate::cli::DEFAULT_CONFIG;
 use crate::cli::help::examples;
-use crate::config::{Config, ConfigError, Paths, connect_string};
+use crate::config::{Config, Paths, connect_string};
 
 // The command line of `zk`.
 #[derive(Debug, clap::Args)]
@@ -172,18 +172,15 @@ impl Servers {
             return direct(server.clone(), self.digest_file.clone());
         }
         // A server's pod has no configuration of a bridge. `server members` reads the same variables.
-        if self.file.config == Path::new(DEFAULT_CONFIG) && env::var_os("ZOOBRIDGE_POD").is_some() {
+        if self.file.path() == Path::new(DEFAULT_CONFIG) && env::var_os("ZOOBRIDGE_POD").is_some() {
             return direct(
                 "localhost:2181".parse()?,
                 env::var_os("ZOOBRIDGE_DIGEST_FILE").map(PathBuf::from),
             );
         }
-        let config = Config::load(&self.file.config).map_err(|error| match error {
-            ConfigError::Read { .. } => {
-                anyhow!(error).context("specify the servers with --server, or a file with --config")
-            }
-            error => error.into(),
-        })?;
+        let config =
+            self.file.read().context("specify the servers with --server, or a file with --config")?;
+        let config = config.parse(Config::parse)?;
         let config =
             meant(&config, self.ensemble.as_ref())?.into_iter().next().context("there is no ensemble")?;
         Ok((config.zookeeper.ensemble()?, config.paths))

@@ -208,6 +208,7 @@ struct Writer<'a> {
 impl<'a> Writer<'a> {
     async fn open(options: &'a WriteOptions) -> anyhow::Result<Self> {
         let (ensemble, paths) = options.servers.load()?;
+        crate::cli::remote::announce()?;
         let (session, _) = open(&ensemble).await?;
         let writer =
             Writer { options, session, chroot: ensemble.connect.chroot().to_owned(), own: paths.own()? };

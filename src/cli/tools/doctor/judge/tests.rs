@@ -48,6 +48,7 @@ fn directory(path: &str, acl: &[&str]) -> Directory {
     let acl: Vec<Acl> = acl.iter().map(|text| text.parse().unwrap()).collect();
     let access = Access::by(&acl, &BTreeSet::new());
     Directory {
+        is_own: false,
         path: ZnodePath::new(path).unwrap(),
         needed: perms::CREATE | perms::DELETE,
         acl: Some((acl, access)),

@@ -1,0 +1,167 @@
+//! Lets a tool on a workstation use an installed bridge, with nothing but a kubeconfig.
+//!
+//! ```text
+//! tool ──▶ API server ── pods/exec ──▶ `zoobridge relay` in a replica ──▶ ZooKeeper
+//! ```
+//!
+//! The tool computes locally, and reads Kubernetes as its user. From the relay it gets what only the pod has: the
+//! configuration, the credentials that this names, and the network. The credentials stay in memory.
+
+mod discovery;
+mod exec;
+mod multiplexer;
+mod protocol;
+pub(super) mod relay;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use k8s_openapi::api::authorization::v1::ResourceAttributes;
+use serde::de::DeserializeOwned;
+use tokio::io::DuplexStream;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Mutex, OnceCell, watch};
+use zoobridge_core::import::Lookup;
+use zoobridge_core::model::HostName;
+use zoobridge_io::kubernetes::api_error::with_causes;
+use zoobridge_io::remote::RemotePod;
+
+use self::discovery::InstalledBridge;
+use self::exec::RunningRelay;
+use self::protocol::{Addresses, Request};
+use super::kubernetes;
+use super::source::ConfigText;
+use crate::release::VERSION;
+
+/// The installation that this process uses.
+pub(super) struct Remote {
+    pub(super) bridge: InstalledBridge,
+    relay: watch::Sender<Arc<RunningRelay>>,
+    /// Held while a relay that has ended is replaced.
+    restart: Mutex<()>,
+}
+
+static REMOTE: OnceCell<Remote> = OnceCell::const_new();
+
+/// Finds the installation, routes this process through it, and returns its configuration.
+pub(super) async fn connect() -> anyhow::Result<ConfigText> {
+    let remote: &'static Remote = REMOTE.get_or_try_init(Remote::start).await?;
+    zoobridge_io::remote::install(remote);
+    zk_client::tunnel::install(Box::new(move |host: &str, port: u16| -> zk_client::tunnel::Connecting {
+        Box::pin(remote.open_socket(host.to_owned(), port))
+    }));
+    let relay = remote.latest_relay();
+    let origin = format!("{}/{}:{}", remote.bridge.namespace, relay.pod, relay.description.path.display());
+    Ok(ConfigText { origin: origin.into(), yaml: relay.description.yaml.clone() })
+}
+
+/// `None` if the configuration is a local file.
+pub(super) fn current() -> Option<&'static Remote> {
+    REMOTE.get()
+}
+
+/// Names the installation on standard error, if it was discovered. A command calls this before it writes.
+pub(super) fn announce() -> io::Result<()> {
+    let Some(Remote { bridge, .. }) = current() else { return Ok(()) };
+    super::tools::error_line(&format!("using the installation {bridge} in {}", kubernetes::context_name()))
+}
+
+impl Remote {
+    async fn start() -> anyhow::Result<Remote> {
+        let bridge = InstalledBridge::find().await?;
+        let relay = RunningRelay::start(&bridge).await?;
+        let version = &relay.description.version;
+        if version != VERSION {
+            super::tools::error_line(&format!(
+                "warning: the bridge is zoobridge {version} and this program is {VERSION}, so their plans may differ"
+            ))?;
+        }
+        Ok(Remote { bridge, relay: watch::Sender::new(Arc::new(relay)), restart: Mutex::new(()) })
+    }
+
+    /// Whether the bridge's ServiceAccount has a permission.
+    pub(super) async fn is_allowed(&'static self, attributes: ResourceAttributes) -> io::Result<bool> {
+        Ok(self.call::<bool>(Request::Review(Box::new(attributes))).await?.0)
+    }
+
+    async fn open_socket(&'static self, host: String, port: u16) -> io::Result<TcpStream> {
+        let ((), mut stream) = self.call::<()>(Request::Connect { host, port }).await?;
+        let (client, mut server) = socket_pair().await?;
+        tokio::spawn(async move { tokio::io::copy_bidirectional(&mut server, &mut stream).await });
+        Ok(client)
+    }
+
+    async fn call<T: DeserializeOwned>(&'static self, request: Request) -> io::Result<(T, DuplexStream)> {
+        let mut relay = self.latest_relay();
+        if relay.multiplexer.has_ended() {
+            // In a task, because a restart can take longer than the caller waits.
+            tokio::spawn(self.restart_relay()).await??;
+            relay = self.latest_relay();
+        }
+        protocol::call(&relay.multiplexer, &request).await
+    }
+
+    async fn restart_relay(&self) -> io::Result<()> {
+        let Ok(_restarting) = self.restart.try_lock() else {
+            // All callers share one attempt.
+            drop(self.restart.lock().await);
+            return Ok(());
+        };
+        if self.latest_relay().multiplexer.has_ended() {
+            let started = RunningRelay::start(&self.bridge).await;
+            let relay = started.map_err(|error| io::Error::other(with_causes(error.as_ref())))?;
+            self.relay.send_replace(Arc::new(relay));
+        }
+        Ok(())
+    }
+
+    fn latest_relay(&self) -> Arc<RunningRelay> {
+        self.relay.borrow().clone()
+    }
+}
+
+impl RemotePod for Remote {
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        let relay = self.latest_relay();
+        let file = relay.description.files.get(path).cloned();
+        let file = file.unwrap_or_else(|| Err("the running configuration does not name it".to_owned()));
+        file.map_err(|reason| io::Error::other(format!("in the pod {}: {reason}", relay.pod)))
+    }
+
+    fn look_up(&'static self, names: BTreeSet<HostName>) -> BoxFuture<'static, BTreeMap<HostName, Lookup>> {
+        Box::pin(async move {
+            let request = Request::LookUp(names.iter().map(|name| name.as_str().to_owned()).collect());
+            let mut answers = match self.call::<BTreeMap<String, Addresses>>(request).await {
+                Ok((answers, _)) => answers,
+                Err(error) => {
+                    tracing::warn!("cannot look up the hosts of instances: {error}");
+                    BTreeMap::new()
+                }
+            };
+            let mut lookups = BTreeMap::new();
+            for name in names {
+                let (addresses, knows_ipv4, knows_ipv6) = answers.remove(name.as_str()).unwrap_or_default();
+                lookups.insert(name, Lookup { addresses, knows_ipv4, knows_ipv6 });
+            }
+            lookups
+        })
+    }
+}
+
+/// Two connected sockets, since the stable type `zk_client::Stream` needs one. No other program gets a connection.
+async fn socket_pair() -> io::Result<(TcpStream, TcpStream)> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    let client = TcpStream::connect(listener.local_addr()?).await?;
+    loop {
+        let (server, peer) = listener.accept().await?;
+        if peer == client.local_addr()? {
+            client.set_nodelay(true)?;
+            server.set_nodelay(true)?;
+            return Ok((client, server));
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! `zoobridge preview`: which names would gain or lose providers if the release were upgraded with other Helm values.
+
+mod values;
+
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::Context;
+use serde::Serialize;
+use zoobridge_controllers::publish::Write;
+use zoobridge_controllers::report::Verb;
+
+use super::observed::ObservedState;
+use super::output::{Output, count, json};
+use super::table::table;
+use super::terminal::with_progress;
+use super::withdrawals::{Row, places, withdrawn};
+use super::{ConfigFile, exit};
+use crate::cli::kubernetes;
+use crate::config::Config;
+
+// The command line of `preview`.
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct Args {
+    /// A file with Helm values. Repeat it for each file that you pass to `helm upgrade`, in the same order.
+    #[arg(short = 'f', long, value_name = "FILE", required = true)]
+    values: Vec<PathBuf>,
+    /// The key with this chart's values, if the files are those of a parent chart. Dots separate nested keys.
+    #[arg(long, value_name = "KEY")]
+    subchart: Option<String>,
+    #[command(flatten)]
+    file: ConfigFile,
+    /// The output format.
+    #[arg(short, long, value_enum, default_value = "human")]
+    output: Output,
+}
+
+#[derive(Default, Serialize)]
+struct Preview {
+    gains: Vec<NameChange>,
+    losses: Vec<NameChange>,
+}
+
+#[derive(Serialize)]
+struct NameChange {
+    ensemble: String,
+    /// The directory or name in ZooKeeper, or `Kubernetes` for an imported Service.
+    name: String,
+    /// The Service, or what else is concerned.
+    object: String,
+    /// `null` if they are not counted, as for a binding or a whole format.
+    providers: Option<usize>,
+}
+
+/// Exit code 3 if anything would be withdrawn.
+pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
+    let values = values::read(&args.values, args.subchart.as_deref())?;
+    let running = args.file.load()?;
+    let candidate = values::candidate(&values, &running)?;
+    for caution in candidate.cautions() {
+        super::error_line(&format!("warning: {caution}"))?;
+    }
+    let preview = with_progress(compare(&running, &candidate)).await?;
+    match args.output {
+        Output::Json => json(&preview)?,
+        Output::Human => human(&preview, running.ensembles.len() + candidate.ensembles.len() > 0)?,
+    }
+    Ok(exit(!preview.losses.is_empty()))
+}
+
+async fn compare(running: &Config, candidate: &Config) -> anyhow::Result<Preview> {
+    let (client, namespace) = kubernetes().await?;
+    let change = |config: &Config, [object, name, providers]: Row| NameChange {
+        ensemble: config.ensemble.to_string(),
+        name,
+        object,
+        providers: providers.parse().ok(),
+    };
+    let mut preview = Preview::default();
+    for config in &candidate.each() {
+        let observed = ObservedState::read_without_holds(config, &client, &namespace).await;
+        let observed =
+            observed.with_context(|| format!("cannot compare with ensemble {}", config.ensemble))?;
+        preview.gains.extend(added(config, &observed)?.into_iter().map(|row| change(config, row)));
+        let losses = withdrawn(config, &client, &observed).await?;
+        preview.losses.extend(losses.into_iter().map(|row| change(config, row)));
+    }
+    for config in &running.each() {
+        if candidate.names().all(|name| *name != config.ensemble) {
+            preview.losses.push(change(config, ["all Services", "all names", "all"].map(str::to_owned)));
+        }
+    }
+    Ok(preview)
+}
+
+/// The providers that would be published or imported. A znode that is only renamed adds none.
+fn added(config: &Config, observed: &ObservedState) -> anyhow::Result<Vec<Row>> {
+    let roots = config.roots()?;
+    let mut new = &places(&roots, observed, Verb::Create) - &places(&roots, observed, Verb::Delete);
+    let mut counts = BTreeMap::<(String, String), usize>::new();
+    for (service, write) in &observed.dry_run_result.writes {
+        if let (Some(service), Write::Leaf(Verb::Create, path)) = (service, write)
+            && let (Some(directory), Some(endpoint)) = (path.parent(), roots.endpoint_of(path))
+            && new.remove(&(directory.clone(), endpoint.1))
+        {
+            *counts.entry((service.to_string(), directory.to_string())).or_default() += 1;
+        }
+    }
+    for (service, planned) in observed.imports.iter() {
+        let added = planned.wanted.keys().filter(|address| !planned.there.contains_key(address)).count();
+        if added > 0 {
+            counts.insert((service.to_string(), "Kubernetes".to_owned()), added);
+        }
+    }
+    Ok(counts.into_iter().map(|((service, name), count)| [service, name, count.to_string()]).collect())
+}
+
+fn human(Preview { gains, losses }: &Preview, names_ensembles: bool) -> std::io::Result<()> {
+    let row = |verb: &str, NameChange { ensemble, name, object, providers }: &NameChange| {
+        let name = if names_ensembles { format!("{name} (ensemble {ensemble})") } else { name.clone() };
+        let providers =
+            providers.map_or("everything".to_owned(), |number| count(number, "provider", "providers"));
+        [name, format!("{verb} {providers}"), object.clone()]
+    };
+    let mut rows: Vec<_> = losses.iter().map(|change| row("loses", change)).collect();
+    rows.extend(gains.iter().map(|change| row("gains", change)));
+    if rows.is_empty() {
+        return writeln!(std::io::stdout(), "no name would gain or lose providers");
+    }
+    table(["NAME", "CHANGE", "OF"], &rows)
+}
