@@ -56,7 +56,8 @@ impl Drop for Member {
 fn in_each_role(number: u8, line: &str, check: impl Fn(&Member, &str)) {
     // No other test uses this address, so none takes its free ports.
     let [.., high, low] = std::process::id().to_be_bytes();
-    let ip = Ipv4Addr::new(127, 250 + number, high, low);
+    let unique = Ipv4Addr::new(127, 250 + number, high, low);
+    let ip = if cfg!(target_os = "linux") { unique } else { Ipv4Addr::LOCALHOST };
     let sockets = [(); 15].map(|()| TcpListener::bind((ip, 0)).unwrap());
     let ports = sockets.map(|socket| socket.local_addr().unwrap().port());
     let server = |(id, ports): (u8, &[u16])| {
@@ -64,7 +65,7 @@ fn in_each_role(number: u8, line: &str, check: impl Fn(&Member, &str)) {
         format!("server.{id}={ip}:{}:{}:{kind};{ip}:{}\n", ports[3], ports[4], ports[0])
     };
     let servers: String = (1..).zip(ports.chunks(5)).map(server).collect();
-    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(ip.to_string());
+    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(unique.to_string());
     let start = |(id, ports): (u8, &[u16])| {
         let dir = root.join(id.to_string());
         let client = ports[0];

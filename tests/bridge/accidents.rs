@@ -364,8 +364,8 @@ async fn a_confirmed_revocation_applies_when_a_slow_api_server_returns_the_secre
 async fn restored_after_a_revocation(wrap: impl FnOnce(Client) -> Client) -> Installation {
     let it = Installation::new(RULES).await;
     let backup = tempfile::tempdir().unwrap();
-    let directories = [it.sides.dir.path(), backup.path()].map(|path| path.to_str().unwrap());
-    let copied = std::process::Command::new("cp").arg("-rT").args(directories).status();
+    let directories = [it.sides.dir.path().join("."), backup.path().to_owned()];
+    let copied = std::process::Command::new("cp").arg("-R").args(directories).status();
     assert!(copied.unwrap().success());
     let secrets: Api<Secret> = Api::default_namespaced(it.sides.client.clone());
     let stored = async || secrets.get_opt("zoobridge-sessions").await.unwrap().and_then(|secret| secret.data);

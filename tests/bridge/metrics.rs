@@ -118,6 +118,7 @@ async fn all_metric_families_of_a_bridge_exist_at_startup() {
             "counter zoobridge_zookeeper_resets_total",
         ]
     );
+    #[cfg(target_os = "linux")]
     assert!(scrape.value("process_resident_memory_bytes") > 0.0);
 }
 

@@ -3,7 +3,6 @@
 use std::marker::PhantomData;
 
 use prometheus::core::Collector;
-use prometheus::process_collector::ProcessCollector;
 use prometheus::{
     Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
 };
@@ -54,14 +53,15 @@ pub fn register(registry: &Registry, family: impl Collector + 'static) {
     registry.register(Box::new(family)).expect(CONSTANT);
 }
 
-/// Registers the build info and the process metrics.
+/// Registers the build info and, on Linux, the process metrics.
 pub fn register_process(registry: &Registry, version: &str, revision: &str) {
     const NAME: &str = "zoobridge_build_info";
     let named = Opts::new(NAME, help(NAME)).const_label("version", version).const_label("revision", revision);
     let info = IntGauge::with_opts(named).expect(CONSTANT);
     info.set(1);
     register(registry, info);
-    register(registry, ProcessCollector::for_self());
+    #[cfg(target_os = "linux")]
+    register(registry, prometheus::process_collector::ProcessCollector::for_self());
 }
 
 impl<L: Label> CounterBy<L> {

@@ -82,6 +82,7 @@ mod tests {
         assert_eq!(cpu(stat).unwrap(), Duration::from_secs(2));
         assert_eq!(memory("VmPeak:\t 9 kB\nVmRSS:\t   12 kB\n", "VmRSS:").unwrap(), 12 * 1024);
         assert!(cpu("").is_err() && memory("", "VmRSS:").is_err());
+        #[cfg(target_os = "linux")]
         assert!(Used::by(std::process::id()).unwrap().resident_bytes > 0);
     }
 }

@@ -8,11 +8,13 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// everywhere, for programs that use `select`. Java raises it too.
 pub fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
-    if limit.current == limit.maximum {
+    // macOS reports no hard limit, but may refuse a soft one above OPEN_MAX.
+    let wanted = limit.maximum.unwrap_or(10_240);
+    if limit.current.is_none_or(|current| current >= wanted) {
         return;
     }
-    match setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
-        Ok(()) => tracing::debug!(from = limit.current, to = limit.maximum, "raised the open file limit"),
+    match setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), ..limit }) {
+        Ok(()) => tracing::debug!(from = limit.current, to = wanted, "raised the open file limit"),
         Err(error) => {
             tracing::warn!(limit = limit.current, %error, "cannot raise the open file limit")
         }
@@ -22,7 +24,8 @@ pub fn raise_file_limit() {
 /// The number of open files and sockets, and its limit.
 #[must_use]
 pub fn descriptors() -> (u64, u64) {
-    let open = std::fs::read_dir("/proc/self/fd").map_or(0, |entries| entries.count() as u64);
+    let directory = if cfg!(target_os = "linux") { "/proc/self/fd" } else { "/dev/fd" };
+    let open = std::fs::read_dir(directory).map_or(0, |entries| entries.count() as u64);
     (open, max_files())
 }
 

@@ -200,7 +200,10 @@ impl UnfinishedSnapshot {
 /// Lowers the priority of this thread, so that clients come first. If the system refuses that, the snapshot is written
 /// anyway.
 fn lower_priority() {
-    let _ = rustix::process::setpriority_process(None, NICENESS);
+    // Other systems would lower the priority of the whole process.
+    if cfg!(target_os = "linux") {
+        let _ = rustix::process::setpriority_process(None, NICENESS);
+    }
 }
 
 /// On Linux each thread has its own value.

@@ -38,6 +38,10 @@ pub(crate) async fn is_open(ip: IpAddr, port: u16) -> bool {
 /// A loopback address that no other test uses, so none takes its free ports.
 pub(crate) fn own_loopback() -> IpAddr {
     static NEXT: AtomicU8 = AtomicU8::new(1);
+    // Other systems have only one.
+    if !cfg!(target_os = "linux") {
+        return IpAddr::from([127, 0, 0, 1]);
+    }
     let [.., high, low] = std::process::id().to_be_bytes();
     IpAddr::from([127, NEXT.fetch_add(1, Ordering::Relaxed), high, low])
 }

@@ -120,8 +120,8 @@ pub(super) async fn accept<S: Future<Output = ()> + Send + 'static>(
 pub(super) fn set_up(stream: &TcpStream, dead_after: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let after = dead_after.max(Duration::from_secs(3));
-    let milliseconds = u32::try_from(after.as_millis()).unwrap_or(u32::MAX);
-    sockopt::set_tcp_user_timeout(stream, milliseconds)?;
+    #[cfg(target_os = "linux")]
+    sockopt::set_tcp_user_timeout(stream, u32::try_from(after.as_millis()).unwrap_or(u32::MAX))?;
     sockopt::set_socket_keepalive(stream, true)?;
     sockopt::set_tcp_keepidle(stream, after / 3)?;
     sockopt::set_tcp_keepintvl(stream, after / 3)?;

@@ -208,6 +208,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "only Linux has 127.0.0.2")]
     async fn member_listens_on_its_own_host_unless_that_is_unreachable() {
         let all = Ok(vec![ALL]);
         let own = Ok(vec![IpAddr::from([127, 0, 0, 2])]);
