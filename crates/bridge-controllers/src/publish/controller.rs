@@ -365,9 +365,12 @@ impl Leader {
                 self.planner.pods_listed(check, &PodList::Listed(BTreeMap::new()), driver.now());
                 continue;
             };
-            let listing = list_pods(self.client.clone(), service);
+            let listing = list_pods(self.client.clone(), service, check);
             self.pod_lists += 1;
-            self.spawn_until_stopped(driver, async move { Event::Pods(check, listing.await) });
+            self.spawn_until_stopped(driver, async move {
+                let (check, list) = listing.await;
+                Event::Pods(check, list)
+            });
         }
     }
 

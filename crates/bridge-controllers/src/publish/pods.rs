@@ -1,14 +1,17 @@
 //! Lists the pods of a Service, to learn whether their kubelets have reported them as unready.
+//!
+//! For a consistent list, an API server before 1.31 reads the whole namespace from etcd. So only the first list is
+//! consistent, and the API server's cache answers the repeated ones.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kube::Client;
-use kube::api::ListParams;
+use kube::api::{ListParams, VersionMatch};
 use kube::core::Request;
 use serde::Deserialize;
 use zoobridge_core::model::{PodId, Service};
-use zoobridge_core::publish::{PodList, PodState};
+use zoobridge_core::publish::{PodCheck, PodList, PodState};
 use zoobridge_io::kubernetes::api_error::said;
 
 /// A list of pods, with only the fields that are needed.
@@ -31,6 +34,7 @@ struct Pod {
 #[serde(default, rename_all = "camelCase")]
 struct Metadata {
     uid: String,
+    resource_version: String,
     deletion_timestamp: Option<String>,
     r#continue: String,
 }
@@ -66,39 +70,71 @@ const PAGE: u32 = 500;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Lists the pods that a Service selects.
-pub(super) fn list_pods(client: Client, service: &Service) -> impl Future<Output = PodList> + Send + use<> {
+pub(super) fn list_pods(
+    client: Client,
+    service: &Service,
+    mut check: PodCheck,
+) -> impl Future<Output = (PodCheck, PodList)> + Send + use<> {
     let key = service.key.clone();
     let labels: Vec<_> = service.selector.iter().map(|(name, value)| format!("{name}={value}")).collect();
     async move {
-        let listing = list(&client, &key.namespace, labels.join(","));
+        let listing = list(&client, &key.namespace, labels.join(","), check.version);
         let why = match tokio::time::timeout(TIMEOUT, listing).await {
-            Ok(Ok(states)) => return PodList::Listed(states),
+            Ok(Ok((states, version))) => {
+                check.version = version;
+                return (check, PodList::Listed(states));
+            }
             Ok(Err(kube::Error::Api(status))) if status.code == 403 => {
                 tracing::warn!(
                     service = %key,
                     "cannot tell failed pods from silent kubelets without the right to list pods; run `zoobridge doctor`"
                 );
-                return PodList::Forbidden;
+                return (check, PodList::Forbidden);
+            }
+            // The cache has not reached the version. After a restore of etcd, it may never do so.
+            Ok(Err(kube::Error::Api(status))) if status.code == 504 => {
+                check.version = None;
+                said(&kube::Error::Api(status))
             }
             Ok(Err(error)) => said(&error),
             Err(_) => "the request timed out".to_owned(),
         };
         tracing::warn!(service = %key, "cannot list pods, retrying: {why}");
-        PodList::Unavailable
+        (check, PodList::Unavailable)
     }
 }
 
-async fn list(client: &Client, namespace: &str, labels: String) -> kube::Result<BTreeMap<PodId, PodState>> {
+/// Also returns the version for the next list. It is that of a pod, because the version of a consistent list is etcd's,
+/// which an older cache reaches only with the next change of any pod.
+async fn list(
+    client: &Client,
+    namespace: &str,
+    labels: String,
+    mut version: Option<u64>,
+) -> kube::Result<(BTreeMap<PodId, PodState>, Option<u64>)> {
     let pods = Request::new(format!("/api/v1/namespaces/{namespace}/pods"));
-    let mut params = ListParams::default().labels(&labels).limit(PAGE);
+    let selected = ListParams::default().labels(&labels);
+    let mut params = match version {
+        // A limit would send the request to etcd.
+        Some(version) => selected.at(&version.to_string()).matching(VersionMatch::NotOlderThan),
+        None => selected.limit(PAGE),
+    };
     let mut states = BTreeMap::new();
     loop {
         let page: Page = client.request(pods.list(&params).map_err(kube::Error::BuildRequest)?).await?;
         states.extend(page.items.iter().map(|pod| (PodId::of(&pod.metadata.uid), pod.state())));
+        version = page
+            .items
+            .iter()
+            .filter_map(|pod| pod.metadata.resource_version.parse::<u64>().ok())
+            .chain(version)
+            .max();
         if page.metadata.r#continue.is_empty() {
-            return Ok(states);
+            // The cache does not paginate, so a larger list would need too much memory.
+            let version = version.filter(|_| states.len() <= PAGE as usize);
+            return Ok((states, version));
         }
-        params = params.continue_token(&page.metadata.r#continue);
+        params = ListParams::default().labels(&labels).limit(PAGE).continue_token(&page.metadata.r#continue);
     }
 }
 

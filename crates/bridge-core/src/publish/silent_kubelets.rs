@@ -52,6 +52,8 @@ pub struct Outage {
     is_inherited: bool,
     /// The number of endpoints that the last plan has kept.
     kept: usize,
+    /// The [`PodCheck::version`] of the last list.
+    version: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -94,6 +96,9 @@ pub struct PodCheck {
     pub key: ServiceKey,
     /// The pods that were unready before the list began. It says nothing about others.
     pods: Vec<PodId>,
+    /// The newest resourceVersion of a pod in the last list. A cache that has reached it may answer; without it, the list
+    /// must be consistent. The caller replaces it with that of its own list.
+    pub version: Option<u64>,
 }
 
 /// The result of a [`PodCheck`].
@@ -205,15 +210,18 @@ impl SilentKubelets {
             let Some(outage) = self.outages.get(&key) else { continue };
             let pods: Vec<_> = outage.staying(now).collect();
             if !pods.is_empty() {
-                return Some(PodCheck { key, pods });
+                // A cache may not show yet why a pod has just turned unready.
+                let version = outage.version.filter(|_| !outage.has(OutageEvidence::Pending));
+                return Some(PodCheck { key, pods, version });
             }
         }
     }
 
     /// Processes a list of pods. Returns the Services to plan again.
     pub fn checked(&mut self, check: PodCheck, list: &PodList, now: Duration) -> Vec<ServiceKey> {
-        let PodCheck { key, pods } = check;
+        let PodCheck { key, pods, version } = check;
         let Some(outage) = self.outages.get_mut(&key) else { return Vec::new() };
+        outage.version = version;
         let mut is_changed = false;
         for id in pods {
             let Some(pod) = outage.pods.get_mut(&id).filter(|pod| pod.evidence != OutageEvidence::Failed)
