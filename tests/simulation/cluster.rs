@@ -80,7 +80,7 @@ impl Cluster {
             api_delay: conditions.api_delay(),
             tally: RefCell::default(),
             random,
-            zookeeper: ZooKeeper::new(conditions.has_old_multi),
+            zookeeper: ZooKeeper::new(conditions.has_old_multi, conditions.release),
             kubernetes: Kubernetes::new(conditions),
             neighbour: None,
             tree: Tree::default(),

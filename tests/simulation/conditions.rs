@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+use super::release::Release;
+
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Conditions {
@@ -18,6 +20,8 @@ pub(super) struct Conditions {
     pub(super) throttles_every: Option<usize>,
     /// Whether ZooKeeper answers a create2 in a multi without a stat, as Apache's does before 3.7.2 and 3.8.2.
     pub(super) has_old_multi: bool,
+    /// On all but the current release of ZooKeeper, the bridge needs its fallback.
+    pub(super) release: Release,
     /// The longest sequence of requests that one change needs, such as the pages of a list and the watch after it.
     pub(super) round_trips: u32,
 }
@@ -33,6 +37,7 @@ impl Default for Conditions {
             latency_ms: 0,
             throttles_every: None,
             has_old_multi: false,
+            release: Release::Current,
             round_trips: 8,
         }
     }
@@ -48,6 +53,11 @@ impl Conditions {
             latency_ms: random.choice([0, 0, 200, 2_000]).unwrap(),
             throttles_every: random.choice([None, None, Some(4), Some(8)]).unwrap(),
             has_old_multi: random.bool(),
+            release: if random.bool() {
+                Release::Current
+            } else {
+                random.choice([Release::Old, Release::OldAndSilent, Release::Mixed]).unwrap()
+            },
             ..Conditions::default()
         }
     }

@@ -31,6 +31,7 @@ mod conditions;
 mod kubernetes;
 mod leadership;
 mod neighbour;
+mod release;
 mod replica;
 mod runner;
 mod scenario;

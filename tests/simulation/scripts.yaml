@@ -8,6 +8,25 @@
   violation: closes session
   scenario: {controllers: [publishing], script: [[10, stop, 1]]}
 
+# ZooKeeper 3.4 has neither persistent watches nor getEphemerals.
+- name: old-zookeeper
+  is-quick: true
+  scenario:
+    controllers: [publishing, imports, bindings]
+    conditions: {release: old}
+    script: [[10, delete-znode, 1], [15, reset, 1], [20, kill, 1], [21, {user: replace-pods}, 0]]
+
+# Sessions move between old and upgraded members.
+- name: zookeeper-upgrade
+  scenario:
+    controllers: [publishing, groups, imports]
+    conditions: {release: mixed}
+    script: [[10, reset, 1], [15, stop, 1], [20, reset, 1], [25, kill, 1], [45, zookeeper-down, 2]]
+
+# An old server closes the connection before it has refused a request.
+- name: lost-refusals
+  scenario: {controllers: [publishing, imports], conditions: {release: old-and-silent}, script: [[10, kill, 1]]}
+
 # Deletes come before creates.
 - name: deletes-first
   violation: before its successor

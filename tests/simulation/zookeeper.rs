@@ -23,6 +23,7 @@ use zk_wire::multi::WriteOp;
 use zk_wire::request::{CreateRequest, DeleteRequest, Request, RequestHeader, SetDataRequest};
 use zoobridge_io::simulation::{Dialer, Stream};
 
+use super::release::Release;
 use super::wire::Wire;
 
 /// The link between a replica and the ensemble: whether requests (`up`) and replies (`down`) are delivered.
@@ -62,6 +63,7 @@ struct Network {
 struct Connection {
     replica: usize,
     wire: Wire,
+    release: Release,
     /// Bytes that the server has received and not processed yet.
     arrived: BytesMut,
     /// Sent by the server.
@@ -94,6 +96,7 @@ pub(super) struct ZooKeeper {
     now: Duration,
     is_busy: bool,
     has_old_multi: bool,
+    release: Release,
 }
 
 pub(super) const OPEN: Link = Link { up: true, down: true };
@@ -146,7 +149,7 @@ fn without_create2(frame: &Bytes) -> Bytes {
 }
 
 impl ZooKeeper {
-    pub(super) fn new(has_old_multi: bool) -> Self {
+    pub(super) fn new(has_old_multi: bool, release: Release) -> Self {
         let mut zookeeper = ZooKeeper {
             core: None,
             history: Vec::new(),
@@ -160,6 +163,7 @@ impl ZooKeeper {
             now: Duration::ZERO,
             is_busy: false,
             has_old_multi,
+            release,
         };
         zookeeper.start();
         zookeeper
@@ -317,6 +321,7 @@ impl ZooKeeper {
             let connection = Connection {
                 replica,
                 wire,
+                release: self.release.of_member(random),
                 arrived: BytesMut::new(),
                 sent: Vec::new(),
                 opened_at: now,
@@ -359,6 +364,16 @@ impl ZooKeeper {
         };
         while let Some(frame) = self.connections.get_mut(&id).and_then(Connection::next_frame) {
             self.is_busy = true;
+            if let Some(connection) =
+                self.connections.get_mut(&id).filter(|connection| connection.has_connected)
+                && let Some(refusal) = connection.release.refusal(&frame)
+            {
+                connection.sent.extend(refusal);
+                connection.arrived.clear();
+                connection.ends = true;
+                self.handle(Input::Closed(ConnectionId(id)), None, false);
+                break;
+            }
             self.report_resume(id, replica, &frame);
             let is_multi =
                 Reader::new(&frame).read::<RequestHeader>().is_ok_and(|header| header.op == OpCode::Multi);

@@ -201,6 +201,23 @@ impl Connector {
         self.tls = tls;
     }
 
+    /// The address of the last connection.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_address(&self) -> Option<SocketAddr> {
+        self.last[self.last_server()]
+    }
+
+    /// Opens another connection to that address, without a timeout.
+    #[doc(hidden)]
+    pub async fn connect_again(&self) -> Option<Stream> {
+        open(self.last_address()?, &self.to.servers[self.last_server()].0, self.tls.as_ref()).await.ok()
+    }
+
+    fn last_server(&self) -> usize {
+        self.next.wrapping_sub(1) % self.to.servers.len()
+    }
+
     /// Tries every address of every server: one round. While some time out and time remains, all are retried.
     ///
     /// # Errors

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
-use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
@@ -20,7 +19,8 @@ use zk_wire::request::{AUTH_XID, AuthPacket, NOTIFICATION_XID, PING_XID, Request
 
 use crate::chroot::Chroot;
 use crate::error::{Lost, RequestError};
-use crate::event::Event;
+use crate::event::EventSender;
+use crate::fallback::{Fallback, Support, shows_support};
 use crate::frames::{broken, framed, io_lost, next_frame};
 use crate::options::{Auth, Options};
 
@@ -113,8 +113,8 @@ pub(crate) struct Driver<S> {
     last_zxid: Arc<AtomicI64>,
     submissions: mpsc::Receiver<Submission>,
     detached: CancellationToken,
-    events: mpsc::Sender<Event>,
-    overflowed: bool,
+    events: EventSender,
+    fallback: Option<Arc<Fallback>>,
     in_flight: VecDeque<InFlight>,
     next_xid: i32,
     closing: bool,
@@ -136,7 +136,8 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
         last_zxid: Arc<AtomicI64>,
         submissions: mpsc::Receiver<Submission>,
         detached: CancellationToken,
-        events: mpsc::Sender<Event>,
+        events: EventSender,
+        fallback: Option<Arc<Fallback>>,
     ) -> Self {
         let now = Instant::now();
         Driver {
@@ -154,7 +155,7 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
             submissions,
             detached,
             events,
-            overflowed: false,
+            fallback,
             in_flight: VecDeque::new(),
             next_xid: 1,
             closing: false,
@@ -187,6 +188,12 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
             Ok(never) => match never {},
             Err(lost) => lost,
         };
+        if let Some(fallback) = &self.fallback
+            && matches!(lost, Lost::Closed | Lost::Io(_))
+            && self.in_flight.iter().any(|pending| shows_support(pending.op))
+        {
+            fallback.suspect();
+        }
         for pending in self.in_flight.drain(..) {
             pending.complete(Err(RequestError::Unknown(lost.clone())));
         }
@@ -232,7 +239,7 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
                     Some(submission) => self.take(submission, accepts),
                     None => return Err(Lost::Detached),
                 },
-                () = overflow(&self.events), if self.overflowed => self.overflowed = false,
+                () = self.events.report_overflow() => {}
                 () = sleep_until(ping_at) => self.ping(),
                 () = sleep_until(silent_at.unwrap_or(ping_at)), if silent_at.is_some() => {
                     self.last_read().await?;
@@ -329,6 +336,14 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
     }
 
     fn answer(&mut self, xid: i32, err: ErrorCode, mut reader: Reader<'_>) -> Result<(), Lost> {
+        // A server refuses an unknown request before it answers earlier ones. The next connection uses the fallback.
+        if let Some(fallback) = &self.fallback
+            && Support::shown_by(err) != Support::Complete
+            && self.in_flight.iter().any(|pending| pending.xid == xid && shows_support(pending.op))
+        {
+            fallback.record(Support::shown_by(err));
+            return Err(Lost::EndedBy(err));
+        }
         let expected = self.in_flight.front().map(|first| first.xid);
         let Some(first) = (expected == Some(xid)).then(|| self.in_flight.pop_front()).flatten() else {
             return Err(Lost::Protocol(format!("it answered request {xid} instead of {expected:?}")));
@@ -375,15 +390,7 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
             tracing::debug!(path = event.path, "an event outside the chroot");
             return;
         }
-        if self.overflowed {
-            match self.events.try_send(Event::Overflow) {
-                Ok(()) => self.overflowed = false,
-                Err(_) => return,
-            }
-        }
-        if let Err(TrySendError::Full(_)) = self.events.try_send(Event::Watch(event)) {
-            self.overflowed = true;
-        }
+        self.events.send(event);
     }
 }
 
@@ -401,14 +408,6 @@ async fn send(writer: &mut (impl AsyncWrite + Unpin), output: &mut BytesMut) -> 
     match writer.write_buf(output).await? {
         0 => Err(io::ErrorKind::WriteZero.into()),
         _ => Ok(Sent::Some),
-    }
-}
-
-/// Waits for channel capacity, and reports that events were dropped. The owner may have stopped listening, which is not
-/// an error.
-async fn overflow(events: &mpsc::Sender<Event>) {
-    if let Ok(room) = events.reserve().await {
-        room.send(Event::Overflow);
     }
 }
 

@@ -54,6 +54,7 @@ mod credentials;
 mod driver;
 mod error;
 mod event;
+mod fallback;
 mod frames;
 mod handshake;
 mod options;
@@ -69,11 +70,13 @@ pub use connector::{ConnectError, ConnectString, ConnectStringError, Connector, 
 pub use credentials::{Credentials, Password, Permit};
 pub use error::{AttachError, Lost, MultiFailure, RequestError};
 pub use event::{Event, Events};
+#[doc(hidden)]
+pub use fallback::{Fallback, Support};
 pub use options::{Auth, Opening, Options};
 pub use relay::relay;
 pub use sasl::SaslUser;
 #[doc(hidden)]
-pub use session::attach_with_timer_limit;
+pub use session::{Extensions, attach_with};
 pub use session::{Session, attach};
 pub use tls::{Certificate, Tls, TlsError};
 pub use watches::WatchSet;

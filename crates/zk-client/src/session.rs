@@ -1,13 +1,14 @@
 //! The owner's side of a session: attach, send requests, detach or close.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
+use tracing::Instrument;
 use zk_wire::acl::Acl;
 use zk_wire::codes::{AddWatchMode, CreateMode, ErrorCode, WatcherType};
 use zk_wire::ids::Zxid;
@@ -24,7 +25,8 @@ use crate::chroot::{Chroot, is_below, paths_mut};
 use crate::credentials::{Credentials, Permit};
 use crate::driver::{Driver, Submission};
 use crate::error::{AttachError, Lost, MultiFailure, RequestError};
-use crate::event::Events;
+use crate::event::{EventSender, Events};
+use crate::fallback::{Fallback, OneTimeWatches, Support};
 use crate::handshake::handshake;
 use crate::options::{Auth, Opening, Options};
 use crate::sasl;
@@ -33,6 +35,10 @@ use crate::watches::WatchSet;
 /// The first and the longest delay before a throttled request is sent again.
 const MIN_THROTTLE_DELAY: Duration = Duration::from_millis(20);
 const MAX_THROTTLE_DELAY: Duration = Duration::from_secs(1);
+/// One-time watches list directories, whose size other clients control. Servers limit only what they receive.
+const MAX_LIST_BYTES: usize = 64 << 20;
+/// How long [`Session::flush_events`] waits while changes keep arriving.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One session on one connection. Dropping it drops the connection and leaves the session alive.
 #[derive(Debug)]
@@ -45,8 +51,31 @@ pub struct Session {
     lost: watch::Receiver<Option<Lost>>,
     max_frame: usize,
     retries_throttled: bool,
+    fallback: Option<Arc<Fallback>>,
+    support: Support,
+    /// Replaces the persistent watches that the server lacks.
+    one_time_watches: Option<Arc<OneTimeWatches>>,
+    pub(crate) lacks_create2: AtomicBool,
     /// Stops the driver when dropped.
     _detach: DropGuard,
+}
+
+/// The options that are not part of the stable API.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Extensions {
+    /// The session pings and detects a silent server as if its timeout were at most this.
+    pub timer_limit: Duration,
+    /// Shared by all sessions of an ensemble. Without it, the owner gets an old server's refusals.
+    pub fallback: Option<Arc<Fallback>>,
+    /// What the server supports. Without persistent watches, both modes of a watch are recursive.
+    pub support: Support,
+}
+
+impl Default for Extensions {
+    fn default() -> Self {
+        Extensions { timer_limit: Duration::MAX, fallback: None, support: Support::Complete }
+    }
 }
 
 /// Attaches to a session over a fresh stream. Must be called within a tokio runtime.
@@ -62,27 +91,27 @@ pub async fn attach<S>(
 where
     S: AsyncRead + AsyncWrite + Send + 'static,
 {
-    attach_with_timer_limit(stream, permit, opening, options, Duration::MAX).await
+    attach_with(stream, permit, opening, options, Extensions::default()).await
 }
 
-/// Like [`attach`], but pings and detects a silent server as if the session timeout were at most `limit`.
+/// Like [`attach`], with further options.
 ///
 /// # Errors
 /// See [`attach`].
 #[doc(hidden)]
-pub async fn attach_with_timer_limit<S>(
+pub async fn attach_with<S>(
     stream: S,
     permit: Permit,
     opening: Opening,
-    options: Options,
-    limit: Duration,
+    mut options: Options,
+    Extensions { timer_limit, fallback, support }: Extensions,
 ) -> Result<(Session, Events), AttachError>
 where
     S: AsyncRead + AsyncWrite + Send + 'static,
 {
     let Permit { .. } = permit;
     let (mut reader, mut writer) = tokio::io::split(stream);
-    let (resumed, watches, seen) = match &opening {
+    let (resumed, mut watches, seen) = match &opening {
         Opening::New { .. } => (false, WatchSet::default(), Zxid::ZERO),
         Opening::Resume(credentials, watches) => (true, watches.clone(), credentials.last_zxid),
     };
@@ -100,38 +129,62 @@ where
     let chroot = Chroot::new(&options.chroot);
     let last_zxid = Arc::new(AtomicI64::new(seen.0));
     let (submissions, asks_rx) = mpsc::channel(options.queue.max(1));
-    let (events_tx, events) = mpsc::channel(options.events.max(1));
+    let max_frame = options.max_frame;
+    let (mut events_tx, events) = EventSender::channel(options.events);
+    let one_time_watches = (support != Support::Complete).then(Arc::<OneTimeWatches>::default);
+    let renewal = one_time_watches.clone().map(|one_time| {
+        one_time.restore(&watches.take_persistent());
+        options.max_frame = max_frame.max(MAX_LIST_BYTES);
+        // A dropped notification would be a lost watch. Each watch fires once, which bounds this queue.
+        let (sender, notifications) = EventSender::channel(Semaphore::MAX_PERMITS);
+        (one_time, notifications, std::mem::replace(&mut events_tx, sender))
+    });
     let (lost_tx, lost) = watch::channel(None);
     let detached = CancellationToken::new();
     let mut driver = Driver::new(
         reader,
         writer,
         rest,
-        credentials.timeout.min(limit),
+        credentials.timeout.min(timer_limit),
         &options,
         chroot.clone(),
         Arc::clone(&last_zxid),
         asks_rx,
         detached.clone(),
         events_tx,
+        fallback.clone(),
     );
-    driver.greet(&options.auth, watches.requests(seen, &chroot, options.max_frame));
+    driver.greet(&options.auth, watches.requests(seen, &chroot, max_frame));
     tokio::spawn(async move {
         let lost = driver.run().await;
         tracing::debug!(%lost, "connection ended");
         lost_tx.send_replace(Some(lost));
     });
-    let session = Session {
-        credentials,
+    let handle = || Session {
+        credentials: credentials.clone(),
         resumed,
-        chroot,
-        last_zxid,
-        submissions,
-        lost,
-        max_frame: options.max_frame,
+        chroot: chroot.clone(),
+        last_zxid: Arc::clone(&last_zxid),
+        submissions: submissions.clone(),
+        lost: lost.clone(),
+        max_frame,
         retries_throttled: false,
-        _detach: detached.drop_guard(),
+        fallback: None,
+        support,
+        one_time_watches: None,
+        lacks_create2: AtomicBool::new(support == Support::Basic),
+        _detach: detached.clone().drop_guard(),
     };
+    if let Some((one_time, notifications, sender)) = renewal {
+        if let Some(fallback) = &fallback {
+            fallback.record(support);
+            fallback.register(&one_time);
+        }
+        tokio::spawn(
+            one_time.run(handle().retrying_throttled_requests(), notifications, sender).in_current_span(),
+        );
+    }
+    let session = Session { fallback, one_time_watches, ..handle() };
     if !options.auth.is_empty() {
         session.confirm_auth(&options.auth).await?;
     }
@@ -156,6 +209,21 @@ impl Session {
     #[must_use]
     pub fn is_resumed(&self) -> bool {
         self.resumed
+    }
+
+    /// What the server of this connection supports.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn support(&self) -> Support {
+        self.support
+    }
+
+    /// Waits for the events of all changes that earlier responses have shown. Only one-time watches lag behind those.
+    #[doc(hidden)]
+    pub async fn flush_events(&self) {
+        if let Some(watches) = &self.one_time_watches {
+            let _ = tokio::time::timeout(FLUSH_TIMEOUT, watches.flush()).await;
+        }
     }
 
     /// Completes when the connection is lost, and returns the reason.
@@ -195,12 +263,27 @@ impl Session {
         for path in paths_mut(&mut request) {
             check_path(path)?;
         }
+        if !self.support.includes(request.op()) {
+            return Err(RequestError::Refused(ErrorCode::Unimplemented));
+        }
         self.chroot.request(&mut request);
-        self.send_request(&request).await
+        let response = if self.fallback.is_some() && matches!(request, Request::Multi(_)) {
+            // Boxed, so that the futures of reads stay small.
+            Box::pin(self.send_multi(&mut request)).await?
+        } else {
+            self.send_request(&request).await?
+        };
+        if let Some(fallback) = self.fallback.as_ref().filter(|fallback| fallback.is_needed()) {
+            for path in paths_mut(&mut request) {
+                self.chroot.inward(path);
+            }
+            fallback.observe(&request, &response);
+        }
+        Ok(response)
     }
 
     /// Sends a request whose paths already include the chroot, and waits for its response.
-    async fn send_request(&self, request: &Request) -> Result<Response, RequestError> {
+    pub(crate) async fn send_request(&self, request: &Request) -> Result<Response, RequestError> {
         let mut delay = MIN_THROTTLE_DELAY;
         loop {
             match self.send_request_once(request).await {
@@ -226,6 +309,9 @@ impl Session {
     }
 
     /// Creates a znode; returns its path and its stat. In sequential modes the server appends a number to the path.
+    ///
+    /// All members must be ZooKeeper 3.5 or later: a leader of 3.4 drops the follower that forwards this request.
+    /// [`Request::Create`] works everywhere.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -345,6 +431,13 @@ impl Session {
     /// # Errors
     /// See [`RequestError`].
     pub async fn add_watch(&self, path: &str, mode: AddWatchMode) -> Result<(), RequestError> {
+        if let Some(watches) = &self.one_time_watches {
+            check_path(path)?;
+            return tokio::select! {
+                () = watches.add(path) => Ok(()),
+                lost = self.lost() => Err(RequestError::NotSent(lost)),
+            };
+        }
         self.request(Request::AddWatch(AddWatchRequest { path: path.to_owned(), mode })).await.map(|_| ())
     }
 
@@ -355,6 +448,9 @@ impl Session {
     /// # Errors
     /// See [`RequestError`]; `Refused(NoWatcher)` if there was none.
     pub async fn remove_watch(&self, path: &str, mode: AddWatchMode) -> Result<(), RequestError> {
+        if let Some(watches) = &self.one_time_watches {
+            return watches.remove(path).then_some(()).ok_or(RequestError::Refused(ErrorCode::NoWatcher));
+        }
         let kind = match mode {
             AddWatchMode::Persistent => WatcherType::Persistent,
             AddWatchMode::PersistentRecursive => WatcherType::PersistentRecursive,
@@ -375,6 +471,10 @@ impl Session {
     /// See [`RequestError`].
     pub async fn restore_watches(&self, watches: &WatchSet) -> Result<(), RequestError> {
         watches.paths().try_for_each(|path| check_path(path))?;
+        let mut watches = watches.clone();
+        if let Some(one_time) = &self.one_time_watches {
+            one_time.restore(&watches.take_persistent());
+        }
         if self.credentials().last_zxid == Zxid::ZERO && !watches.is_empty() {
             // Every response carries the last zxid.
             match self.exists("/").await {

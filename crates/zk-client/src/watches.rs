@@ -38,6 +38,11 @@ impl WatchSet {
         [&self.data, &self.exist, &self.child, &self.persistent, &self.persistent_recursive]
     }
 
+    /// Takes the paths of both kinds of persistent watches.
+    pub(crate) fn take_persistent(&mut self) -> Vec<String> {
+        self.persistent.drain(..).chain(self.persistent_recursive.drain(..)).collect()
+    }
+
     /// All paths, of every kind.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &String> {
         self.kinds().into_iter().flatten()

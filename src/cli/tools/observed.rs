@@ -14,7 +14,6 @@ use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use zk_client::{AttachError, Events, Opening, Options, Permit, RequestError, Session};
-use zk_wire::codes::AddWatchMode;
 use zk_wire::ids::SessionId;
 use zoobridge_controllers::publish::{DryRun, DryRunResult};
 use zoobridge_core::format::printable;
@@ -329,16 +328,12 @@ pub(super) async fn leader_name(
 /// Opens a new session with the bridge's identities.
 ///
 /// # Errors
-/// ZooKeeper cannot be reached, is older than a bridge needs, or lacks the chroot.
+/// ZooKeeper cannot be reached, or lacks the chroot.
 pub(super) async fn session(config: &Config) -> anyhow::Result<Session> {
     let ensemble = config.zookeeper.ensemble()?;
     let session = attached(config, ensemble.new_session()).await?;
     let session = session.context("ZooKeeper expired a new session immediately; try again")?;
-    let unfit = match session.add_watch(config.own()?.fence.as_str(), AddWatchMode::Persistent).await {
-        Ok(()) => ensemble.missing_chroot(&session).await,
-        Err(refused) => ensemble.too_old(&refused),
-    };
-    match unfit {
+    match ensemble.missing_chroot(&session).await {
         None => Ok(session),
         Some(unfit) => {
             let _ = session.close().await;

@@ -148,7 +148,7 @@ impl Reader<'_> {
     async fn audit(&mut self) -> Result<Option<TreeEvent>, WatchError> {
         self.add_watches().await?;
         let found = self.read_everything().await?;
-        let pending = self.watch.drain();
+        let pending = self.watch.drain().await;
         let notified = Arc::new(match &pending {
             Some(TreeEvent::Changed(paths, _)) => paths.clone(),
             Some(_) => return Ok(pending),

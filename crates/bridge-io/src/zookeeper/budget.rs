@@ -68,6 +68,11 @@ impl Budget {
         &self.shares
     }
 
+    /// The paths reserved.
+    pub(super) fn reserved(&self) -> impl Iterator<Item = &CompactPath> {
+        self.paths.iter()
+    }
+
     /// The number of paths reserved.
     pub(super) fn paths(&self) -> usize {
         self.paths.len()

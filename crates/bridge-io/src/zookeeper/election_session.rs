@@ -268,6 +268,7 @@ impl ElectionSession {
         if let Some(session) = &*self.session.borrow() {
             return Ok(Some(Arc::clone(session)));
         }
+        let had_fallback = self.ensemble.fallback.is_needed();
         match self.attach().await {
             Ok((session, events)) => {
                 if self.failure.take().is_some() {
@@ -290,6 +291,8 @@ impl ElectionSession {
                 }
                 Ok(Some(session))
             }
+            // Not a failure: this attempt has shown that the next one needs the fallback.
+            Err(Trouble::Passing(_)) if !had_fallback && self.ensemble.fallback.is_needed() => Ok(None),
             Err(Trouble::Passing(error)) => {
                 self.metrics.attach_failures.inc();
                 // Only the cause is compared, not the server that the message names.
@@ -351,11 +354,7 @@ impl ElectionSession {
         match session.add_watch(&directory, AddWatchMode::Persistent).await {
             Ok(()) => Ok((session, events)),
             Err(source) if !is_transient(&source) => {
-                let refused = || PoolError::Refused {
-                    what: "watch the directory of the fence",
-                    source: source.clone(),
-                };
-                Err(Trouble::Lasting(self.ensemble.too_old(&source).unwrap_or_else(refused)))
+                Err(Trouble::Lasting(PoolError::Refused { what: "watch the directory of the fence", source }))
             }
             Err(error) => Err(Trouble::Passing(error.to_string())),
         }
@@ -388,7 +387,7 @@ impl ElectionSession {
 
     /// Creates `leader` again, if our fence still exists.
     async fn create_leader(&self, session: &Session, fence: &Fence) {
-        let create = WriteOp::Create2(CreateRequest {
+        let create = WriteOp::Create(CreateRequest {
             path: format!("{}/{LEADER}", self.own.fence),
             data: Some(Bytes::copy_from_slice(self.leadership.me().as_bytes())),
             acl: self.ensemble.acls.own.clone(),

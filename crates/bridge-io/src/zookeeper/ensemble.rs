@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use zk_client::{
-    AttachError, ConnectError, ConnectString, Connector, Events, Opening, Options, Permit, RequestError,
-    Session, attach_with_timer_limit, relay,
+    AttachError, ConnectError, ConnectString, Connector, Events, Extensions, Fallback, Opening, Options,
+    Permit, RequestError, Session, Support, attach_with, relay,
 };
 use zk_wire::acl::Acl;
 use zk_wire::codes::ErrorCode;
@@ -35,6 +35,8 @@ pub struct Ensemble {
     pub acls: Acls,
     /// Ends the backoff of all sessions that were attached through a clone of this value.
     pub(crate) returned: Arc<Notify>,
+    /// What those sessions have learned about old servers.
+    pub(crate) fallback: Arc<Fallback>,
 }
 
 /// Why one attempt to attach a session failed.
@@ -61,7 +63,14 @@ impl Ensemble {
     /// An ensemble where the contents of `files` prove the bridge's identity.
     #[must_use]
     pub fn new(connect: ConnectString, session_timeout: Duration, files: IdentityFiles, acls: Acls) -> Self {
-        Ensemble { connect, session_timeout, identity: Identity::new(files), acls, returned: Arc::default() }
+        Ensemble {
+            connect,
+            session_timeout,
+            identity: Identity::new(files),
+            acls,
+            returned: Arc::default(),
+            fallback: Arc::default(),
+        }
     }
 
     /// The duration of which the timers of a session are fractions.
@@ -128,28 +137,55 @@ impl Ensemble {
         options: Options,
         limit: Duration,
     ) -> Result<(Session, Events), AttemptError> {
-        let proofs = self.identity.proofs().await?;
-        let options = Options {
-            auth: proofs.auth,
-            sasl: proofs.sasl,
-            chroot: self.connect.chroot().to_owned(),
-            handshake: self.attempt(),
-            ..options
-        };
+        let options = self.with_identity(connector, options).await?;
+        let extensions =
+            |support| Extensions { timer_limit: limit, fallback: Some(Arc::clone(&self.fallback)), support };
         #[cfg(feature = "simulation")]
         if let Some(dialled) = crate::simulation::dial(self.attempt()).await {
+            let stream = dialled?;
+            let dial = || async { crate::simulation::dial(self.attempt()).await?.ok() };
+            let support = Box::pin(self.fallback.support_of(None, dial, &options)).await;
             let (session, events) =
-                attach_with_timer_limit(dialled?, permit.await, opening, options, limit).await?;
+                attach_with(stream, permit.await, opening, options, extensions(support)).await?;
             return Ok((session.retrying_throttled_requests(), events));
         }
-        connector.secure(proofs.tls);
         let stream = connector.connect().await?;
+        let connector = &*connector;
+        let dial = || connector.connect_again();
+        let support = Box::pin(self.fallback.support_of(connector.last_address(), dial, &options)).await;
         let (session, events) =
-            attach_with_timer_limit(stream, permit.await, opening, options, limit).await?;
+            attach_with(stream, permit.await, opening, options, extensions(support)).await?;
         Ok((session.retrying_throttled_requests(), events))
     }
 
-    /// Explains a refused `addWatch`. `None` unless the servers' release is the reason.
+    /// Applies the current contents of the identity files.
+    async fn with_identity(
+        &self,
+        connector: &mut Connector,
+        options: Options,
+    ) -> Result<Options, IdentityError> {
+        let Proofs { auth, sasl, tls } = self.identity.proofs().await?;
+        connector.secure(tls);
+        Ok(Options {
+            auth,
+            sasl,
+            chroot: self.connect.chroot().to_owned(),
+            handshake: self.attempt(),
+            ..options
+        })
+    }
+
+    /// Probes what one of the servers supports. `None` if it is unavailable.
+    #[doc(hidden)]
+    pub async fn probe(&self, server: &ConnectString) -> Option<Support> {
+        let mut connector = Connector::new(server.clone(), self.attempt());
+        let options = self.with_identity(&mut connector, Options::default()).await.ok()?;
+        connector.connect().await.ok()?;
+        Support::probe(|| connector.connect_again(), &options).await
+    }
+
+    /// Explains a refused `addWatch` of a session that was not attached with [`Self::attach`], and so has no fallback.
+    /// `None` unless the servers' release is the reason.
     pub fn too_old(&self, refused: &RequestError) -> Option<PoolError> {
         let is_unknown =
             matches!(refused, RequestError::Refused(ErrorCode::Unimplemented | ErrorCode::MarshallingError));

@@ -22,8 +22,8 @@ pub enum PoolError {
         #[source]
         source: RequestError,
     },
-    /// The servers lack a feature that every bridge needs.
-    #[error("ZooKeeper at {servers} is older than 3.6, and zoobridge needs 3.6 or newer")]
+    /// The servers lack persistent watches. The pool does not need them, and never returns this.
+    #[error("ZooKeeper at {servers} has no persistent watches")]
     TooOld {
         /// The servers' addresses.
         servers: String,

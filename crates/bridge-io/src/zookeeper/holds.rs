@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use zk_client::{RequestError, Session};
 use zk_wire::codes::{CreateMode, ErrorCode};
 use zk_wire::multi::WriteOp;
-use zk_wire::request::DeleteRequest;
+use zk_wire::request::{CreateRequest, DeleteRequest, Request};
 use zoobridge_core::guard::{ActiveHold, Hold, HoldKind};
 use zoobridge_core::record::{RecordKey, Records};
 
@@ -194,7 +194,9 @@ pub async fn confirm(
 ) -> Result<(), RequestError> {
     own::ensure_state(session, own, CONFIRMATIONS, &acls.own, &acls.parents).await?;
     let path = format!("{}/{CONFIRMATIONS}/{}", own.state(), hold.token());
-    match session.create(&path, "", acls.own.clone(), CreateMode::Persistent).await {
+    let create =
+        CreateRequest { path, data: Some(Bytes::new()), acl: acls.own.clone(), mode: CreateMode::Persistent };
+    match session.request(Request::Create(create)).await {
         Err(RequestError::Refused(ErrorCode::NodeExists)) => Ok(()),
         created => created.map(drop),
     }

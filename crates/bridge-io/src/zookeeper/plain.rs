@@ -61,12 +61,7 @@ impl Pool {
     }
 }
 
-/// The op that creates a persistent znode.
+/// The op that creates a persistent znode. It is not a `create2`, which a leader of 3.4 would refuse and log with its data.
 pub fn create(path: String, data: Bytes, acl: &[Acl]) -> WriteOp {
-    WriteOp::Create2(CreateRequest {
-        path,
-        data: Some(data),
-        acl: acl.to_vec(),
-        mode: CreateMode::Persistent,
-    })
+    WriteOp::Create(CreateRequest { path, data: Some(data), acl: acl.to_vec(), mode: CreateMode::Persistent })
 }

@@ -23,6 +23,7 @@ use zoobridge_core::publisher::{DirtyZnode, Inherited, InheritedLeaves, LeafList
 use super::budget::{Demand, OverBudget, Placement, cost, place};
 use super::config::PoolConfig;
 use super::credentials::CredentialStore;
+use super::directory_index::DirectoryIndex;
 use super::election_session::{ElectionSession, Stage};
 use super::end::PoolEnd;
 use super::ensemble::Ensemble;
@@ -209,6 +210,7 @@ impl Pool {
             credentials_changed: Notify::new(),
             watched: Mutex::default(),
             lister: Lister::default(),
+            index: DirectoryIndex::default(),
             statics: Mutex::default(),
             ever: Mutex::default(),
             events,
@@ -525,7 +527,10 @@ impl Sessions for Pool {
         Ok(match self.0.own.ensure(&session, shared_znode).await? {
             Found::Made => Ensured { wrote: true, names: Vec::new() },
             Found::Childless => Ensured::default(),
-            Found::Filled => Ensured { wrote: false, names: self.0.list(&shared_znode.path).await? },
+            Found::Filled => {
+                self.0.search_directory(&shared_znode.path, session.credentials().id).await;
+                Ensured { wrote: false, names: self.0.list(&shared_znode.path).await? }
+            }
         })
     }
 
@@ -556,6 +561,7 @@ impl Pool {
         ops: Vec<WriteOp>,
         note: Option<Note>,
     ) -> Result<Vec<MultiResult>, WriteError> {
+        self.0.record_directories_of(&ops).await?;
         let attached = self.0.attached(session).await?;
         let count = ops.len();
         let mut leaves = self.0.leaf_records(&ops);

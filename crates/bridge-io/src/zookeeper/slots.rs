@@ -18,6 +18,7 @@ use zoobridge_core::publisher::PoolEvent;
 use super::budget::{Budget, Room};
 use super::config::PoolConfig;
 use super::credentials::CredentialStore;
+use super::directory_index::DirectoryIndex;
 use super::end::PoolEnd;
 use super::error::{PoolError, WriteError};
 use super::failures::FailureList;
@@ -64,6 +65,7 @@ pub(super) struct Shared {
     pub(super) credentials_changed: Notify,
     pub(super) watched: Mutex<BTreeSet<ZnodePath>>,
     pub(super) lister: Lister,
+    pub(super) index: DirectoryIndex,
     /// The persistent leaves that are ours or are being written.
     pub(super) statics: Mutex<BTreeSet<CompactPath>>,
     /// Every session that the pool has or had.

@@ -31,6 +31,9 @@ use crate::delays::Delays;
 pub struct State {
     inner: Mutex<Inner>,
     changed: Notify,
+    /// Signals that records may have been written or refused.
+    progressed: Notify,
+    refreshed: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -42,7 +45,10 @@ struct Inner {
     dirty: BTreeSet<RecordKey>,
     /// Whether ZooKeeper must be read again, since it may have changed without our knowledge.
     is_stale: bool,
-    is_writing: bool,
+    /// The records of the transaction in flight.
+    writing: BTreeSet<RecordKey>,
+    /// Whether ZooKeeper has refused a write of the last attempt.
+    is_refused: bool,
 }
 
 /// The directory in which operators confirm holds. It has no records.
@@ -133,13 +139,34 @@ impl State {
     /// Compares all records with ZooKeeper again. It may have been restored from a backup.
     pub(super) fn refresh(&self) {
         lock(&self.inner).is_stale = true;
+        self.refreshed.notify_waiters();
         self.changed.notify_one();
+    }
+
+    /// Waits until ZooKeeper has these records, or refuses writes of the state. A refusal is reported as a failing write,
+    /// and is no reason to publish nothing.
+    pub(super) async fn wait_until_written(&self, keys: &BTreeSet<RecordKey>) {
+        loop {
+            let progressed = self.progressed.notified();
+            {
+                let inner = lock(&self.inner);
+                if inner.is_refused || keys.is_disjoint(&inner.dirty) && keys.is_disjoint(&inner.writing) {
+                    return;
+                }
+            }
+            progressed.await;
+        }
+    }
+
+    fn set_refused(&self, is_refused: bool) {
+        lock(&self.inner).is_refused = is_refused;
+        self.progressed.notify_waiters();
     }
 
     /// Whether changes are still to be written.
     pub fn is_pending(&self) -> bool {
         let inner = lock(&self.inner);
-        inner.is_writing || !inner.dirty.is_empty()
+        !inner.writing.is_empty() || !inner.dirty.is_empty()
     }
 }
 
@@ -166,7 +193,7 @@ impl Inner {
             self.dirty.remove(key);
         }
         batch.retain(|(key, data)| data.is_some() || self.stored.contains(key));
-        self.is_writing = !batch.is_empty();
+        self.writing = batch.iter().map(|(key, _)| key.clone()).collect();
         batch
     }
 }
@@ -192,10 +219,13 @@ impl Pool {
                         let answer =
                             format!("ZooKeeper refused a write below {}: {code}", self.own().state());
                         self.failures().set(FailedWrite::State, "", Some(answer));
+                        self.state().set_refused(true);
                     }
-                    tokio::time::sleep(backoff.failed()).await;
+                    // New leaves may wait for a record, so a reconnect ends the backoff.
+                    let _ = tokio::time::timeout(backoff.failed(), self.state().refreshed.notified()).await;
                 }
                 self.failures().set(FailedWrite::State, "", None);
+                self.state().set_refused(false);
             }
         };
         shared.stop.run_until_cancelled(keeping).await;
@@ -215,12 +245,13 @@ impl Pool {
                 lock(state).compare(found);
             }
             let batch = lock(state).take_batch(&refused);
+            self.state().progressed.notify_waiters();
             if batch.is_empty() {
                 if lock(state).dirty.is_subset(&refused) { return result } else { continue }
             }
             let written = self.write_batch(&batch, &mut directories).await;
             let mut inner = lock(state);
-            inner.is_writing = false;
+            inner.writing.clear();
             let Err(error) = written else {
                 for (key, data) in batch {
                     if data.is_some() {

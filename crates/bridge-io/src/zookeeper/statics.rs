@@ -58,7 +58,7 @@ impl LeafRecords {
                 self.ops.remove(index);
                 return Ok(());
             }
-            WriteOp::Create2(create) => &create.path,
+            WriteOp::Create(create) => &create.path,
             _ => return Err(WriteError::Refused(RequestError::Refused(code))),
         };
         if self.attempts == 0 || !matches!(code, ErrorCode::NoNode | ErrorCode::NodeExists) {
@@ -67,7 +67,7 @@ impl LeafRecords {
         }
         self.attempts -= 1;
         let creates = self.ops.iter().filter_map(|op| match op {
-            WriteOp::Create2(create) => ZnodePath::new(&create.path).ok(),
+            WriteOp::Create(create) => ZnodePath::new(&create.path).ok(),
             _ => None,
         });
         match own.make_way_for(session, &creates.collect::<Vec<_>>()).await {

@@ -9,7 +9,7 @@ use futures::future::try_join_all;
 use futures::stream::iter;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::timeout;
-use zk_client::{Credentials, Opening, RequestError, WatchSet};
+use zk_client::{Credentials, Lost, Opening, RequestError, Support, WatchSet};
 use zk_wire::ids::{SessionId, Zxid};
 use zoobridge_core::compact_path::CompactPath;
 use zoobridge_core::model::ZnodePath;
@@ -139,10 +139,19 @@ impl Shared {
         Holds(self).inherit(&records);
         Failures(self).forget_inherited(&records);
         let mut inherited = Vec::new();
-        let mut sessions = iter(self.slots()).map(|slot| self.inherit(slot)).buffered(SESSIONS);
+        self.index.inherit(&records);
+        let mut listed = BTreeMap::new();
+        if let Some(reader) = self.basic_session() {
+            let lists = self.list_inherited(&reader, first.is_resumed()).await;
+            listed.extend(lists.map_err(|error| TakeOverError::of(error, "list the bridge's directories"))?);
+        }
+        let slots: Vec<_> =
+            self.slots().into_iter().map(|slot| (listed.remove_entry(&slot.id()), slot)).collect();
+        let mut sessions = iter(slots).map(|(list, slot)| self.inherit(slot, list)).buffered(SESSIONS);
         while let Some(leaves) = sessions.try_next().await? {
             inherited.extend(leaves);
         }
+        self.activate_index();
         let leaves = self.recorded_leaves().await;
         for (path, owned) in leaves.map_err(|error| TakeOverError::of(error, "read the persistent znodes"))? {
             let path = CompactPath::from(path).sharing(&lock(&self.statics));
@@ -153,11 +162,17 @@ impl Shared {
         Ok(inherited)
     }
 
-    /// Reads the leaves of a resumed session, and reserves their capacity.
-    async fn inherit(&self, slot: Arc<Slot>) -> Result<InheritedLeaves, TakeOverError> {
+    /// Reads the leaves of a resumed session, and reserves their capacity. Lists them first, unless there is a `list`.
+    async fn inherit(
+        &self,
+        slot: Arc<Slot>,
+        list: Option<(SessionId, Vec<CompactPath>)>,
+    ) -> Result<InheritedLeaves, TakeOverError> {
         let what = "list the sessions' ephemerals";
-        let (session, paths) =
-            self.ephemerals_of(slot).await.map_err(|error| TakeOverError::of(error, what))?;
+        let (session, paths) = match list {
+            Some(list) => list,
+            None => self.ephemerals_of(slot).await.map_err(|error| TakeOverError::of(error, what))?,
+        };
         let attached = self.attached(session).await.map_err(|error| TakeOverError::of(error, what))?;
         self.own.record_session(&attached).await;
         let mut leaves = Vec::with_capacity(paths.len());
@@ -176,11 +191,20 @@ impl Shared {
 
     /// Lists the leaves of all sessions, after a `sync`.
     pub(super) async fn ephemerals(&self) -> Result<LeafLists, WriteError> {
+        if self.activate_index()
+            && let Some(reader) = self.basic_session()
+        {
+            return Ok(self.list_directories(&reader).await?.0);
+        }
         iter(self.slots()).map(|slot| self.ephemerals_of(slot)).buffered(SESSIONS).try_collect().await
     }
 
     async fn ephemerals_of(&self, slot: Arc<Slot>) -> Result<(SessionId, Vec<CompactPath>), WriteError> {
         let session = self.wait(&slot).await?;
+        if session.support() == Support::Basic {
+            // It has just moved to such a server. The caller's next attempt lists the directories.
+            return Err(WriteError::NotSent(Lost::Moved));
+        }
         session.sync("/").await?;
         let mut listed = session.ephemerals("/").await?;
         listed.sort_unstable();

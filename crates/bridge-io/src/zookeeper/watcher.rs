@@ -177,8 +177,9 @@ impl TreeWatch<'_> {
         }
     }
 
-    /// Takes all events that have already arrived. An event arrives before the response to a later read.
-    pub fn drain(&mut self) -> Option<TreeEvent> {
+    /// Takes the events of all changes that earlier reads have shown.
+    pub async fn drain(&mut self) -> Option<TreeEvent> {
+        self.session.flush_events().await;
         let first = self.events.try_recv().ok()?;
         Some(self.batch(first, usize::MAX))
     }

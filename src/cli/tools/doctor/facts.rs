@@ -118,6 +118,8 @@ pub(super) struct Server {
     pub(super) srvr: Known<String>,
     /// Its response to `conf`, which most servers refuse.
     pub(super) conf: Option<String>,
+    /// What it supports, if it was probed.
+    pub(super) support: Option<zk_client::Support>,
 }
 
 /// The voting members of an ensemble.

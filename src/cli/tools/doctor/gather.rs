@@ -196,7 +196,12 @@ async fn servers(config: &Config) -> anyhow::Result<Vec<Server>> {
     let queries = config.zookeeper.connect.servers().map(async |server| {
         let (srvr, conf) =
             tokio::join!(within(ensemble.word(&server, "srvr")), within(ensemble.word(&server, "conf")));
-        Server { address: server.to_string(), srvr, conf: conf.ok() }
+        let support = if srvr.as_ref().is_ok_and(|answer| !answer.contains("-zoobridge-")) {
+            tokio::time::timeout(REQUEST_TIMEOUT, ensemble.probe(&server)).await.ok().flatten()
+        } else {
+            None
+        };
+        Server { address: server.to_string(), srvr, conf: conf.ok(), support }
     });
     Ok(join_all(queries).await)
 }

@@ -2,6 +2,7 @@
 
 mod capacity;
 mod revocations;
+mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -49,7 +50,7 @@ pub(super) struct Check {
 }
 
 /// The oldest release of Kubernetes that zoobridge runs on.
-const OLDEST: (u32, u32) = (1, 27);
+const OLDEST: (u32, u32) = (1, 23);
 /// Smaller clock skew is harmless, and the API server reports only whole seconds.
 const MAX_SKEW_MS: i64 = 5_000;
 /// How many examples a check names.
@@ -99,7 +100,7 @@ pub(super) fn cluster(cluster: &Known<ClusterFacts>) -> Vec<Check> {
     let found = (number(parts.next()), number(parts.next()));
     let is_old = matches!(found, (Some(major), Some(minor)) if (major, minor) < OLDEST);
     let check = if is_old {
-        Check::new("Kubernetes", Verdict::Problem, format!("{release}, and zoobridge needs 1.27 or newer"))
+        Check::new("Kubernetes", Verdict::Problem, format!("{release}, and zoobridge needs 1.23 or newer"))
             .remedy("upgrade the cluster")
     } else {
         Check::ok("Kubernetes", release)
@@ -158,6 +159,7 @@ pub(super) fn ensemble(ensemble: &EnsembleFacts) -> Vec<Check> {
     let mut checks: Vec<_> = servers.iter().map(|one| server(one, is_unavailable)).collect();
     checks.extend(members.iter().flat_map(voters));
     checks.extend(member_lists(servers));
+    checks.extend(watches::check(servers));
     checks.extend(ensemble.server_pods.foreign.iter().map(foreign_pods));
     checks.extend(ensemble.server_pods.unready.iter().map(unready_pod));
     checks.extend(ensemble.shared_nodes.iter().map(shared_node));
@@ -223,9 +225,9 @@ fn server(Server { address, srvr, .. }: &Server, is_unavailable: bool) -> Check 
     let ours = release.split(',').next().and_then(|release| release.split_once("-zoobridge-"));
     let ours = ours.map(|(_, version)| format!(" (zoobridge {})", printable(version))).unwrap_or_default();
     let found = format!("{}{ours}, {}", printable(number), printable(mode));
-    match (parts.next(), parts.next()) {
-        (Some(Ok(major)), Some(Ok(minor))) if (major, minor) < (3, 6) => {
-            Check::new(check, Verdict::Problem, format!("{found}: zoobridge needs 3.6 or newer"))
+    match (parts.next(), parts.next(), parts.next()) {
+        (Some(Ok(major)), Some(Ok(minor)), Some(Ok(patch))) if (major, minor, patch) < (3, 4, 6) => {
+            Check::new(check, Verdict::Problem, format!("{found}: zoobridge needs 3.4.6 or newer"))
                 .remedy("upgrade it")
         }
         _ => Check::ok(check, found),

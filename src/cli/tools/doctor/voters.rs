@@ -28,7 +28,10 @@ pub(super) async fn voters(
     answers.find(|answer| votes(answer) || answer.contains("Mode: observer"))?;
     let lists = std::iter::once(stored).chain(servers.iter().filter_map(|server| server.conf.as_deref()));
     let Some(members) = lists.map(members).find(|members| !members.is_empty()) else {
-        return Some(Err("no server lists the members; add conf to 4lw.commands.whitelist".to_owned()));
+        return Some(Err(
+            "no server lists the members; add conf to 4lw.commands.whitelist (3.4 never lists them)"
+                .to_owned(),
+        ));
     };
     let voters = members.iter().filter(|member| member.kind == MemberKind::Participant);
     let queries = voters.map(async |voter| (&voter.host, srvr(config, servers, voter).await));

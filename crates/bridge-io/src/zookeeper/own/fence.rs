@@ -69,7 +69,7 @@ impl Fence {
         let delete =
             |old: &str| WriteOp::Delete(DeleteRequest { path: format!("{directory}/{old}"), version: -1 });
         let create = |path: String, data: Bytes, mode| {
-            WriteOp::Create2(CreateRequest { path, data: Some(data), acl: acls.own.clone(), mode })
+            WriteOp::Create(CreateRequest { path, data: Some(data), acl: acls.own.clone(), mode })
         };
         let mut ops: Vec<_> = olds.map(delete).collect();
         ops.push(create(self.0.to_string(), cluster, CreateMode::Persistent));

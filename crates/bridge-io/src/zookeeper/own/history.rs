@@ -186,7 +186,7 @@ impl History {
 impl OwnZnodes {
     /// The op that creates a record of the history.
     pub(in crate::zookeeper) fn create(&self, record: &PendingNote) -> WriteOp {
-        WriteOp::Create2(CreateRequest {
+        WriteOp::Create(CreateRequest {
             path: format!("{}/{}", self.paths.history, name(record.number, record.note.service)),
             data: Some(record.note.data.clone()),
             acl: self.record_acl.clone(),

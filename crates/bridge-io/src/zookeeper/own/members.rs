@@ -54,7 +54,7 @@ impl OwnZnodes {
         directories::ensure(session, directory, &self.acls.own, &self.acls.parents).await?;
         let delete = existing.then(|| WriteOp::Delete(DeleteRequest { path: path.clone(), version: -1 }));
         let create =
-            WriteOp::Create2(CreateRequest { path, data: Some(data), acl, mode: CreateMode::Ephemeral });
+            WriteOp::Create(CreateRequest { path, data: Some(data), acl, mode: CreateMode::Ephemeral });
         session
             .multi([self.fence.check()].into_iter().chain(delete).chain([create]).collect())
             .await

@@ -11,8 +11,12 @@ const SRVR: &str = "Zookeeper version: 3.8.4-9316c2a7a97e, built on 2024-02-12\n
 
 fn healthy() -> EnsembleFacts {
     let conf = |limit| Some(format!("clientPort=2181\nmaxClientCnxns={limit}\n"));
-    let server =
-        |address: &str| Server { address: address.to_owned(), srvr: Ok(SRVR.to_owned()), conf: conf(60) };
+    let server = |address: &str| Server {
+        address: address.to_owned(),
+        srvr: Ok(SRVR.to_owned()),
+        conf: conf(60),
+        support: None,
+    };
     EnsembleFacts {
         servers: vec![server("zk-0:2181"), server("zk-1:2181")],
         voters: Some(Ok(Voters { all: 3, ..Voters::default() })),
@@ -102,8 +106,8 @@ fn each_fault_has_its_check() {
             "CannotTell: server zk-1:2181: responds, but does not report its version",
         ),
         (
-            |facts| facts.servers[1].srvr = Ok(SRVR.replace("3.8.4", "3.4.14")),
-            "Problem: server zk-1:2181: 3.4.14, follower: zoobridge needs 3.6 or newer",
+            |facts| facts.servers[1].srvr = Ok(SRVR.replace("3.8.4", "3.4.5")),
+            "Problem: server zk-1:2181: 3.4.5, follower: zoobridge needs 3.4.6 or newer",
         ),
         (
             |facts| {
@@ -254,12 +258,12 @@ fn cluster_version_and_clock_skew_are_checked() {
     let findings = |release: &str, ahead_ms| {
         failed(&cluster(&Ok(ClusterFacts { release: release.to_owned(), ahead_ms })))
     };
-    for release in ["v1.27.0", "v1.34.1+k3s1", "v1.33.0+kube-dev", "v2.0", "?"] {
+    for release in ["v1.23.0", "v1.34.1+k3s1", "v1.33.0+kube-dev", "v2.0", "?"] {
         assert_eq!(findings(release, Some(900)), [""; 0], "{release}");
     }
     assert_eq!(
-        findings("v1.26.9", Some(0)),
-        ["Problem: Kubernetes: v1.26.9, and zoobridge needs 1.27 or newer"]
+        findings("v1.22.9", Some(0)),
+        ["Problem: Kubernetes: v1.22.9, and zoobridge needs 1.23 or newer"]
     );
     let late = findings("v1.34.1", Some(-90_000));
     assert_eq!(late, ["Warning: clock of Kubernetes: this machine's clock is 90 s behind the API server's"]);
