@@ -3,9 +3,13 @@
 After each step, every member that accepts a write with Apache's server must do so with ours, and ours must have all
 acknowledged writes. The scripts leave out the two intended differences (docs/server/differences.md), which
 test_remedies.py covers: a quorum that needs an empty member, and a new list without a quorum of the old one.
+
+Apache's result matters only where a member of ours does not serve, so most seeds run its servers only then.
+`OPERATIONS_SEED` is the first of the fifty long seeds.
 """
 
 import contextlib
+import os
 import random
 import signal
 import time
@@ -16,12 +20,18 @@ from kazoo.exceptions import KazooException
 from framework.disks import fill, mount_volume, slow_syncs
 from framework.membership import THREE, Members
 from framework.name_server import NameServer
-from framework.process import eventually
+from framework.process import TIMEOUT, eventually
 from framework.programs import apache_classpath, need
 from framework.zookeeper import connect, disconnect
 
 # A member of Apache's that does not serve by then is not required of ours.
 APACHE_SECONDS = 30
+SEEDS = [int(os.environ.get("OPERATIONS_SEED", "0")) + offset for offset in range(50)]
+
+
+def is_always_compared(seed):
+    """These seeds show that the steps still work on Apache's server."""
+    return seed % 25 == 11
 
 
 class Script:
@@ -139,9 +149,9 @@ def execute(members, step):
             reconfigure(members, joining, leaving)
 
 
-def available(members):
+def available(members, seconds=APACHE_SECONDS):
     """The members that accept a write in time."""
-    deadline = time.monotonic() + APACHE_SECONDS
+    deadline = time.monotonic() + seconds
     waiting = set(members.running())
     while waiting and time.monotonic() < deadline:
         waiting = {myid for myid in waiting if not members.write(myid)}
@@ -151,18 +161,25 @@ def available(members):
 
 @pytest.mark.parametrize(
     ("seed", "operations"),
-    [(6, 2), (11, 2), *(pytest.param(seed, 6, marks=pytest.mark.long(name="differential")) for seed in range(50))],
+    [(6, 2), (11, 2), *(pytest.param(seed, 6, marks=pytest.mark.long(name="differential")) for seed in SEEDS)],
 )
 def test_ours_serves_whenever_apache_does(processes, seed, operations):
     script = Script(seed, operations)
     settings = (f"reconfigEnabled={str(script.is_dynamic).lower()}", "skipACL=yes")
     apache = Members(processes, *settings, kind="apache")
     ours = Members(processes, *settings)
+    postponed = []
     for step in script.steps:
-        execute(apache, step)
         execute(ours, step)
-        expected = available(apache)
-        print(f"{step}: Apache serves at {expected} of {apache.running()}")
+        postponed.append(step)
+        expected = available(ours)
+        print(f"{step}: ours serves at {expected} of {ours.running()}")
+        if is_always_compared(seed) or expected != sorted(ours.running()):
+            for missed in postponed:
+                execute(apache, missed)
+                expected = available(apache)
+                print(f"{missed}: Apache serves at {expected} of {apache.running()}")
+            postponed.clear()
         ours.serve(*expected)
     # The script ends with a quorum, whatever became of Apache's ensemble.
     ours.serve(*ours.running())
@@ -205,15 +222,16 @@ def restart_on_full_disks(members, _dns, chance):
 
 
 @pytest.mark.long(name="differential")
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", SEEDS)
 def test_ours_serves_whenever_apache_does_on_failing_machines(network, processes, seed):
     faults = random.Random(seed).sample([election_with_failing_dns, election_on_slow_disks, restart_on_full_disks], 3)
     # Downloads need the real name servers.
     apache_classpath()
     need("strace")
     dns = NameServer(network, "127.0.0.53", {"zk.example": "127.0.0.1"})
-    apache_serves = {}
-    for kind in ("apache", "ours"):
+
+    def serves(kind):
+        """Yields each fault, with the members that serve and those that run during it."""
         members, chance = Members(processes, "forceSync=yes", "snapCount=20", "initLimit=16", kind=kind), random.Random(seed)
         members.host = "zk.example"
         for myid in THREE:
@@ -222,11 +240,13 @@ def test_ours_serves_whenever_apache_does_on_failing_machines(network, processes
         for fault in faults:
             members.serve(*THREE)
             with fault(members, dns, chance):
-                if kind == "apache":
-                    apache_serves[fault] = available(members)
-                    print(f"{fault.__name__}: Apache serves at {apache_serves[fault]} of {members.running()}")
-                elif apache_serves[fault]:
-                    members.serve(*members.running())
+                serving = available(members, APACHE_SECONDS if kind == "apache" else TIMEOUT)
+                print(f"{fault.__name__}: {kind} serves at {serving} of {members.running()}")
+                yield fault.__name__, serving, members.running()
             members.start(*(myid for myid in THREE if not members[myid].mode()))
         members.serve(*THREE)
         members.stop(*THREE)
+
+    outages = {fault for fault, serving, running in serves("ours") if serving != running}
+    if outages or is_always_compared(seed):
+        assert not outages & {fault for fault, serving, _ in serves("apache") if serving}
