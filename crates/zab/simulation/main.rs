@@ -12,6 +12,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use simulator::counts::Counts;
+use simulator::world::World;
 use simulator::{STEPS, run};
 
 /// The tool stops after this many seeds have failed.
@@ -21,13 +22,15 @@ fn main() -> ExitCode {
     let mut arguments = std::env::args().skip(1);
     let mut seeds = 0..100;
     let mut steps = STEPS;
+    let mut scenario = "faults".to_owned();
     while let Some(argument) = arguments.next() {
         let value = arguments.next().unwrap_or_default();
         match (argument.as_str(), range(&value), value.parse()) {
             ("--seeds", Some(range), _) => seeds = range,
             ("--steps", _, Ok(number)) => steps = number,
+            ("--scenario", ..) if ["faults", "mixed-modes"].contains(&value.as_str()) => scenario = value,
             _ => {
-                eprintln!("usage: sim [--seeds FROM..TO] [--steps NUMBER]");
+                eprintln!("usage: sim [--seeds FROM..TO] [--steps NUMBER] [--scenario faults|mixed-modes]");
                 return ExitCode::from(2);
             }
         }
@@ -40,11 +43,18 @@ fn main() -> ExitCode {
     let mut counts = Counts::default();
     let mut failed = 0;
     for seed in seeds {
-        match run(seed, steps) {
+        let ended = match scenario.as_str() {
+            "mixed-modes" => World::run_with_mixed_modes(seed).map(|report| report.counts),
+            _ => run(seed, steps),
+        };
+        match ended {
             Ok(met) => counts.merge(&met),
             Err(violation) => {
                 println!("seed {seed}: {violation}");
-                println!("reproduce it with: --seeds {seed}..{} --steps {steps}", seed + 1);
+                println!(
+                    "reproduce it with: --seeds {seed}..{} --steps {steps} --scenario {scenario}",
+                    seed + 1
+                );
                 failed += 1;
                 if failed == MAX_FAILURES {
                     break;

@@ -205,8 +205,8 @@ impl Client {
     }
 
     fn random_request(&self, chance: &mut Chance) -> (Kind, Request) {
-        let Configuration { may_change, ids, .. } = &*self.configuration;
-        if *may_change && chance.below(40) == 0 {
+        let Configuration { may_change, has_mixed_modes, ids, .. } = &*self.configuration;
+        if *may_change && chance.below(if *has_mixed_modes { 10 } else { 40 }) == 0 {
             return (Kind::Write, requests::reconfiguration(ids[chance.index(ids.len())], chance));
         }
         let path = PATHS[chance.index(PATHS.len())];
@@ -380,6 +380,7 @@ impl Client {
             // Only a global session ends by a transaction.
             ErrorCode::SessionExpired => oracle.has_ended(self.session) || !sessions.local,
             ErrorCode::EphemeralOnLocalSession => sessions.local && !sessions.upgrading,
+            ErrorCode::ReconfigDisabled => self.configuration.has_mixed_modes,
             ErrorCode::BadArguments | ErrorCode::NewConfigNoQuorum | ErrorCode::ReconfigInProgress => {
                 may_change
             }

@@ -30,6 +30,8 @@ pub struct Configuration {
     pub is_dynamic: bool,
     /// Whether clients reconfigure the ensemble.
     pub may_change: bool,
+    /// Whether members turn `reconfigEnabled` off and on meanwhile.
+    pub has_mixed_modes: bool,
     pub sessions: SessionRules,
     /// `readonlymode.enabled`.
     pub has_read_only_mode: bool,
@@ -65,6 +67,7 @@ impl Configuration {
             voters,
             is_dynamic: may_change || chance.below(4) == 0,
             may_change,
+            has_mixed_modes: false,
             sessions,
             has_read_only_mode: chance.below(4) == 0,
             first_zxid: if chance.below(8) == 0 { near_rollover } else { Zxid::ZERO },

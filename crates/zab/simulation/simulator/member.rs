@@ -182,7 +182,7 @@ impl Member {
     }
 
     /// The members in its `zoo.cfg`.
-    fn members<'a>(&'a self, configuration: &'a Configuration) -> &'a Members {
+    pub fn members<'a>(&'a self, configuration: &'a Configuration) -> &'a Members {
         match &self.setup {
             Setup::Listing(members) => members,
             Setup::Usual | Setup::Alone => &configuration.members,

@@ -222,6 +222,7 @@ impl Oracle {
             Txn::CreateTtl(_) => "writes: TTL znode",
             Txn::CreateContainer(_) => "writes: container",
             Txn::Error(ErrorCode::QuotaExceeded) => "writes: over quota",
+            Txn::Error(ErrorCode::ReconfigDisabled) => "writes: reconfig is disabled",
             _ => "writes: other",
         });
         let owned = self.tree.ephemerals(header.session).count();

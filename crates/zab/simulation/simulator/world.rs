@@ -105,8 +105,8 @@ pub struct World {
     fault_free_since: Option<Duration>,
     /// The maximum time between two requests of a client, in microseconds.
     pace: u64,
-    /// The list of members that replaces that of the configuration, one member at a time.
-    changed_list: Option<Members>,
+    /// The lists in `zoo.cfg` that may replace the voters without a transaction.
+    changed_lists: Vec<Members>,
     trace: Trace,
     counts: Counts,
 }
@@ -126,7 +126,11 @@ impl World {
         let mut chance = Chance::new(seed);
         let mut world = World::new(Rc::new(Configuration::choose(&mut chance)), chance)?;
         let ended = world.run_steps(steps);
-        let World { now, mut counts, steps, trace, oracle, .. } = world;
+        world.report(ended)
+    }
+
+    fn report(self, ended: Result<(), Violation>) -> Result<Report, Violation> {
+        let World { now, mut counts, steps, trace, oracle, .. } = self;
         ended.map_err(|violation| format!("after {now:?}, {steps} steps: {violation}"))?;
         counts.add_many("steps", steps);
         counts.merge(&oracle.committed);
@@ -174,7 +178,7 @@ impl World {
             faults: Faults::choose(&mut chance),
             fault_free_since: None,
             pace: 20_000,
-            changed_list: None,
+            changed_lists: Vec::new(),
             trace: Trace::default(),
             counts: Counts::default(),
             chance,
@@ -356,5 +360,16 @@ impl World {
 fn state(member: &Member) -> String {
     let Some(life) = &member.life else { return "down".to_owned() };
     let quorum = life.core.quorum();
-    format!("{:?}, {:?}, log up to {}", life.serves, quorum.epochs(), quorum.last())
+    let tally = quorum.tally();
+    let voters = match tally.static_voters() {
+        Some(voters) => format!("static voters of {}", Zxid(voters.version())),
+        None => format!("dynamic voters of {}", Zxid(tally.active().version)),
+    };
+    format!(
+        "{:?}, {:?}, log up to {}, {voters}: {:?}",
+        life.serves,
+        quorum.epochs(),
+        quorum.last(),
+        tally.voters()
+    )
 }

@@ -38,6 +38,7 @@ pub mod record;
 mod screen;
 pub mod tally;
 pub mod terms;
+mod validation;
 pub mod voters;
 mod votes;
 

@@ -167,7 +167,7 @@ impl World {
         let ids: Vec<_> = self.shuffled().into_iter().map(|member| configuration.ids[member]).collect();
         let voters = 2 + self.chance.index(size - 1);
         let list: Members = lines(&ids, voters).parse().map_err(|error| format!("{error}"))?;
-        self.changed_list = Some(list.clone());
+        self.changed_lists.push(list.clone());
         if self.chance.below(2) == 0 {
             (configuration.voters..size)
                 .try_for_each(|member| self.exchange_disk(member, MemoryDisk::new()))?;
@@ -238,7 +238,7 @@ impl World {
             .ok_or_else(|| "Liveness: the leader is gone without a fault".to_owned())
     }
 
-    fn run_for(&mut self, time: Duration) -> Result<(), Violation> {
+    pub(super) fn run_for(&mut self, time: Duration) -> Result<(), Violation> {
         let end = self.now + time;
         while self.now < end {
             self.step()?;

@@ -58,6 +58,8 @@ impl World {
     }
 
     pub(super) fn input(&mut self, member: usize, input: Input) -> Result<(), Violation> {
+        let _span =
+            tracing::info_span!("member", id = %self.configuration.ids[member], at = ?self.now).entered();
         let now = self.members[member].clock(self.now);
         let Some(life) = &mut self.members[member].life else { return Ok(()) };
         if life.core.next_tick() <= now.uptime && !matches!(input, Input::Tick) {
@@ -111,6 +113,7 @@ impl World {
     /// The checks of the ensemble.
     fn check(&mut self, member: usize) -> Result<(), Violation> {
         let Some(life) = &mut self.members[member].life else { return Ok(()) };
+        life.core.quorum().validate().map_err(|rule| format!("State: member {member} violates: {rule}"))?;
         // Without a leader the tree may have transactions that are never committed.
         let serves = life.core.serving().filter(|serving| *serving != Serving::ReadOnly);
         let was = std::mem::replace(&mut life.serves, serves);
@@ -169,9 +172,7 @@ impl World {
         let members = self.configuration.ids.iter().zip(&self.members);
         let holders: Vec<Sid> = members.filter(|(_, member)| has(member)).map(|(sid, _)| *sid).collect();
         let is_quorum = |members: &Members| members.is_quorum(|sid| holders.contains(&sid));
-        if self.oracle.configurations(zxid).all(is_quorum)
-            || self.changed_list.as_ref().is_some_and(is_quorum)
-        {
+        if self.oracle.configurations(zxid).all(is_quorum) || self.changed_lists.iter().any(is_quorum) {
             return Ok(());
         }
         Err(format!("Durability: {zxid} is committed, and only the members {holders:?} have it on disk"))

@@ -1,10 +1,88 @@
 //! Members that differ in `reconfigEnabled`, while an operator turns it off and on.
 
-use super::World;
+use std::rc::Rc;
+
+use zab::quorum::members::Members;
+use zab::quorum::record::StartRefusal;
+use zab::storage::StorageError;
+
 use super::accidents::SLOW_PACE;
+use super::{Report, World};
+use crate::simulator::chance::Chance;
+use crate::simulator::configuration::{Configuration, TICK};
+use crate::simulator::member::Setup;
 use crate::simulator::oracle::Violation;
 
+/// How often a member changes its mode in a run with reconfigurations.
+const TOGGLES: usize = 6;
+
 impl World {
+    /// Runs an ensemble whose clients reconfigure it, while any member turns the key off or on.
+    ///
+    /// # Errors
+    /// The first violation, with the time.
+    pub fn run_with_mixed_modes(seed: u64) -> Result<Report, Violation> {
+        let mut chance = Chance::new(seed);
+        let mut configuration = Configuration::choose(&mut chance);
+        while !configuration.may_change {
+            configuration = Configuration::choose(&mut chance);
+        }
+        let mut world =
+            World::new(Rc::new(Configuration { has_mixed_modes: true, ..configuration }), chance)?;
+        world.faults.stop_faults();
+        world.pace = SLOW_PACE;
+        let ended = world.recover_all().and_then(|()| (0..TOGGLES).try_for_each(|_| world.toggle_mode()));
+        world.report(ended)
+    }
+
+    /// One member restarts in the other mode. It may miss reconfigurations, and so may those that are disturbed.
+    fn toggle_mode(&mut self) -> Result<(), Violation> {
+        let member = self.chance.index(self.members.len());
+        let sid = self.configuration.ids[member];
+        if self.members[member].is_dynamic {
+            self.prepare_static_list(member);
+        }
+        self.end(member);
+        let place = &mut self.members[member];
+        place.is_dynamic = !place.is_dynamic;
+        if let Err(StorageError::Refused(StartRefusal::PendingVoters { .. })) =
+            place.admit(sid, &self.configuration)
+        {
+            // The operator follows the advice of the error.
+            place.is_dynamic = false;
+        }
+        tracing::info!(%sid, is_dynamic = place.is_dynamic, "restarting a member");
+        if self.chance.below(2) == 0 {
+            self.run_for(3 * TICK)?;
+        }
+        self.start(member)?;
+        let changes = self.oracle.changes_of_members();
+        for _ in 0..self.chance.below(3) {
+            self.disturb()?;
+        }
+        self.recover_all()?;
+        if self.members.iter().any(|member| !member.is_dynamic) {
+            self.counts.add_many(
+                "reconfigurations beside a static member",
+                self.oracle.changes_of_members() - changes,
+            );
+        }
+        Ok(())
+    }
+
+    /// The operator writes the current members into `zoo.cfg`, as the manual says, or forgets to.
+    fn prepare_static_list(&mut self, member: usize) {
+        let sid = self.configuration.ids[member];
+        let place = &mut self.members[member];
+        let current = place.life.as_ref().map(|life| Members::clone(life.core.quorum().tally().active()));
+        if let Some(current) = current.filter(|current| current.get(sid).is_some())
+            && self.chance.below(2) == 0
+        {
+            place.setup = Setup::Listing(current.with_version(0));
+        }
+        self.changed_lists.push(place.members(&self.configuration).clone());
+    }
+
     /// Turns the key off on all members, and on again. While it is off, the voters may change, so a member that turns it
     /// on again has stored a configuration that is outdated.
     pub(super) fn mix_modes(&mut self) -> Result<(), Violation> {

@@ -123,6 +123,14 @@ impl Leading {
         matches!(self.phase, LeaderPhase::Serving(_))
     }
 
+    pub(super) fn is_alone(&self) -> bool {
+        self.is_alone
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.is_over
+    }
+
     /// Gives each phase its own `initLimit`, as Apache ZooKeeper does.
     pub(super) fn time_phase(&mut self, now: Duration, member: &LocalMember) {
         if std::mem::replace(&mut self.timed_phase, self.phase) != self.phase {
