@@ -31,10 +31,18 @@ fn bridge_config() -> Config {
     Config::load(&deployed("kustomize/bridge/zoobridge.yaml")).unwrap()
 }
 
+/// The rule that the component `imports` adds to the bridge's ClusterRole, as a role of its own.
+fn cluster_role_of_imports() -> Value {
+    let component = manifest("kustomize/imports/kustomization.yaml");
+    let patch: Value = serde_saphyr::from_str(component[0]["patches"][0]["patch"].as_str().unwrap()).unwrap();
+    json!({"kind": "ClusterRole", "metadata": {"name": "imports"}, "rules": [patch[0]["value"]]})
+}
+
 /// The group, resource, object name and verbs of each rule. The name is empty if the rule is for all objects.
 fn rights() -> Vec<(String, String, String, Vec<String>)> {
     let mut documents = manifest("kustomize/bridge/rbac.yaml");
     documents.extend(manifest("kustomize/imports/rbac.yaml"));
+    documents.push(cluster_role_of_imports());
     documents.extend(manifest("kustomize/nodes/rbac.yaml"));
     documents.extend(manifest("kustomize/leases/rbac.yaml"));
     documents.extend(manifest("kustomize/readiness/rbac.yaml"));
@@ -53,6 +61,7 @@ fn rights() -> Vec<(String, String, String, Vec<String>)> {
         ("ClusterRole", "zoobridge"),
         ("Role", "zoobridge"),
         ("Role", "zoobridge-imports"),
+        ("ClusterRole", "imports"),
         ("ClusterRole", "zoobridge-nodes"),
         ("ClusterRole", "zoobridge-leases"),
         ("ClusterRole", "zoobridge-readiness"),
@@ -135,6 +144,7 @@ fn the_doctor_checks_the_rbac_permissions_of_the_manifests() {
         ),
     ] {
         let documents = components.iter().flat_map(|name| manifest(&format!("kustomize/{name}/rbac.yaml")));
+        let documents = documents.chain(components.contains(&"imports").then(cluster_role_of_imports));
         let roles = documents.filter(|one| one["kind"].as_str().unwrap().ends_with("Role"));
         let granted = roles.flat_map(|role| {
             let is_of_cluster = role["kind"] == "ClusterRole";

@@ -30,6 +30,7 @@ const SLICES: (&str, &str) = ("discovery.k8s.io", "endpointslices");
 const LEASES: (&str, &str) = ("coordination.k8s.io", "leases");
 const READ: &[&str] = &["list", "watch"];
 const LIST: &[&str] = &["list"];
+const GET: &[&str] = &["get"];
 const KEEP: &[&str] = &["get", "update"];
 const APPLY: &[&str] = &["create", "patch", "delete"];
 
@@ -102,6 +103,9 @@ impl Config {
                 permissions.push(create);
             }
         }
+        if !self.imports.is_empty() {
+            permissions.push(permission(LEASES, GET));
+        }
         // The namespaces that a template expands to are known only once a service is registered.
         let into: BTreeSet<_> = self.imports.iter().filter_map(|import| import.namespace.fixed()).collect();
         for namespace in into {
@@ -123,6 +127,11 @@ impl Config {
 impl Permission {
     /// What the bridge does without this permission, if it works without it.
     pub(crate) fn fallback(&self) -> Option<&'static str> {
+        if self.resource == "leases" && self.verbs == GET {
+            return Some(
+                "the bridge cannot adopt Services that release 0.4 or earlier imported under another Lease",
+            );
+        }
         (self.resource == "pods" && self.verbs == LIST).then_some(
             "the bridge cannot tell silent kubelets from failed pods, and keeps only the last endpoints of \
              directories that empty together",

@@ -138,6 +138,12 @@ def test_chart_matches_kustomize(tmp_path, values, components, resources, only_i
     assert objects(chart) == objects(manifests)
 
 
+def test_imports_component_adds_no_cluster_wide_object(tmp_path):
+    (tmp_path / "zoobridge").symlink_to(ROOT)
+    (tmp_path / "kustomization.yaml").write_text("components: [zoobridge/deploy/kustomize/imports]")
+    assert [one["kind"] for one in yaml.safe_load_all(kubectl("kustomize", tmp_path))] == ["Role", "RoleBinding"]
+
+
 @pytest.mark.long(name="chart")
 def test_bind_by_label_component_follows_the_namespace_of_the_overlay(tmp_path):
     (tmp_path / "zoobridge").symlink_to(ROOT)

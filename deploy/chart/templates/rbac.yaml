@@ -26,6 +26,9 @@ rules:
   {{- if .Values.config.readinessGates }}
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   {{- end }}
+  {{- if .Values.config.imports }}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get]}
+  {{- end }}
   {{- if include "zoobridge.groupLeases" . | fromJsonArray }}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: {{ include "zoobridge.groupLeases" . }}, verbs: [list, watch]}
   {{- end }}

@@ -16,8 +16,8 @@ const MAX_SECONDS: u32 = 600;
 
 /// What prevents the adoption of the Services of a Lease; `None` if it is abandoned.
 ///
-/// The usual roles let a bridge read only its own Lease. A predecessor needs no such proof, because the fence keeps it
-/// from writing.
+/// The permission to read other Leases is optional. A predecessor needs no such proof, because the fence keeps it from
+/// writing.
 pub(super) async fn adoption_obstacle(client: Client, check: &LeaseCheck) -> Option<String> {
     if check.is_retry {
         tokio::time::sleep(RETRY).await;
