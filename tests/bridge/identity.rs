@@ -321,9 +321,15 @@ async fn records_of_a_restricted_registry_are_restricted() {
         (&["confirm", "rules"], 1, "the holds are unknown"),
         (&["status"], 0, "unknown, because this identity may not read them"),
         (&["status", "--output", "json"], 0, "\"holds\": null"),
+        (&["status", "--output", "json"], 0, "\"unknown\": [\n    \"holds\",\n    \"lastExpiry\""),
+        (&["status"], 0, "may not read the history"),
     ] {
         let (code, text) = anonymous.run(words).await;
         assert!(code == expected && text.contains(part), "{words:?}: {code} {text}");
+    }
+    for (files, is_unknown) in [(&files, false), (&anonymous, true)] {
+        let (_, text) = files.run(&["verify", "--within=0s"]).await;
+        assert_eq!(text.contains("; holds are unknown"), is_unknown, "{text}");
     }
 }
 

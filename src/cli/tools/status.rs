@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client};
 use serde::Serialize;
+use zk_wire::codes::ErrorCode;
 use zk_wire::ids::SessionId;
 use zoobridge_controllers::import::PlannedImport;
 use zoobridge_controllers::publish::{ImportCounts, Summary};
@@ -87,6 +88,9 @@ struct Leads {
     last_expiry: Option<String>,
     /// The active holds of the deletion guard; `null` if this identity may not read them.
     holds: Option<Vec<HoldStatus>>,
+    /// The keys that are `null` because this identity may not read them. Any other `null` means that there is none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unknown: Vec<&'static str>,
 }
 
 /// Numbers that need both sides.
@@ -148,6 +152,8 @@ struct SessionStatus {
     id: String,
     znodes: usize,
 }
+
+const LAST_EXPIRY: &str = "lastExpiry";
 
 pub(in crate::cli) async fn run(Args { common, full }: Args) -> anyhow::Result<ExitCode> {
     let meant = common.load()?;
@@ -233,7 +239,13 @@ async fn leads(config: &Config, reader: &zk_client::Session) -> anyhow::Result<L
     let last_expiry = last_expiry(reader, &config.own()?).await.with_context(cannot_read)?;
     let last_expiry = last_expiry.map(|time| time.to_string());
     let holds = known_holds(reader, &config.own()?).await?;
+    let mut unknown = Vec::from_iter(holds.is_none().then_some("holds"));
+    let history = reader.get(config.own()?.history.as_str()).await;
+    if history.is_err_and(|error| error.code() == Some(ErrorCode::NoAuth)) {
+        unknown.push(LAST_EXPIRY);
+    }
     Ok(Leads {
+        unknown,
         leads,
         fence,
         session_timeout,
@@ -349,7 +361,7 @@ fn human(Status { cluster, leader, ensemble, counts, bindings }: &Status) -> std
         rows.push(("held by", holder.clone().unwrap_or_else(none)));
         rows.push(("renewed", renewed.clone().unwrap_or_else(none)));
     }
-    if let Some(Leads { leads, fence, session_timeout, last_expiry, holds }) = ensemble {
+    if let Some(Leads { leads, fence, session_timeout, last_expiry, holds, unknown }) = ensemble {
         let fence =
             fence.as_ref().map(|fence| format!("{}, zxid {}, since {}", fence.path, fence.zxid, fence.since));
         rows.push(("leader", leads.clone().unwrap_or_else(none)));
@@ -360,6 +372,9 @@ fn human(Status { cluster, leader, ensemble, counts, bindings }: &Status) -> std
                 .iter()
                 .map(|time| ("session expired", format!("{time}, and its endpoints were written again"))),
         );
+        if unknown.contains(&LAST_EXPIRY) {
+            rows.push(("last expiry", "unknown, because this identity may not read the history".to_owned()));
+        }
         let held =
             |hold: &HoldStatus| format!("{}, since {}: {}; {}", hold.id, hold.since, hold.cause, hold.remedy);
         rows.extend(holds.is_none().then(|| ("holds", UNKNOWN_HOLDS.to_owned())));

@@ -18,7 +18,8 @@ use zoobridge_core::format::{Format, printable};
 use zoobridge_core::model::{RequiredContent, ServiceKey, SharedZnode, ZnodePath};
 use zoobridge_core::publish::{Reason, Roots};
 
-use super::observed::ObservedState;
+use super::confirm::known_holds;
+use super::observed::{ObservedState, session};
 use super::output::count;
 use super::relay::Relay;
 use super::selection::Selected;
@@ -80,6 +81,9 @@ struct VerifyReport {
     /// Whether the deletion guard keeps znodes that should not exist.
     #[serde(skip)]
     is_held: bool,
+    /// Whether this identity may read the holds.
+    #[serde(skip)]
+    knows_holds: bool,
     /// The number of Services that have a refusal, and do not fail.
     #[serde(skip)]
     refused: usize,
@@ -151,7 +155,10 @@ async fn verify_within(
     // A directory that exists only because of a hold is in no plan, so it was not read.
     let is_held = observed.warn_of_holds()? && args.some.is_about_all();
     let differs = is_held || verified.iter().any(Verified::differs);
-    Ok(ToolResult { differs, ..VerifyReport { directories: verified, is_held, refused }.into() })
+    let session = session(config).await?;
+    let knows_holds = known_holds(&session, &config.own()?).await?.is_some();
+    let _ = session.close().await;
+    Ok(ToolResult { differs, ..VerifyReport { directories: verified, is_held, knows_holds, refused }.into() })
 }
 
 /// In a busy cluster, some endpoint changes during every comparison. It counts only if it differs twice in a row.
@@ -286,7 +293,7 @@ async fn decoded(reader: &mut Reader, format: Format, path: &str) -> Instances {
 
 /// Prints the differences first, and a summary last.
 fn human(
-    VerifyReport { directories, is_held, refused }: &VerifyReport,
+    VerifyReport { directories, is_held, knows_holds, refused }: &VerifyReport,
     args: &SomeArgs,
 ) -> std::io::Result<()> {
     let (directories, failed): (Vec<_>, Vec<_>) =
@@ -338,6 +345,9 @@ fn human(
     }
     if *refused > 0 {
         summary += &format!("; {} refused, see `zoobridge diff`", count(*refused, "Service", "Services"));
+    }
+    if !knows_holds {
+        summary += "; holds are unknown";
     }
     terminal::line(&format!("{summary}{}", if *is_held { "; deletions are held" } else { "" }))
 }
