@@ -3,6 +3,7 @@
 //! the format's consumers do.
 
 mod callers;
+mod dubbo;
 mod imports;
 mod services;
 

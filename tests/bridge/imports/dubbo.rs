@@ -220,3 +220,32 @@ async fn a_tagged_provider_is_unready_while_a_joined_import_has_another() {
     world.eye.create(path, "", Acl::open(), CreateMode::Ephemeral).await.unwrap();
     world.until(&name, Some(&["10.1.0.1:80 unready", "10.1.0.2:80"])).await;
 }
+
+#[tokio::test]
+async fn verify_fails_where_consumers_of_dubbo_call_other_providers() {
+    let world = Imports::new(config(ROOT, "")).await;
+    let name = zoobridge_core::import::service_name("a.B");
+    let import =
+        "{name: dubbo, format: dubbo, root: /legacy-dubbo, namespace: default, addresses: [10.0.0.0/8]}";
+    let files =
+        Files::with(&world.local.kube, world.local.zookeeper(), &format!("rules: []\nimports: [{import}]"));
+    let verifies = async |endpoints: &[&str], expected: i32, part: &str| {
+        world.until(&name, Some(endpoints)).await;
+        let (code, text) = files.run(&["verify", "--within=0s"]).await;
+        assert!(code == expected && text.contains(part), "{part}: {code} {text}");
+    };
+    world.provide("dubbo", 1, "%26weight%3D0").await;
+    verifies(&["10.1.0.1:80 unready"], 3, "missing: 10.1.0.1:80").await;
+    world.provide("dubbo", 2, "").await;
+    world.provide("dubbo", 3, "").await;
+    let all = ["10.1.0.1:80 unready", "10.1.0.2:80", "10.1.0.3:80"];
+    verifies(&all, 0, "no differences").await;
+
+    let route = "route%3A%2F%2F0.0.0.0%2Fa.B%3Frule%3D%2B%253D%253E%2Bhost%2B%2521%253D%2B10.1.0.3";
+    world.put(&format!("/legacy-dubbo/a.B/routers/{route}"), "").await;
+    verifies(&all, 3, "stale: 10.1.0.3:80").await;
+    let disabled = "override%3A%2F%2F10.1.0.3%3A80%2Fa.B%3Fdisabled%3Dtrue";
+    world.put(&format!("/legacy-dubbo/a.B/configurators/{disabled}"), "").await;
+    world.put("/dubbo/config/dubbo/a.B::.condition-router", "conditions: ['method=a => region=b']").await;
+    verifies(&[all[0], all[1], "10.1.0.3:80 unready"], 0, "a rule is not evaluated").await;
+}

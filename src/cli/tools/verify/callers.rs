@@ -22,7 +22,7 @@ use crate::cli::tools::observed::{PAGE, refused};
 #[derive(Default)]
 pub(super) struct CallerView {
     pub(super) is_external_name: bool,
-    has_selector: bool,
+    pub(super) has_selector: bool,
     is_imported: bool,
     /// By name.
     pub(super) ports: BTreeMap<String, PortView>,

@@ -7,10 +7,11 @@ use kube::Client;
 use registry_reader::{Instance, Reader};
 use zoobridge_controllers::import::PlannedImport;
 use zoobridge_core::format::Format;
-use zoobridge_core::import::{DUBBO_PROTOCOLS, Import, ImportRefusal, endpoints_namespaces};
+use zoobridge_core::import::{CaveatKind, DUBBO_PROTOCOLS, Import, ImportRefusal, endpoints_namespaces};
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 
 use super::callers::{self, CallerView};
+use super::dubbo::{AdminRules, Provider};
 use super::{Verified, canonical, decoded, instances};
 use crate::cli::tools::SomeArgs;
 use crate::cli::tools::observed::ObservedState;
@@ -72,7 +73,16 @@ pub(super) async fn verify(
         };
         let services = services.iter().map(|&(key, planned)| (key, planned, view(key))).collect();
         match instances {
-            Ok(instances) => Comparison { path, import, services, observed }.compare(instances, &mut result),
+            Ok(instances) => {
+                let comparison = Comparison { path, import, services, observed };
+                if import.format == Format::Dubbo && !instances.is_empty() {
+                    match AdminRules::read(reader, &format!("{chroot}{path}")).await {
+                        Ok(rules) => comparison.compare_dubbo(&rules, &instances, &mut result),
+                        Err(error) => result.notes.push(format!("its routes are unknown: {error}")),
+                    }
+                }
+                comparison.compare(instances, &mut result);
+            }
             Err(error) => result.unreadable = Some(error),
         }
         verified.push(result);
@@ -92,6 +102,10 @@ impl Comparison<'_> {
             if self.observed.imports.contested.contains(key) {
                 result.notes.push(format!("{key} belongs to another bridge, see `zoobridge explain {key}`"));
             }
+            let unevaluated = CaveatKind::RuleNotEvaluated.name();
+            if self.observed.imports.refusals(key).any(|refused| refused.reason == unevaluated) {
+                result.notes.push(format!("a rule is not evaluated, see `zoobridge explain {key}`"));
+            }
             if view.is_external_name {
                 result.notes.push(format!("{key} is an ExternalName"));
             } else if !is_foreign {
@@ -103,6 +117,41 @@ impl Comparison<'_> {
         // Instances that the plan of a Service refuses are not a difference.
         let unplanned = &(&offered - &reached) - &result.missing;
         if has_refusals { &mut result.foreign } else { &mut result.missing }.extend(unplanned);
+    }
+
+    fn compare_dubbo(
+        &self,
+        rules: &AdminRules,
+        instances: &BTreeMap<String, Instance>,
+        result: &mut Verified,
+    ) {
+        let interface = self.path.parent().and_then(|parent| Format::Dubbo.service_of(parent.name()));
+        let interface = interface.unwrap_or_default();
+        for (_, planned, view) in &self.services {
+            let ready = view.ready();
+            let mut providers = Vec::new();
+            for (name, instance) in instances {
+                let Ok(registered) = Format::Dubbo.registered(&interface, name, &[]) else { continue };
+                let is_draining =
+                    !instance.offered && self.observed.ours.iter().any(|id| id.0 == instance.owner);
+                if is_draining
+                    || planned.source.as_ref().is_none_or(|source| source.service != registered.service)
+                {
+                    continue;
+                }
+                for address in resolved(&instance.address, self.import, &self.observed.imports.hosts) {
+                    if address.parse().is_ok_and(|address: SocketAddr| planned.wanted.contains_key(&address))
+                    {
+                        providers.push(Provider { name, is_reached: ready.contains(&address), address });
+                    }
+                }
+            }
+            // Otherwise its callers reach pods, or the providers of a joined registry.
+            if providers.iter().any(|provider| provider.is_reached) || ready.is_empty() && !view.has_selector
+            {
+                rules.compare(&providers, result);
+            }
+        }
     }
 
     fn compare_service(
