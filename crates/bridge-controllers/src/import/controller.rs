@@ -272,7 +272,6 @@ impl Reconciler<'_> for Controller {
             self.importer.instruments.refused.set(obstacle, count);
         }
         if let Some((pool, holds)) = &self.leader {
-            records::store(&mut self.planner, pool);
             report::report(
                 &mut self.planner,
                 pool,
@@ -281,6 +280,7 @@ impl Reconciler<'_> for Controller {
                 &self.importer.instruments,
                 now,
             );
+            records::store(&mut self.planner, pool);
         }
         self.forget_handled_reset();
         if self.is_active {

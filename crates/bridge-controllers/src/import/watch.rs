@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use zk_wire::ids::Zxid;
 use zoobridge_core::import::{Backup, DubboRules, Finding, Import, RegistryEvent};
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::watcher::{TreeEvent, TreeWatch, TreeWatcher, WatchError, WatchOptions};
@@ -52,6 +53,7 @@ pub(super) async fn watch_registries(
                     watch,
                     imports: &imports,
                     past: &mut past,
+                    last_restore: pool.last_restore(),
                     started,
                     sender: &sender,
                     rootless: BTreeSet::new(),
@@ -76,6 +78,8 @@ struct Reader<'w> {
     watch: TreeWatch<'w>,
     imports: &'w [Import],
     past: &'w mut EarlierReads,
+    /// See [`RegistryEvent::Restored`].
+    last_restore: Option<Zxid>,
     /// When the controller started.
     started: Instant,
     sender: &'w mpsc::Sender<RegistryEvent>,
@@ -194,6 +198,9 @@ impl Reader<'_> {
                 let import = &import.name;
                 tracing::warn!(import, %root, "the import's root does not exist; imported Services are left unchanged until it does");
             }
+        }
+        if let Some(resumed) = self.last_restore {
+            self.send(RegistryEvent::Restored(resumed)).await;
         }
         Ok(found)
     }

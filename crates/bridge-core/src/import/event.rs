@@ -29,6 +29,9 @@ pub enum RegistryEvent {
     /// The root of this import is missing or unreadable, or the ensemble has reverted to an older zxid. Instances that
     /// the next complete read lacks may only be missing until their providers have registered again.
     Lost(usize, Backup),
+    /// The ensemble resumed at this zxid after its last restore that ended all sessions. It is reported before each
+    /// complete read, and counts once for each import.
+    Restored(Zxid),
     /// The connection was lost. The last results stay valid, but changes are not reported for now.
     Disconnected,
 }

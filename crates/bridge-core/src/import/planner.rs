@@ -143,6 +143,7 @@ impl ImportPlanner {
             RegistryEvent::Revisions(revisions) => {
                 self.update_registries(|registry| registry.set_revisions(&revisions))
             }
+            RegistryEvent::Restored(resumed) => self.record_restore(resumed),
             RegistryEvent::Lost(index, backup) => self.record_data_loss(index, backup),
             RegistryEvent::Found(index, finding, event_time) => {
                 drop(self.apply_finding(index, finding, event_time))

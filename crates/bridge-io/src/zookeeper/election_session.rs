@@ -31,6 +31,7 @@ use super::error::{PoolError, is_transient};
 use super::metrics::SessionMetrics;
 use super::own::fence::Fence;
 use super::own::{Own, outage};
+use super::restores::last_restore;
 use crate::kubernetes::api_error::with_causes;
 use crate::kubernetes::lease::Leadership;
 
@@ -324,7 +325,8 @@ impl ElectionSession {
         }
         let before = std::mem::replace(&mut self.last_zxid, Zxid::ZERO);
         let now = session.credentials().last_zxid;
-        if now < before {
+        let is_restored = self.metrics.last_restore.borrow().is_some_and(|resumed| before < resumed);
+        if now < before || is_restored {
             self.metrics.resets.inc();
             self.metrics.last_reset.send_replace(Some(Instant::now()));
             tracing::warn!(%before, %now, "ZooKeeper has older data than before: it was wiped or restored from a backup");
@@ -341,10 +343,7 @@ impl ElectionSession {
                 attached => return Ok(attached?),
             }
         }
-        // Only an open session shows which timeout the ensemble grants.
-        let (probe, _) = self.open(Opening::New { timeout: self.asked_for }).await?;
-        self.record_timeout(probe.credentials().timeout);
-        let _ = timeout(CLOSE_TIMEOUT, probe.close()).await;
+        self.probe().await?;
         // Each attempt uses the next server. Without a second one, of two servers the probe could always get the one
         // that serves, and this session the one that is outside the quorum.
         let (session, events) = match self.open(self.ensemble.new_session()).await {
@@ -358,6 +357,22 @@ impl ElectionSession {
             }
             Err(error) => Err(Trouble::Passing(error.to_string())),
         }
+    }
+
+    /// Opens a short session, to learn which timeout the ensemble grants, and whether a restore has ended all sessions.
+    async fn probe(&mut self) -> Result<(), Trouble> {
+        let ensemble = self.ensemble.without_chroot();
+        let permit = std::future::ready(Permit::grant());
+        let opening = Opening::New { timeout: self.asked_for };
+        let (probe, _events) =
+            ensemble.attach(&mut self.connector, permit, opening, Options::default()).await?;
+        self.record_timeout(probe.credentials().timeout);
+        // The probe's own timers are those of a long session, and would delay a takeover.
+        let read = timeout(self.ensemble.session_timeout * 2 / 3, last_restore(&probe)).await;
+        let _ = timeout(CLOSE_TIMEOUT, probe.close()).await;
+        let read = read.map_err(|_| Trouble::Passing("the server does not answer".to_owned()))?;
+        self.metrics.last_restore.send_replace(read.map_err(|error| Trouble::Passing(error.to_string()))?);
+        Ok(())
     }
 
     async fn open(&mut self, opening: Opening) -> Result<(Session, Events), AttemptError> {

@@ -28,6 +28,8 @@ pub struct SessionMetrics {
     pub(super) resets: IntCounter,
     /// When that was last noticed.
     pub(super) last_reset: tokio::sync::watch::Sender<Option<tokio::time::Instant>>,
+    /// The zxid at which ZooKeeper resumed after its last restore that ended all sessions.
+    pub(super) last_restore: tokio::sync::watch::Sender<Option<zk_wire::ids::Zxid>>,
     pub(super) held_deletions: GaugeBy<HoldKind>,
     pub(super) failing_writes: GaugeBy<FailedWrite>,
     pub(super) used_bytes: IntGauge,
@@ -132,6 +134,7 @@ impl Default for SessionMetrics {
             expiries: counter("zoobridge_session_expiries_total"),
             attach_failures: counter("zoobridge_session_attach_failures_total"),
             resets: counter("zoobridge_zookeeper_resets_total"),
+            last_restore: tokio::sync::watch::Sender::new(None),
             last_reset: tokio::sync::watch::Sender::new(None),
             held_deletions: GaugeBy::new("zoobridge_held_deletions"),
             failing_writes: GaugeBy::new("zoobridge_failing_writes"),

@@ -41,6 +41,7 @@ mod protect;
 mod read_back;
 mod reads;
 mod reconnect;
+mod restores;
 mod rotation;
 mod secret;
 mod shares;

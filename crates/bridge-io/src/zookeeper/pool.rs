@@ -330,6 +330,13 @@ impl Pool {
         *self.0.metrics.last_reset.borrow()
     }
 
+    /// The zxid at which ZooKeeper resumed after its last restore that ended all sessions, even one before this process
+    /// started. It is current after [`Self::wait_for_fence`].
+    #[doc(hidden)]
+    pub fn last_restore(&self) -> Option<zk_wire::ids::Zxid> {
+        *self.0.metrics.last_restore.borrow()
+    }
+
     /// Whether changes are recorded in the history.
     #[must_use]
     pub fn keeps_records(&self) -> bool {

@@ -41,6 +41,10 @@ pub(super) struct GuardState {
     inherited_holds: BTreeMap<String, Duration>,
     /// Imports whose registry has lost data, until their Services are protected.
     lost: BTreeMap<usize, DataLoss>,
+    /// For each import, the last restore without sessions from which a leader has protected its Services.
+    handled_restores: BTreeMap<String, Zxid>,
+    /// Those that this leader has not stored yet.
+    unstored_restores: BTreeMap<String, Zxid>,
     /// The instances that a restore has brought back, with their sessions. They are ignored.
     pub(super) revived: BTreeMap<ZnodePath, SessionId>,
     revived_until: Duration,
@@ -53,6 +57,8 @@ struct DataLoss {
     before: BTreeSet<SocketAddr>,
     has_endpoints: bool,
     backup: Backup,
+    /// Whether the cause is a restore that ended all sessions. `backup.last` identifies it.
+    has_ended_sessions: bool,
     /// Whether the registry has been read since.
     is_read: bool,
 }
@@ -122,7 +128,31 @@ impl ImportPlanner {
         let has_endpoints = self.cluster.of_import(name).any(|key| self.cluster.has_endpoints(key));
         let earlier = self.guard_state.lost.remove(&index).map(|earlier| earlier.before);
         let before = earlier.unwrap_or_else(|| self.registered(index).collect());
-        self.guard_state.lost.insert(index, DataLoss { before, has_endpoints, backup, is_read: false });
+        self.guard_state.lost.insert(
+            index,
+            DataLoss { before, has_endpoints, backup, has_ended_sessions: false, is_read: false },
+        );
+    }
+
+    /// A restore has ended all sessions. Every ephemeral is newer than `resumed`, so none is of the backup.
+    pub(super) fn record_restore(&mut self, resumed: Zxid) {
+        for index in 0..self.registries.len() {
+            if self.guard_state.handled_restores.get(&self.registries[index].import().name) != Some(&resumed)
+            {
+                self.record_data_loss(index, Backup { last: resumed, is_certain: true });
+                self.guard_state.lost.entry(index).and_modify(|loss| loss.has_ended_sessions = true);
+            }
+        }
+    }
+
+    /// Takes over what earlier leaders have stored of [`Self::take_handled_restores`].
+    pub fn inherit_handled_restores(&mut self, restores: BTreeMap<String, Zxid>) {
+        self.guard_state.handled_restores = restores;
+    }
+
+    /// The imports that were protected from a restore since the last call. Store them after their holds.
+    pub fn take_handled_restores(&mut self) -> BTreeMap<String, Zxid> {
+        std::mem::take(&mut self.guard_state.unstored_restores)
     }
 
     /// The endpoints of a Service that stay although they are not registered, and when that may change.
@@ -166,8 +196,16 @@ impl ImportPlanner {
     }
 
     /// Protects all Services of an import whose registry has lost data.
-    fn protect_from(&mut self, index: usize, DataLoss { mut before, backup, .. }: DataLoss) {
+    fn protect_from(
+        &mut self,
+        index: usize,
+        DataLoss { mut before, backup, has_ended_sessions, .. }: DataLoss,
+    ) {
         let import = self.registries[index].import().name.clone();
+        if has_ended_sessions {
+            self.guard_state.handled_restores.insert(import.clone(), backup.last);
+            self.guard_state.unstored_restores.insert(import.clone(), backup.last);
+        }
         let protection = self.protection(&import, HoldCause::DataLoss { backup: backup.last });
         if protection.until <= self.now || self.registries[index].import().election {
             return;
