@@ -7,7 +7,9 @@ use std::time::Duration;
 use kube::Client;
 use kube_dev::KubeDev;
 use tempfile::TempDir;
+use zab::storage::{Archive, Depth, Moment, RestoreTarget};
 use zab::{Server, ServerConfig, StartError};
+use zk_wire::ids::Zxid;
 use zoobridge::dev::local::client_of;
 
 use crate::world::within;
@@ -68,4 +70,17 @@ pub(crate) async fn server_at(client_address: SocketAddr, dir: &Path) -> Server 
         }
     })
     .await
+}
+
+/// Replaces a server by one that has the data of `from` up to `last`, as after `restore --end-sessions`.
+pub(crate) async fn restore_without_sessions(server: Server, from: &Path, last: Zxid, to: &Path) -> Server {
+    let address = server.client_address();
+    server.stop().await.unwrap();
+    let target =
+        RestoreTarget { data_dir: to, log_dir: to, at: Moment::At(last), replace: false, end_sessions: true };
+    let scratch = tempfile::tempdir().unwrap();
+    let backup = scratch.path().join("backup");
+    Archive::open(from, from).back_up(&backup, Depth::History).unwrap();
+    target.restore(&backup).unwrap();
+    server_at(address, to).await
 }

@@ -1,7 +1,7 @@
 //! Bindings after accidents: re-created and restored sides, recursive deletes, and a second writer.
 
 use super::*;
-use crate::sides::{kubernetes, server_at};
+use crate::sides::{kubernetes, restore_without_sessions, server_at};
 
 impl Bound {
     /// The revisions, as `config log` lists them.
@@ -216,4 +216,52 @@ async fn a_damaged_history_stops_no_binding() {
     let revisions = bound.revisions(&files).await;
     assert!(!revisions.contains(&1), "{revisions:?}");
     assert_eq!(files.run(&["config", "rollback", "orders", &revisions[0].to_string()]).await.0, 0);
+}
+
+#[tokio::test]
+async fn a_restore_that_ends_all_sessions_loses_no_key() {
+    let directions = ["both, wins: zookeeper", "to-zookeeper", "to-kubernetes"];
+    for (direction, is_stopped) in
+        directions.into_iter().flat_map(|direction| [(direction, false), (direction, true)])
+    {
+        let mut bound = Bound::without_bridge(&format!("direction: {direction}")).await;
+        let write = async |bound: &Bound, key: &str, value: &str| {
+            if direction == "to-zookeeper" {
+                bound.patch(json!({key: value})).await;
+            } else {
+                bound.set(key, value).await;
+            }
+        };
+        bound.create(json!({})).await;
+        write(&bound, "a", "1").await;
+        bound.start().await;
+        bound.until(&[("a", "1")]).await;
+        bound.until_closed().await;
+        let last = bound.eye.set("/", "", -1).await.unwrap().mzxid;
+        write(&bound, "a", "2").await;
+        write(&bound, "b", "2").await;
+        let latest = [("a", "2"), ("b", "2")];
+        bound.until(&latest).await;
+        bound.until_closed().await;
+
+        if is_stopped {
+            bound.kill().await;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        bound.sides.server =
+            restore_without_sessions(bound.sides.server, bound.sides.dir.path(), last, dir.path()).await;
+        bound.eye = session(bound.sides.zookeeper()).await;
+        if is_stopped {
+            assert_eq!(bound.znodes().await, [("a".to_owned(), "1".to_owned())].into());
+            bound.start().await;
+        }
+        if direction == "to-kubernetes" {
+            // ZooKeeper is the source, so its restored values apply.
+            eventually(async || bound.config_map().await["a"] == "1").await;
+            assert!(bound.event("Restored").await.contains("restored from a backup"));
+            assert_eq!(bound.config_map().await["b"], "2");
+        } else {
+            bound.until(&latest).await;
+        }
+    }
 }

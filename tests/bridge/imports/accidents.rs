@@ -1,6 +1,7 @@
 //! Imports through outages, losses of data and wrong configurations.
 
 use super::*;
+use crate::sides::restore_without_sessions;
 
 /// Invariant (imports): An unavailable or partly read registry causes no deletion.
 #[tokio::test]
@@ -149,6 +150,65 @@ async fn after_a_wipe_of_zookeeper_the_last_endpoints_are_held_until_instances_r
     world.register("orders", "10.1.0.4:80").await;
     world.until("orders", Some(&["10.1.0.4:80"])).await;
     eventually(async || scraper.scrape().await.value(HELD) == 0.0).await;
+}
+
+#[tokio::test]
+async fn a_restore_that_ends_all_sessions_is_held_once() {
+    for (chroot, is_stopped, has_later_fence) in
+        [("", false, false), ("", false, true), ("/chroot", true, false)]
+    {
+        let mut world = Imports::new(config(ROOT, "")).await;
+        let address = world.local.zookeeper();
+        let connect =
+            |config: &mut Config| config.zookeeper.connect = format!("{address}{chroot}").parse().unwrap();
+        let provide = async |world: &Imports, name: &str, instance: &str| {
+            register(&world.eye, &format!("{chroot}{ROOT}/{name}"), instance).await;
+            world.until(name, Some(&[instance])).await;
+        };
+        let start = async |config: &Config, client: &kube::Client| {
+            let store = CredentialStore::secret(client.clone(), "default", "zoobridge-sessions");
+            RunningBridge::start(config, client.clone(), store).await.unwrap()
+        };
+        directories(&world.eye, &format!("{chroot}{ROOT}")).await;
+        world = world.succeeded_with(connect).await;
+        provide(&world, "carts", "10.1.0.1:80").await;
+        let last = world.eye.set("/", "", -1).await.unwrap().mzxid;
+        if has_later_fence {
+            world = world.succeeded_with(connect).await;
+        }
+        provide(&world, "orders", "10.1.0.2:80").await;
+
+        let dir = tempfile::tempdir().unwrap();
+        let restore = restore_without_sessions(world.local.server, world.dir.path(), last, dir.path());
+        if is_stopped {
+            world.local.bridge.kill().await;
+            world.local.server = restore.await;
+            world.local.bridge = start(&world.config, &world.local.client).await;
+        } else {
+            world.local.server = restore.await;
+        }
+        world.eye = session(address).await;
+        provide(&world, "stock", "10.1.0.3:80").await;
+        world.until_status(|status| status.pending == 0).await;
+        assert_eq!(world.endpoints("carts").await.unwrap(), ["10.1.0.1:80"]);
+        assert_eq!(world.endpoints("orders").await.unwrap(), ["10.1.0.2:80"]);
+        let scraper = Scraper::new(world.local.bridge.monitored()).await;
+        eventually(async || scraper.scrape().await.value(HELD) == 2.0).await;
+        let exists = async |record: &str| {
+            world.eye.exists(&format!("{chroot}/zoobridge/test/state/{record}")).await.unwrap().is_some()
+        };
+        eventually(async || exists("import-restores/legacy").await).await;
+        assert!(exists("holds/import%2Flegacy").await);
+        provide(&world, "carts", "10.1.0.4:80").await;
+        provide(&world, "orders", "10.1.0.5:80").await;
+        eventually(async || !exists("holds/import%2Flegacy").await).await;
+
+        // An application that stops during a later failover is not held.
+        world.local.bridge.kill().await;
+        world.eye.delete(&format!("{chroot}{ROOT}/carts/10.1.0.4:80"), -1).await.unwrap();
+        world.local.bridge = start(&world.config, &world.local.client).await;
+        world.until("carts", Some(&[])).await;
+    }
 }
 
 const HELD: &str = "zoobridge_held_deletions{kind=\"import\"}";
