@@ -79,6 +79,24 @@ def check_policy_for_services():
         denied("not granted: com.acme.Payments", f"{name}=com.acme.Payments", "outside.dubbo=claims.A?timeout=1", *more)
         for key in ("token", "serialization", "protocol", "pay.mock"):
             denied(f"not granted: {key}", f"{name}=claims.A,claims.B?methods=a,b&{key}=x", *more)
+    for entries in (
+        "claims.A?methods=pay, refund, claims.B",
+        "claims.A?timeout=1, retries=0 protocol=tri; claims.B : 1",
+        "\"claims.A\", 'claims.B?timeout=1' “claims.C”",
+        "claims.A?owner=Ann,Bob.Lee&retries=0",
+        "claims.A?owner=Ann.Lee,Bob.Lee",
+        "claims.A?owner=ann,bob.lee,cy@example.com",
+        "claims.A?owner=a=1,b=2",
+    ):
+        admitted(f"dubbo={entries}")
+        denied("not granted: other.B", f"dubbo={entries} other.B")
+    for entries in ("claims.A?owner=x,other.B", "claims.A?methods=a,b\uff0cother.B", "claims.A?owner=a.B;other.B?weight=1", '"other.B"'):
+        denied("not granted: other.B", f"dubbo={entries}")
+    for separator in (", ", ",", "\n", "\uff06"):
+        denied("not granted: mock", "dubbo=claims.A", f"dubbo-parameters=timeout=1{separator}mock=x")
+        denied("not granted: mock", f"dubbo=claims.A?timeout=1{separator}mock=x")
+    # The largest number of interfaces stays within the API server's cost limit.
+    admitted("dubbo=" + "\n".join(f"claims.orders.api.Service{n}:1.0.0?timeout=1000&retries=0&methods=get,put" for n in range(1000)))
     admitted("dubbo=claims.A", "dubbo-protocol=tri", "exports=pod")
     for format, more in (("spring", 'spring-metadata={"zone":"east"}'), ("curator", 'curator-payload={"zone":"east"}')):
         admitted(f"{format}=claims.orders", f"{format}-ssl-port=https", f"{format}-uri-spec={{address}}", more)

@@ -202,6 +202,34 @@ mod tests {
         }
     }
 
+    /// Applies the policy's two regular expressions as its CEL does.
+    #[test]
+    fn the_admission_policy_splits_interfaces_alike() {
+        let policy = include_str!("../../../deploy/chart/admission/policy.yaml");
+        let literal = |text: &'static str| text.split('\'').next().unwrap();
+        let word = regex::Regex::new(literal(policy.split(".findAll(r'").nth(1).unwrap())).unwrap();
+        let entry =
+            regex::Regex::new(&policy.split("  r'").skip(1).map(literal).collect::<String>()).unwrap();
+        let normalized = |text: &str| {
+            let words: Vec<_> = word.find_iter(text).map(|word| word.as_str()).collect();
+            words.join(" ").replace(is_comma, ",").replace('；', ";").replace(is_colon, ":")
+        };
+        let separators = ('\0'..='\u{ffff}').filter(|c| is_separator(*c)).map(String::from);
+        for separator in separators.chain([", ".to_owned(), " ;;".to_owned()]) {
+            for first in ["a.A", "a.A : 1：g", "a.A?x=1", "a.A?methods=a, b", "a.A?x=a.X", "a.A?x=1, y=a,b"]
+            {
+                for second in ["b.B", "b.B:1", "b.B?x=1&y=2", "b.B&y=2", "y=2", "b", "b.c", "b@c.D"] {
+                    let text = format!("{first}{separator}{second} c.C");
+                    let marked =
+                        normalized(&text).replace(' ', "\n ").replace(',', "\n,").replace(';', "\n;") + "\n";
+                    let of_policy = entry.find_iter(&marked).map(|found| found.as_str().replace('\n', ""));
+                    let of_bridge = items(&text, Items::Interfaces).into_iter().flatten().map(normalized);
+                    assert_eq!(Vec::from_iter(of_policy), Vec::from_iter(of_bridge), "{text:?}");
+                }
+            }
+        }
+    }
+
     #[test]
     fn an_error_has_the_position_and_affects_one_item() {
         let [Ok("a"), Err(error), Ok("b")] = &items("a \"secret b", Items::Names)[..] else { panic!() };

@@ -35,12 +35,31 @@ spec:
         'zoobridge.io/exports' in object.metadata.annotations ? object.metadata.annotations['zoobridge.io/exports'].trim() : 'service'
     - name: isPublished
       expression: size(variables.asked) > 0 || variables.exports != 'service'
-    # Entries are separated as in the bridge: there may be white space beside a colon, and only white space ends the
-    # parameters after a question mark.
+    # The lists of interfaces, and then those of parameters, each after a tab. All white space becomes one space, and
+    # full-width separators become ASCII.
+    - name: lists
+      expression: >-
+        [variables.interfaces, object.metadata.annotations.map(a, a)
+        .filter(a, a.matches('^zoobridge[.]io/([a-z0-9-]+[.])?dubbo3?-parameters$'))]
+        .map(names, names.map(a, '\t' + object.metadata.annotations[a]
+        .findAll(r'[^\t-\r\x{85}\pZ\x{200b}-\x{200f}\x{2060}\x{feff}]+').join(' ')).join('')
+        .replace('\uff0c', ',').replace('\u3001', ',').replace('\uff1b', ';').replace('\uff1a', ':'))
+    # Entries are separated as in crates/bridge-core/src/list.rs. RE2 has no lookahead, so a line break marks the end of
+    # each word. An entry is in quotes, or is a key with optional parameters. These continue after a separator for: a
+    # further method; a further parameter, or class in a list of classes; text before "&"; a word that is no class.
     - name: entries
       expression: >-
-        variables.interfaces.map(a, object.metadata.annotations[a]).join(' ,')
-        .findAll(r'(?:[\t-\r\x{85}\pZ\x{200b}-\x{200f}\x{2060}\x{feff}]*[:\x{ff1a}][\t-\r\x{85}\pZ\x{200b}-\x{200f}\x{2060}\x{feff}]*|[^\t-\r\x{85}\pZ\x{200b}-\x{200f}\x{2060}\x{feff},;\x{ff0c}\x{ff1b}\x{3001}?])+(?:[?](?:[^\t-\r\x{85}\pZ\x{200b}-\x{200f}\x{2060}\x{feff}]*[^\t-\r\x{85}\pZ\x{200b}-\x{200f}\x{2060}\x{feff},;\x{ff0c}\x{ff1b}\x{3001}])?)?')
+        (variables.lists[0].replace(' ', '\n ').replace(',', '\n,').replace(';', '\n;').replace('\t', '\n\t') + '\n')
+        .findAll(
+        r'"[^"\t]*"|\x27[^\x27\t]*\x27|“[^”\t]*”|‘[^’\t]*’|' +
+        r'(?:[\n ]*:[\n ]*|[^\s,;?])+(?:[?](?:' +
+        r'[\s,;]*\bmethods=[^\s,;&]*(?:\n?,[\n ,;]*[a-z][^\s,;.?:&]*[\n&])+|' +
+        r'(?:[\s,;]+[\w$.-]+)?=(?:[\w$.-]*\.[A-Z][\w$-]*(?:[\n,;]+[^\s,;?&]+\n)+)?|' +
+        r'[\n,;][^ \t?&]*&|' +
+        r'[\n,;]+(?:(?:[\w$-]+|[\w$.-]*\.(?:[a-z\d_][\w$-]*)?)[?:\n]|[\w$.-]*[^\w$.\s,;?:-])|' +
+        r'[^\s,;])*)?')
+        .map(entry, (size(entry) > 1 && entry.matches('^["\x27\u201c\u2018]') ? entry.substring(1, size(entry) - 1) : entry)
+        .replace('\n', '').trim())
     # An empty value means the Service's name, or the name that a pod registers. A view without an application has that
     # of the whole Service.
     - name: names
@@ -56,14 +75,16 @@ spec:
       expression: >-
         variables.names.filter(name, !name.startsWith(object.metadata.namespace + '.') &&
         !name.startsWith(object.metadata.namespace + '/'))
+    # The name and the first word of each parameter, of the entries and then of whole Services.
+    - name: settings
+      expression: >-
+        [variables.entries.filter(entry, entry.contains('?')).map(entry, '&' + entry.split('?', 2)[1]).join(''),
+        variables.lists[1].replace('\t', '&')]
+        .map(text, text.findAll(r'(?:&[^=&]*=?|[ ,\x{ff06}][\w$.-]+=) ?[^ ,\x{ff06}&=]*(?:=[^&]*)?').map(one, one.substring(1)))
     # In an entry, path, port and the protocols dubbo and tri only say where the interface is.
     - name: parameters
       expression: >-
-        (object.metadata.annotations.map(a, a)
-        .filter(a, a.matches('^zoobridge[.]io/([a-z0-9-]+[.])?dubbo3?-parameters$'))
-        .map(a, object.metadata.annotations[a]).join('&').split('&') +
-        variables.entries.filter(entry, entry.contains('?')).map(entry, entry.split('?', 2)[1]).join('&').split('&')
-        .filter(one, !one.matches('^(path=|port=|protocol=(dubbo|tri)$)')))
+        (variables.settings[1] + variables.settings[0].filter(one, !one.matches('^(path=|port=|protocol=(dubbo|tri)$)')))
         .map(one, one.split('=')[0].trim()).filter(name, name != '')
         .filter(name, !(name in ['actives', 'application.version', 'connections',
         'deprecated', 'executes', 'methods', 'module', 'organization', 'owner', 'pid', 'release', 'retries', 'revision',

@@ -113,24 +113,6 @@ mod tests {
         }
     }
 
-    /// The admission policy of the API server splits keys exactly as the bridge does.
-    #[test]
-    fn the_admission_policy_splits_keys_alike() {
-        let policy = include_str!("../../../../deploy/chart/admission/policy.yaml");
-        let pattern = policy.split(".findAll(r'").nth(1).unwrap().split("')").next().unwrap();
-        let pattern = regex::Regex::new(pattern).unwrap();
-        let blanks = (0..0x3100).filter_map(char::from_u32).chain(['\u{feff}']).filter(|&c| is_blank(c));
-        let separators = blanks.chain([',', ';', '，', '；', '、']);
-        let between = separators.map(|separator| format!("shop.A{separator}com.acme.B"));
-        let with_colon =
-            ["a.B : 1.0 : g , a.C", "a.B：1.0\u{3000}a.C:\u{a0}2", "a.B::g;;a.C"].map(str::to_owned);
-        for value in between.chain(with_colon) {
-            let at_the_door: Vec<_> = pattern.find_iter(&value).map(|key| plain(key.as_str())).collect();
-            assert_eq!(at_the_door, keys(&value), "{value:?}");
-            assert_eq!(at_the_door.len(), 2, "{value:?}");
-        }
-    }
-
     #[test]
     fn numbers_are_those_that_java_parses() {
         for (name, value) in [
