@@ -103,14 +103,7 @@ impl Shop {
     /// Registers a pod as a provider below this root, as Dubbo does, in a new session.
     pub(crate) async fn register(&self, root: &str, pod: &Value, interface: &str, query: &str) -> Session {
         let session = session(self.sides.zookeeper()).await;
-        let mut path = String::new();
-        for name in root.split('/').skip(1).chain([interface, "providers"]) {
-            path = format!("{path}/{name}");
-            let _ = session.create(&path, "", Acl::open(), CreateMode::Persistent).await;
-        }
-        let url = format!("dubbo://{}:20880/{interface}?{query}", pod["status"]["podIP"].as_str().unwrap());
-        let path = format!("{path}/{}", utf8_percent_encode(&url, NON_ALPHANUMERIC));
-        session.create(&path, "", Acl::open(), CreateMode::Ephemeral).await.unwrap();
+        register_in(&session, root, pod, interface, query).await;
         session
     }
 
@@ -124,6 +117,17 @@ impl Shop {
         }
         all
     }
+}
+
+async fn register_in(session: &Session, root: &str, pod: &Value, interface: &str, query: &str) {
+    let mut path = String::new();
+    for name in root.split('/').skip(1).chain([interface, "providers"]) {
+        path = format!("{path}/{name}");
+        let _ = session.create(&path, "", Acl::open(), CreateMode::Persistent).await;
+    }
+    let url = format!("dubbo://{}:20880/{interface}?{query}", pod["status"]["podIP"].as_str().unwrap());
+    let path = format!("{path}/{}", utf8_percent_encode(&url, NON_ALPHANUMERIC));
+    session.create(&path, "", Acl::open(), CreateMode::Ephemeral).await.unwrap();
 }
 
 fn gate(pod: &Value) -> Option<&str> {
@@ -255,6 +259,81 @@ async fn a_withheld_interface_closes_the_gate_and_fails_verify() {
     assert_eq!(code, 0, "{text}");
     let (_, explained) = files.json(&["explain", "default/orders"]).await;
     assert_eq!(explained["ignored"][0]["name"], "bank.A", "{explained}");
+}
+
+impl Shop {
+    async fn edit_pod(&self, metadata: Value) {
+        let pod = self.pod(|_| true).await;
+        let name = pod["metadata"]["name"].as_str().unwrap();
+        let patch = Patch::Merge(json!({"metadata": metadata}));
+        Api::<Pod>::default_namespaced(self.client())
+            .patch(name, &PatchParams::default(), &patch)
+            .await
+            .unwrap();
+    }
+
+    /// Makes the Service select only pods with the label `color: blue`.
+    async fn select_blue(&self) {
+        let patch = Patch::Merge(json!({"spec": {"selector": {"color": "blue"}}}));
+        let services = Api::<Service>::default_namespaced(self.client());
+        services.patch("orders", &PatchParams::default(), &patch).await.unwrap();
+    }
+
+    async fn until_gate(&self, status: &str, part: &str) -> Value {
+        self.pod(|pod| gate(pod) == Some(status) && pod["status"].to_string().contains(part)).await
+    }
+}
+
+/// Invariant (publishing): The gate of a strict pod opens only if a Service publishes all its required names.
+#[tokio::test]
+async fn a_strict_pod_is_ready_only_if_it_is_found_and_published_only_while_it_is_registered() {
+    let shop = Shop::new(json!({"zoobridge.io/exports": "registration"})).await;
+    let keys = format!("readinessGates: true\n{STAGING}\n{RULES}");
+    let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), &keys);
+    let fails_with = async |part: &str| {
+        let (code, text) = files.run(&["verify", "--within", "0s"]).await;
+        code == 3 && text.contains(part)
+    };
+    shop.select_blue().await;
+    let _bridge = shop.bridge(&keys).await;
+    shop.deploy(json!({"zoobridge.io/strict": "true"}), json!([{"conditionType": GATE}])).await;
+    let pod = shop.until_gate("False", "NotSelected").await;
+    let session = shop.register("/staging/dubbo", &pod, "shop.A", "token=1").await;
+    register_in(&session, "/staging/dubbo", &pod, "bank.A", "").await;
+    shop.edit_pod(json!({"labels": {"color": "blue"}})).await;
+    shop.until_gate("False", "bank.A").await;
+    assert!(fails_with("optional-names").await);
+    shop.edit_pod(json!({"annotations": {"zoobridge.io/optional-names": "bank.*"}})).await;
+    shop.until_gate("True", "Registered").await;
+    shop.until_provider(&pod, "token=1").await;
+    assert_eq!(files.run(&["verify"]).await.0, 0);
+
+    session.close().await.unwrap();
+    event(&shop.client(), "orders", "RegistrationLost", "withdrawn").await;
+    eventually(async || leaves(&shop.reader, "/dubbo/shop.A/providers").await.is_empty()).await;
+    eventually(async || fails_with("lost their registrations").await).await;
+    assert_eq!(gate(&shop.pod(|_| true).await), Some("True"));
+    let _session = shop.register("/staging/dubbo", &pod, "shop.A", "token=2").await;
+    shop.until_provider(&pod, "token=2").await;
+}
+
+#[tokio::test]
+async fn a_preview_and_a_pod_that_is_not_strict_are_ready_without_a_service() {
+    let shop = Shop::new(json!({"zoobridge.io/exports": "registration"})).await;
+    shop.select_blue().await;
+    let _bridge = shop.bridge(&format!("readinessGates: true\n{STAGING}\n{RULES}")).await;
+    shop.deploy(json!({"zoobridge.io/strict": "prevue"}), json!([{"conditionType": GATE}])).await;
+    shop.until_gate("False", "true, false or preview").await;
+    shop.edit_pod(json!({"annotations": {"zoobridge.io/strict": "preview"}})).await;
+    let preview = shop.until_gate("True", "NotPublished").await;
+    let _session = shop.register("/staging/dubbo", &preview, "shop.A", "token=1").await;
+    shop.edit_pod(json!({"labels": {"color": "blue"}})).await;
+    shop.until_provider(&preview, "token=1").await;
+
+    shop.deploy(json!({"release": "2"}), json!([{"conditionType": GATE}])).await;
+    let pod =
+        shop.pod(|pod| pod["metadata"]["annotations"]["release"] == "2" && gate(pod) == Some("True")).await;
+    event(&shop.client(), pod["metadata"]["name"].as_str().unwrap(), "NotStrict", "no Service").await;
 }
 
 #[tokio::test]

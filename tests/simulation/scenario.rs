@@ -97,6 +97,10 @@ pub(super) enum Action {
     ToggleNode,
     /// All kubelets fall silent, and the first tenant loses its grant after a typo.
     FailTenants,
+    /// One strict pod loses its session, and a release has an interface without a grant.
+    HangPod,
+    /// All strict pods lose their sessions.
+    DisconnectPods,
     /// Each ConfigMap and bound path gets a new value.
     Edit,
     /// Each team creates a ConfigMap with a new name.
@@ -170,9 +174,15 @@ impl Scenario {
         Scenario::without_accidents(Controller::Moves, seed)
     }
 
-    /// Pods register below the staging root, with random faults.
+    /// Pods register below the staging root or have annotations, with random faults. Every fifth seed wipes ZooKeeper.
     pub(super) fn staged(seed: u64) -> Scenario {
-        Scenario::without_accidents(Controller::Registrations, seed)
+        let mut scenario = Scenario::without_accidents(Controller::Registrations, seed);
+        scenario.script.extend(seed.is_multiple_of(5).then_some((
+            60.0,
+            Fault::Accident(Accident::ZookeeperWiped),
+            10.0,
+        )));
+        scenario
     }
 
     fn without_accidents(controller: Controller, seed: u64) -> Scenario {

@@ -365,6 +365,23 @@
     controllers: [registrations]
     script: [[20, kill, 1], [50, zookeeper-down, 10]]
 
+# A strict pod stays published without its session.
+- name: keeps-unregistered
+  violation: consumers list it
+  is-quick: true
+  scenario:
+    controllers: [registrations]
+    is-scripted: true
+    script: [[15, {user: hang-pod}, 0], [50, {user: disconnect-pods}, 0], [65, stop, 1]]
+
+# A new leader replaces the copies of Dubbo 3 instances before it has read the staging root.
+- name: overwrites-instances
+  violation: is overwritten
+  scenario:
+    controllers: [registrations]
+    is-scripted: true
+    script: [[15, stop, 1]]
+
 # All controllers meet each accident.
 - name: all-accidents
   is-quick: true

@@ -1,217 +1,347 @@
-//! Staged registrations: the pods of a Dubbo application register below the staging root, and have the readiness gate.
-//! Each release exports other interfaces.
+//! Exports from pods: three Dubbo applications with readiness gates are published by interface and by application.
+//! Releases change their interfaces and labels, and pods lose their sessions, alone or together.
 //!
-//! - Consumers list what they would if the pods registered there themselves: each pod with its own interfaces.
-//! - A gate opens only after all interfaces of its pod were published, and does open in the end.
-//! - A ready pod is never removed.
+//! - Consumers list what they would if the pods registered there themselves: each pod with its own interfaces and its
+//!   own instance. A strict pod without a session goes after the grace period, unless most pods are affected.
+//! - A gate opens only after everything of its pod was published, and never closes. It does open in the end, or has the
+//!   reason why it must not.
+//! - A ready pod is never removed while it is registered.
+
+mod pod;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::publishing::apply_slice;
 use super::{Workload, removed};
 use crate::cluster::{Checked, Cluster, PROMPT};
 use crate::kubernetes::Write;
-use crate::scenario::Accident;
-use crate::tally::Check;
+use crate::scenario::{Accident, Action};
+use crate::tally::{Check, KnownLimit};
 use crate::tree::Commit;
-use crate::zookeeper::{create_ephemeral, delete};
+use pod::{Application, GATE, Phase, Pod, Release, provider};
 
 #[derive(Default)]
 pub(super) struct Registrations {
-    /// All pods that have ever existed, by their address, which is also their name.
+    /// All pods that have ever existed, by their address.
     pods: BTreeMap<String, Pod>,
+    /// The last time at which most strict pods had no session.
+    last_majority: Duration,
+    /// While all strict pods must be held: the offset of the clock when they lost their sessions.
+    hold: Option<i64>,
 }
 
-struct Pod {
-    interfaces: BTreeSet<&'static str>,
-    /// The interfaces under which it has ever been published.
-    published: BTreeSet<&'static str>,
-    phase: Phase,
-    since: Duration,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    /// Its containers are ready, and its gate is closed.
-    Gated,
-    Ready,
-    Gone,
-}
-
-const SERVICE: &str = "shop";
-const INTERFACES: [&str; 3] = ["acme.Orders", "acme.Prices", "acme.Stock"];
 const REPLICAS: usize = 3;
-const GATE: &str = "zoobridge.io/registered";
 /// A gate waits this long for further registrations.
 const QUIET: Duration = Duration::from_secs(5);
+const GRACE: Duration = Duration::from_secs(10);
+/// A release whose rollout has stopped is rolled back after this time.
+const ROLLBACK: Duration = Duration::from_secs(15);
 
-fn staged(interface: &str, address: &str) -> String {
-    let url = format!(
-        "dubbo://{address}:8080/{interface}?application={SERVICE}&interface={interface}&side=provider"
-    );
-    let name = utf8_percent_encode(&url, const { &NON_ALPHANUMERIC.remove(b'.') });
-    format!("/staging/dubbo/{interface}/providers/{name}")
-}
-
-/// The interface and the address of a znode that consumers read.
-fn provider(path: &str) -> Option<(&str, &str)> {
-    let (interface, rest) = path.strip_prefix("/dubbo/")?.split_once("/providers/dubbo%3A%2F%2F")?;
-    Some((interface, rest.split_once("%3A")?.0))
+fn gate(pod: &Value) -> Option<&Value> {
+    pod["status"]["conditions"].as_array()?.iter().find(|condition| condition["type"] == GATE)
 }
 
 fn is_open(pod: &Value) -> bool {
-    let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
-    conditions.any(|condition| condition["type"] == GATE && condition["status"] == "True")
-}
-
-fn write_pod(address: &str, true_conditions: &[&str], cluster: &mut Cluster) {
-    let conditions: Value =
-        true_conditions.iter().map(|kind| json!({"type": kind, "status": "True"})).collect();
-    cluster.kubernetes.apply(&json!({
-        "apiVersion": "v1", "kind": "Pod",
-        "metadata": {"namespace": "default", "name": address, "labels": {"app": SERVICE}},
-        "spec": {"containers": [{"name": "app", "image": SERVICE}], "readinessGates": [{"conditionType": GATE}]},
-        "status": {"phase": "Running", "podIP": address, "podIPs": [{"ip": address}], "conditions": conditions},
-    }));
+    gate(pod).is_some_and(|condition| condition["status"] == "True")
 }
 
 impl Registrations {
     pub(super) fn new(cluster: &mut Cluster) -> Self {
-        cluster.kubernetes.apply(&json!({
-            "apiVersion": "v1", "kind": "Service",
-            "metadata": {"namespace": "default", "name": SERVICE, "annotations": {"zoobridge.io/exports": "registration"}},
-            "spec": {"selector": {"app": SERVICE}, "ports": [{"name": "http", "port": 8080}]},
-        }));
-        for interface in INTERFACES {
-            let ops = cluster.make_directory(&format!("/staging/dubbo/{interface}/providers"));
-            ops.into_iter().for_each(|op| cluster.zookeeper.write(vec![op]));
-        }
         let mut registrations = Registrations::default();
-        (0..REPLICAS).for_each(|_| registrations.start_pod(cluster));
-        registrations.write_slice(cluster);
+        for application in Application::ALL {
+            let annotations = if application == Application::Annotated {
+                json!({"zoobridge.io/exports": "pod"})
+            } else {
+                json!({"zoobridge.io/exports": "registration", "zoobridge.io/dubbo": "", "zoobridge.io/dubbo3": ""})
+            };
+            cluster.kubernetes.apply(&json!({
+                "apiVersion": "v1", "kind": "Service",
+                "metadata": {"namespace": "default", "name": application.name(), "annotations": annotations},
+                "spec": {"selector": {"app": application.name()}, "ports": [{"name": "http", "port": 8080}]},
+            }));
+            (0..REPLICAS).for_each(|_| registrations.start_pod(application, Release::Ordinary, cluster));
+        }
         registrations
     }
 
-    fn start_pod(&mut self, cluster: &mut Cluster) {
-        let address = format!("10.7.{}.{}", self.pods.len() / 100, 100 + self.pods.len() % 100);
-        let release = self.pods.len() / REPLICAS;
-        let interfaces = BTreeSet::from([INTERFACES[0], INTERFACES[release % INTERFACES.len()]]);
-        write_pod(&address, &["ContainersReady"], cluster);
-        let ops = interfaces.iter().map(|interface| create_ephemeral(&staged(interface, &address), ""));
-        cluster.zookeeper.write_in_session(ops.collect(), Duration::from_secs(3_600));
-        cluster.note(&format!("{address} registers {interfaces:?}"));
-        self.pods.insert(
-            address,
-            Pod { interfaces, published: BTreeSet::new(), phase: Phase::Gated, since: cluster.now },
-        );
+    /// The existing pods of an application, the oldest first.
+    fn pods_of(&self, application: Application) -> impl Iterator<Item = &Pod> {
+        self.pods.values().filter(move |pod| pod.application == application && pod.phase != Phase::Gone)
     }
 
-    fn write_slice(&self, cluster: &mut Cluster) {
-        let endpoints = self.pods.iter().filter_map(|(address, pod)| {
+    fn ready(&self, application: Application) -> Vec<String> {
+        self.pods_of(application)
+            .filter(|pod| pod.phase == Phase::Ready)
+            .map(|pod| pod.address.clone())
+            .collect()
+    }
+
+    fn start_pod(&mut self, application: Application, release: Release, cluster: &mut Cluster) {
+        let mut pod = Pod::new(self.pods.len(), application, release, cluster);
+        pod.write(&["ContainersReady"], cluster);
+        pod.register(cluster);
+        self.pods.insert(pod.address.clone(), pod);
+        self.write_slice(application, cluster);
+    }
+
+    fn write_slice(&self, application: Application, cluster: &mut Cluster) {
+        let selected = self.pods_of(application).filter(|pod| pod.release != Release::Unselected);
+        let endpoints = selected.filter_map(|Pod { address, phase, .. }| {
             let uid = &cluster.kubernetes.get("Pod", address)?["metadata"]["uid"];
-            let is_ready = pod.phase == Phase::Ready;
+            let is_ready = *phase == Phase::Ready;
             Some(json!({
                 "addresses": [address], "conditions": {"ready": is_ready, "serving": is_ready, "terminating": false},
                 "targetRef": {"kind": "Pod", "namespace": "default", "name": address, "uid": uid},
             }))
         });
         let endpoints: Value = endpoints.collect();
-        apply_slice(cluster, SERVICE, endpoints);
+        apply_slice(cluster, application.name(), endpoints);
+    }
+
+    /// One step of a rolling update with one surge pod.
+    fn roll_out(&mut self, application: Application, cluster: &mut Cluster) {
+        let replaced = match self.pods_of(application).find(|pod| pod.phase == Phase::Gated) {
+            Some(pod) if pod.obstacle().is_some() && cluster.now > pod.since + ROLLBACK => {
+                Some(pod.address.clone())
+            }
+            Some(_) => return,
+            None => self.ready(application).into_iter().nth_back(REPLICAS),
+        };
+        if let Some(address) = replaced {
+            self.pods.get_mut(&address).unwrap().phase = Phase::Gone;
+            cluster.kubernetes.delete("Pod", &address);
+            cluster.note(&format!("{address} is gone"));
+            self.expire(&[address], Duration::MAX, cluster);
+        }
+        let special = cluster.choose(&[Release::Ungranted, Release::Optional, Release::Unselected]);
+        let special = special.filter(|_| application != Application::Lenient && cluster.one_in(2));
+        self.start_pod(application, special.unwrap_or(Release::Ordinary), cluster);
+    }
+
+    fn expire(&mut self, addresses: &[String], returns: Duration, cluster: &mut Cluster) {
+        let pods = self.pods.values_mut().filter(|pod| addresses.contains(&pod.address));
+        let ops: Vec<_> = pods.flat_map(|pod| pod.expire(returns, cluster)).collect();
+        if !ops.is_empty() {
+            cluster.zookeeper.write(ops);
+        }
+    }
+
+    /// One ready pod hangs, or all lose their connections.
+    fn lose_sessions(
+        &mut self,
+        application: Application,
+        are_all: bool,
+        seconds: u64,
+        cluster: &mut Cluster,
+    ) {
+        let mut ready = self.ready(application);
+        let is_settled = |pod: &Pod| !pod.is_absent() && cluster.is_overdue(pod.since, PROMPT);
+        let is_certain = application == Application::Strict
+            && ready.len() >= REPLICAS
+            && self.pods_of(application).all(is_settled);
+        if !are_all {
+            ready = Vec::from_iter(cluster.choose(&ready));
+        } else if is_certain {
+            self.hold = Some(cluster.skew_ms);
+        }
+        let returns = cluster.now + Duration::from_secs(seconds);
+        self.expire(&ready, returns, cluster);
+    }
+
+    /// Checks that a replica may remove a znode of this ready pod.
+    fn check_removal(&self, pod: &Pod, replica: usize, cluster: &Cluster) -> Checked {
+        let address = &pod.address;
+        let mut seen =
+            pod.absences.iter().filter(|absence| absence.end > cluster.replicas[replica].caught_up);
+        if pod.application != Application::Strict || !seen.any(|absence| absence.start + GRACE <= cluster.now)
+        {
+            return Err(format!("{address} is removed, and is ready"));
+        }
+        match self.hold.filter(|_| pod.is_absent()) {
+            Some(skew_ms) if !cluster.excuses(KnownLimit::ClockAhead, cluster.skew_ms > skew_ms) => {
+                Err(format!("{address} is removed, and all pods have lost their sessions"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The names under which consumers must list a pod; `None` during a grace period or a hold.
+    fn expected(&self, pod: &Pod, cluster: &Cluster) -> Option<BTreeSet<String>> {
+        if pod.phase == Phase::Gone || pod.release == Release::Unselected {
+            Some(BTreeSet::new())
+        } else if !pod.is_absent() {
+            Some(pod.names())
+        } else if pod.application == Application::Lenient {
+            // `check_removal` covers it. Nobody can restore its znodes after a wipe.
+            None
+        } else if cluster.is_overdue(pod.since.max(self.last_majority), GRACE + PROMPT) {
+            cluster.count(Check::LostSession);
+            Some(BTreeSet::new())
+        } else {
+            if self.hold.is_some() && cluster.is_overdue(pod.since, GRACE + PROMPT) {
+                cluster.count(Check::LostSessions);
+            }
+            None
+        }
     }
 }
 
 impl Workload for Registrations {
     fn config(&self) -> (&'static str, &'static str) {
         (
-            "paths: {staging: /staging}, readinessGates: true,",
-            "{formats: [dubbo], names: ['acme.*'], parameters: ['*']},",
+            "paths: {staging: /staging}, readinessGates: true, podAnnotations: true,",
+            "{formats: [dubbo, dubbo3], names: ['acme.*', '{name}'], parameters: ['*', dubbo3Instance]},",
         )
     }
 
-    /// One step of a rolling update with one surge pod.
     fn change(&mut self, cluster: &mut Cluster) {
-        if !cluster.zookeeper.serves() || self.pods.values().any(|pod| pod.phase == Phase::Gated) {
+        let other = cluster.choose(&[Application::Lenient, Application::Annotated]).unwrap();
+        let application = if self.hold.is_none() && cluster.one_in(2) { Application::Strict } else { other };
+        if !cluster.zookeeper.serves() {
             return;
         }
-        let mut ready = self.pods.iter_mut().rev().filter(|(_, pod)| pod.phase == Phase::Ready);
-        if let Some((address, pod)) = ready.nth(REPLICAS) {
-            pod.phase = Phase::Gone;
-            pod.since = cluster.now;
-            cluster.kubernetes.delete("Pod", address);
-            cluster
-                .zookeeper
-                .write(pod.interfaces.iter().map(|interface| delete(&staged(interface, address))).collect());
-            cluster.note(&format!("{address} is gone"));
+        if application != Application::Annotated && cluster.one_in(3) {
+            self.lose_sessions(application, cluster.one_in(2), cluster.random.u64(1..35), cluster);
+        } else {
+            self.roll_out(application, cluster);
         }
-        self.start_pod(cluster);
-        self.write_slice(cluster);
     }
 
-    /// The kubelet reports a pod as ready when its gate is open.
+    /// Pods register again, and the kubelet reports a pod as ready when its gate is open.
     fn tick(&mut self, cluster: &mut Cluster) {
-        let mut gated = self.pods.iter_mut().filter(|(_, pod)| pod.phase == Phase::Gated);
-        let opened = gated.find(|(address, _)| cluster.kubernetes.get("Pod", address).is_some_and(is_open));
-        let Some((address, pod)) = opened else { return };
-        pod.phase = Phase::Ready;
-        write_pod(address, &["ContainersReady", GATE, "Ready"], cluster);
-        cluster.note(&format!("{address} is ready"));
-        self.write_slice(cluster);
+        let absent = self.pods_of(Application::Strict).filter(|pod| pod.is_absent()).count();
+        if absent > 1 && 2 * absent > self.ready(Application::Strict).len() {
+            self.last_majority = cluster.now;
+        }
+        for pod in self.pods.values_mut() {
+            if cluster.now >= pod.returns && cluster.zookeeper.serves() {
+                pod.register(cluster);
+                self.hold.take_if(|_| pod.application == Application::Strict);
+            }
+        }
+        for application in Application::ALL {
+            let mut gated = self
+                .pods
+                .values_mut()
+                .filter(|pod| pod.application == application && pod.phase == Phase::Gated);
+            if let Some(pod) =
+                gated.find(|pod| cluster.kubernetes.get("Pod", &pod.address).is_some_and(is_open))
+            {
+                pod.phase = Phase::Ready;
+                pod.write(&["ContainersReady", GATE, "Ready"], cluster);
+                cluster.note(&format!("{} is ready", pod.address));
+                self.write_slice(application, cluster);
+            }
+        }
     }
 
-    fn accident(&mut self, _: Accident, _: &mut Cluster) {}
+    fn act(&mut self, action: Action, cluster: &mut Cluster) {
+        if matches!(action, Action::HangPod | Action::DisconnectPods) {
+            self.lose_sessions(Application::Strict, action == Action::DisconnectPods, 30, cluster);
+        }
+        if action == Action::HangPod {
+            self.start_pod(Application::Strict, Release::Ungranted, cluster);
+        }
+    }
+
+    fn accident(&mut self, accident: Accident, cluster: &mut Cluster) {
+        if accident == Accident::ZookeeperWiped {
+            self.hold = None;
+            for pod in self.pods.values_mut().filter(|pod| pod.phase != Phase::Gone) {
+                let returns = cluster.now + cluster.seconds(1.0..40.0);
+                pod.expire(returns, cluster);
+            }
+        }
+    }
 
     fn recover(&mut self, _: Accident, _: &mut Cluster) {}
 
     fn committed(&mut self, commit: &Commit, cluster: &Cluster) -> Checked {
-        let created = commit.changes.iter().filter(|change| change.after.is_some());
-        for (interface, address) in created.filter_map(|change| provider(&change.path)) {
+        let Some(replica) = commit.by else { return Ok(()) };
+        for change in &commit.changes {
+            let Some(((name, address), after)) = provider(&change.path).zip(change.after.as_ref()) else {
+                continue;
+            };
             let pod = self.pods.get_mut(address).unwrap();
-            let registered = pod.interfaces.get(interface).copied();
-            pod.published
-                .insert(registered.ok_or(format!("{address} is published as {interface}, which it lacks"))?);
+            if !pod.names().contains(name) {
+                return Err(format!("{address} is published as {name}, which it lacks"));
+            }
+            pod.published.insert(name.to_owned());
+            let was_copy =
+                change.before.as_ref().is_some_and(|before| Some(&before.data) == pod.instance.as_ref());
+            let is_registered =
+                pod.absences.iter().all(|absence| absence.end <= cluster.replicas[replica].caught_up);
+            if was_copy && is_registered && Some(&after.data) != pod.instance.as_ref() {
+                return Err(format!("the own instance of {address} is overwritten"));
+            }
         }
-        for (interface, address) in
-            removed(commit, "/dubbo/", cluster)?.into_iter().filter_map(|path| provider(path))
-        {
-            if self.pods[address].phase == Phase::Ready && !listed(address, cluster).contains(interface) {
-                return Err(format!("{address} is removed from {interface}, and is ready"));
+        for (name, address) in removed(commit, "/", cluster)?.into_iter().filter_map(|path| provider(path)) {
+            let pod = &self.pods[address];
+            if pod.phase == Phase::Ready
+                && !listed(cluster).get(address).is_some_and(|names| names.contains(name))
+            {
+                self.check_removal(pod, replica, cluster)?;
             }
         }
         Ok(())
     }
 
     fn written(&mut self, write: &Write, cluster: &Cluster) -> Checked {
-        if write.by.is_some() && write.kind() == "Pod" && is_open(write.object()) {
+        if write.by.is_none() || write.kind() != "Pod" {
+            return Ok(());
+        }
+        let pod = &self.pods[write.name()];
+        let Pod { address, published, release, .. } = pod;
+        if is_open(write.object()) {
             cluster.count(Check::Gate);
-            let Pod { interfaces, published, .. } = &self.pods[write.name()];
-            if published != interfaces {
-                return Err(format!("the gate of {} opens with only {published:?}", write.name()));
+            if *published != pod.names() || pod.obstacle().is_some() {
+                return Err(format!("the gate of {address} ({release:?}) opens with only {published:?}"));
             }
+        } else if write.before.as_deref().is_some_and(is_open) {
+            return Err(format!("the open gate of {address} closes"));
         }
         Ok(())
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {
+        let mut all = listed(cluster);
         for (address, pod) in self.pods.iter().filter(|(_, pod)| cluster.is_overdue(pod.since, PROMPT)) {
+            let Some(expected) = self.expected(pod, cluster) else { continue };
             cluster.count(Check::Registration);
-            let listed = listed(address, cluster);
-            if !listed.iter().eq(pod.interfaces.iter().filter(|_| pod.phase != Phase::Gone)) {
+            let listed = all.remove(address.as_str()).unwrap_or_default();
+            if !listed.iter().copied().eq(expected.iter().map(String::as_str)) {
                 return Err(format!("{address} is {:?}, and consumers list it for {listed:?}", pod.phase));
             }
-            if pod.phase == Phase::Gated && cluster.is_overdue(pod.since, QUIET + PROMPT) {
-                return Err(format!("the gate of {address} stays closed"));
+            if let Some((own, znode)) = pod.instance.as_ref().zip(cluster.tree.get(&pod.instance_path()))
+                && *own != znode.data
+            {
+                return Err(format!("consumers do not see the own instance of {address}"));
+            }
+            if pod.phase == Phase::Gated && !pod.is_absent() && cluster.is_overdue(pod.since, QUIET + PROMPT)
+            {
+                let condition = cluster.kubernetes.get("Pod", address).and_then(gate);
+                let reason = condition.and_then(|condition| condition["reason"].as_str());
+                if reason != pod.obstacle().or(Some("Registered")) {
+                    return Err(format!("the gate of {address} stays closed, with {condition:?}"));
+                }
+                if pod.obstacle().is_some() {
+                    cluster.count(Check::ClosedGate);
+                }
             }
         }
         Ok(())
     }
 }
 
-/// The interfaces for which consumers list an address.
-fn listed<'c>(address: &str, cluster: &'c Cluster) -> BTreeSet<&'c str> {
-    let providers = cluster.tree.below("/dubbo").filter_map(|(path, _)| provider(path));
-    providers.filter(|(_, listed)| *listed == address).map(|(interface, _)| interface).collect()
+/// The names under which consumers list each address.
+fn listed(cluster: &Cluster) -> BTreeMap<&str, BTreeSet<&str>> {
+    let mut listed = BTreeMap::<_, BTreeSet<_>>::new();
+    let znodes = cluster.tree.below("/dubbo").chain(cluster.tree.below("/services"));
+    for (name, address) in znodes.filter_map(|(path, _)| provider(path)) {
+        listed.entry(address).or_default().insert(name);
+    }
+    listed
 }

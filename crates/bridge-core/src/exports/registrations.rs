@@ -67,6 +67,7 @@ pub struct Registrations {
     /// The number of the current full read.
     read: u8,
     is_complete: bool,
+    is_reading: bool,
     bytes: usize,
 }
 
@@ -202,6 +203,7 @@ impl Registrations {
     /// A full read begins. Until it is complete, the last known registrations stay.
     pub fn begin(&mut self) {
         self.read = self.read.wrapping_add(1);
+        self.is_reading = true;
     }
 
     /// The full read is complete. Removes what it has not seen.
@@ -212,6 +214,12 @@ impl Registrations {
         }
         self.by_address.values_mut().for_each(Vec::shrink_to_fit);
         self.is_complete = true;
+        self.is_reading = false;
+    }
+
+    /// Whether the last full read is complete. During one, only a part of a pod's registrations may be known.
+    pub(super) fn is_current(&self) -> bool {
+        self.is_complete && !self.is_reading
     }
 
     /// Whether a full read has ever been complete.

@@ -435,8 +435,8 @@ fn registrations_without_an_endpoint_or_a_grant_are_not_published() {
     shop.assert_refused(&["\"filter\"", "\"dubbo.tag\"", "\"serialization\"", "bank.A", "at port 1,"]);
 }
 
-/// Invariant (publishing): A pod's registration stays published while the pod is ready, also without its session and
-/// after a failover. A new registration replaces it.
+/// Invariant (publishing): The registration of a ready pod that is not strict stays published, also without its session
+/// and after a failover. A new registration replaces it.
 #[test]
 fn exports_outlive_the_session_and_the_leader() {
     let mut shop = Shop::new(&STAGED);

@@ -177,7 +177,7 @@ impl Tracker {
     /// Whether the pod has registered so recently that more may follow, or is strict and not known to be registered.
     pub fn is_registering(&self, key: &ServiceKey, pod: PodId, now: Duration) -> bool {
         self.services.get(key).and_then(|service| service.pods.get(&pod)).is_some_and(|pod| {
-            let is_registered = self.registrations.is_complete() && pod.absence.is_none();
+            let is_registered = self.registrations.is_current() && pod.absence.is_none();
             now < pod.changed + QUIET || pod.options.is_strict() && !is_registered
         })
     }
@@ -229,7 +229,7 @@ impl Tracker {
             if let Some(options) = options(id) {
                 pod.options = options;
             }
-            if !self.registrations.is_complete() {
+            if !self.registrations.is_complete() && !failpoints::is_active("overwrites-instances") {
                 pod.instances = self.instances_of(pod, members, grants, false);
             }
         }
@@ -254,6 +254,17 @@ impl Tracker {
         }
         self.services.insert(key.clone(), tracked);
         (changes, wake.into_iter().min())
+    }
+
+    /// Follows a step of the wall clock, by which the next leader reads the records.
+    pub(crate) fn follow_clock(&mut self, began_ms: i64) {
+        let step_ms = began_ms.saturating_sub(std::mem::replace(&mut self.began_ms, began_ms));
+        for (key, tracked) in self.services.iter_mut().take_while(|_| step_ms != 0) {
+            for absence in tracked.pods.values_mut().filter_map(|pod| pod.absence.as_mut()) {
+                absence.since_ms = absence.since_ms.saturating_add(step_ms);
+                self.due.insert(key.clone());
+            }
+        }
     }
 
     fn wall_ms(&self, now: Duration) -> i64 {

@@ -62,6 +62,11 @@ impl Exports {
         self
     }
 
+    /// See [`Tracker::follow_clock`].
+    pub(super) fn follow_clock(&mut self, began_ms: i64) {
+        self.tracker.follow_clock(began_ms);
+    }
+
     /// The Services that have exports or records.
     pub(super) fn services(&self) -> Vec<ServiceKey> {
         BTreeSet::from_iter(self.tracker.services().cloned()).into_iter().collect()

@@ -40,7 +40,7 @@ pub struct PublishGuard {
     /// Whether only inherited holds apply.
     begins_no_holds: bool,
     /// The start of the planner's clock, in milliseconds since 1970.
-    began_ms: i64,
+    pub(super) began_ms: i64,
     /// The record of each Service as it is stored. A parsed one takes ten times the memory.
     last_good: HashMap<ServiceKey, Bytes>,
     applied: Option<Applied>,

@@ -409,6 +409,7 @@ impl Planner {
                 let slices =
                     with_kept.as_ref().map_or_else(|| slices.clone(), |slices| slices.iter().collect());
                 let grants = Grants::new(service, &self.rules, self.guard.held_rules(), store.nodes());
+                self.exports.follow_clock(self.guard.began_ms);
                 self.exports.update(store, &grants, &slices, source, &mut self.comparison, now)
             }
             _ => {

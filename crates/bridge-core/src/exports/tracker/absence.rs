@@ -23,7 +23,7 @@ const NAMED: usize = 5;
 #[derive(Debug)]
 pub(in crate::exports) struct Absence {
     /// When it began, in milliseconds since 1970.
-    since_ms: i64,
+    pub(super) since_ms: i64,
     /// When a strict pod is withdrawn.
     until: Duration,
     /// Whether the pod had exports. Otherwise it may still have znodes from another source.
@@ -80,10 +80,11 @@ pub(super) fn withdraw_absent(
         } else {
             absence.until.min(now + GRACE)
         };
-        absence.is_withdrawn |= is_strict && now >= absence.until;
+        absence.is_withdrawn |=
+            is_strict && now >= absence.until && !failpoints::is_active("keeps-unregistered");
         absence.is_reported |= absence.is_loss && address.is_some() && elapsed >= GRACE;
         wake.extend((elapsed < GRACE).then(|| now + GRACE - elapsed));
-        wake.extend((is_strict && !absence.is_withdrawn).then_some(absence.until));
+        wake.extend((is_strict && !absence.is_withdrawn && now < absence.until).then_some(absence.until));
         let reported = address.filter(|_| absence.is_reported);
         if absence.is_withdrawn {
             withdrawn.extend(reported);
