@@ -6,3 +6,12 @@ zookeeper:
 rules:
   - formats: [curator, dubbo, dubbo3, spring, serverset, nerve, hostport]
     names: ["*"]
+    shared: true
+imports:
+  - name: legacy
+    format: dubbo
+    root: /dubbo
+    namespace: legacy
+    service: "{name}"
+    names: [com.acme.BillingService]
+    addresses: [10.0.1.0/24, 10.244.0.0/16]

@@ -10,9 +10,10 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
     (
         "Diagnose",
         &[
+            ("dashboard", "Open a page with all providers, on VMs and in pods"),
             ("status", "Show the bridge leader, and how much it publishes"),
             ("doctor", "Check the installation, and suggest fixes"),
-            ("explain", "Show why each endpoint of a Service is published or not"),
+            ("explain", "Show the providers of a Service, interface or application"),
             ("verify", "Compare what consumers see with the ready endpoints"),
             ("history", "Show when and why the znodes of a Service changed"),
             ("zk", "Browse and edit the znodes of any ZooKeeper"),

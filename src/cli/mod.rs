@@ -22,6 +22,7 @@ use zoobridge_io::kubernetes::api_error::with_causes;
 
 use self::kubernetes::kubernetes;
 use self::source::{ConfigFile, DEFAULT_CONFIG};
+pub(crate) use self::tools::RegistryOptions;
 use crate::cli::help::examples;
 use crate::config::Config;
 use crate::dev::{bench, demo};
@@ -79,6 +80,12 @@ enum Command {
     /// With the name of a hold, it waits until the hold has ended. A confirmation applies to that hold only.
     #[command(after_help = examples(&["confirm", "confirm rules"]))]
     Confirm(tools::ConfirmArgs),
+    /// Opens a page that shows who provides each name, who calls it, and how much runs outside the cluster. Read-only.
+    ///
+    /// It reads the registry on its own session, and serves the page on 127.0.0.1. With --server it needs no
+    /// installation. To tell pods from other hosts, it lists and watches pods, Services and EndpointSlices.
+    #[command(after_help = examples(&["dashboard", "dashboard --server zk1.example:2181", "dashboard -o human"]))]
+    Dashboard(tools::DashboardArgs),
     /// Runs a self-contained demo in one process, without a cluster or ZooKeeper.
     #[command(after_help = examples(&["demo", "demo --for 30s"]))]
     Demo(demo::Args),
@@ -100,8 +107,13 @@ enum Command {
     ///
     /// For an imported Service it explains each instance, and for a binding each key. If ZooKeeper is unavailable, it
     /// prints what Kubernetes and the rules say.
+    ///
+    /// For an interface, an application or an address, it reads the whole registry, and prints the providers and callers
+    /// that `dashboard` shows.
     #[command(after_help = examples(&[
         "explain shop/orders",
+        "explain com.acme.OrderService",
+        "explain 10.0.0.7 --server zk1.example:2181",
         "explain -n shop svc/orders",
         "explain -n shop configmap/orders",
     ]))]
@@ -202,7 +214,7 @@ impl Command {
         match self {
             Adopt(args) => args.namespaces.extend(namespace),
             Diff(args) | Plan(args) => args.qualify(namespace).await?,
-            Explain(args) => args.of.qualify(namespace.as_deref()).await?,
+            Explain(args) => args.qualify(namespace.as_deref()).await?,
             History(args) => args.of.qualify(namespace.as_deref()).await?,
             Verify(args) => args.some.qualify(namespace).await?,
             _ => {}
@@ -295,6 +307,7 @@ impl Cli {
                 Command::Completions(args) => manual::completions(&args)?,
                 Command::Config(args) => return config::run_online(args, candidate).await,
                 Command::Confirm(args) => return tools::confirm(args).await,
+                Command::Dashboard(args) => return tools::dashboard(args).await,
                 Command::Demo(args) => demo::run(args).await?,
                 Command::Diff(args) => return tools::diff(args).await,
                 Command::Doctor(args) => return tools::doctor(args).await,

@@ -165,7 +165,7 @@ impl Paths {
     }
 
     /// The roots of the formats.
-    pub(super) fn roots(&self) -> Result<Roots, ConfigError> {
+    pub(crate) fn roots(&self) -> Result<Roots, ConfigError> {
         let root = |(format, value): (&Format, &String)| {
             Ok((*format, path(&PathKey::Format(*format).to_string(), value)?))
         };

@@ -2,4 +2,5 @@
 
 pub(crate) mod bench;
 pub(crate) mod demo;
+mod dubbo;
 pub mod local;

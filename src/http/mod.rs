@@ -24,6 +24,7 @@ use prometheus::proto::MetricFamily;
 use prometheus::{TEXT_FORMAT, TextEncoder};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zab::net::ports::bind;
+use zoobridge_dashboard::{Dashboard, web};
 
 pub use page::Shown;
 
@@ -92,6 +93,17 @@ impl HttpServer {
             HttpServer::serve(address, "the status page", |address| page::router(address, shown)).await?;
         tracing::info!("the status page is at http://{}/", server.address);
         Ok(server)
+    }
+
+    /// Starts the page of `zoobridge dashboard`. Port 0 takes a free port.
+    pub(crate) async fn start_dashboard(
+        address: SocketAddr,
+        dashboard: Dashboard,
+    ) -> Result<HttpServer, HttpError> {
+        HttpServer::serve(address, "the dashboard", |address| {
+            page::protect(address, web::dashboard(dashboard))
+        })
+        .await
     }
 
     async fn serve(

@@ -1,4 +1,4 @@
-//! The status page, and its JSON endpoint.
+//! The routes of the status page, and the protection that it shares with the dashboard.
 //!
 //! The page shows names of all tenants and has no authentication, so by default only this machine can open it. A web
 //! page that an operator visits could still reach it through a DNS name that resolves to this machine (DNS rebinding).
@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use axum::extract::{Query, Request, State};
 use axum::http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode};
@@ -32,18 +32,17 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 
 /// The page for an address that the server listens on.
 pub(super) fn router<S: Shown>(address: SocketAddr, shown: Arc<S>) -> Router {
-    let file = |kind: &'static str, text: &'static str| get(async move || ([(CONTENT_TYPE, kind)], text));
     let status = async |State(shown): State<Arc<S>>, Query(query): Query<HashMap<String, String>>| {
         let sought = query.get("find").map(String::as_str).unwrap_or_default();
         Json(shown.status(sought).await)
     };
-    Router::new()
-        .route("/", file("text/html; charset=utf-8", include_str!("page/index.html")))
-        .route("/page.css", file("text/css; charset=utf-8", include_str!("page/page.css")))
-        .route("/page.js", file("text/javascript; charset=utf-8", include_str!("page/page.js")))
-        .route("/status.json", get(status))
-        .with_state(shown)
-        .layer(from_fn(move |request: Request, next: Next| guarded(address, request, next)))
+    let data: Router = Router::new().route("/status.json", get(status)).with_state(shown);
+    protect(address, data.merge(zoobridge_dashboard::web::status_page()))
+}
+
+/// Adds the check of `Host`, and the security headers.
+pub(super) fn protect(address: SocketAddr, router: Router) -> Router {
+    router.layer(from_fn(move |request: Request, next: Next| guarded(address, request, next)))
 }
 
 async fn guarded(address: SocketAddr, request: Request, next: Next) -> Response {
@@ -51,8 +50,7 @@ async fn guarded(address: SocketAddr, request: Request, next: Next) -> Response 
         next.run(request).await
     } else {
         let port = address.port();
-        let message =
-            format!("open this page at an address of the bridge's host, such as http://localhost:{port}/\n");
+        let message = format!("open this page at an address of its host, such as http://localhost:{port}/\n");
         (StatusCode::MISDIRECTED_REQUEST, message).into_response()
     };
     let headers = [

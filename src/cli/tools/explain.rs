@@ -1,28 +1,31 @@
-//! `zoobridge explain`: why each endpoint of a Service is published or not.
+//! `zoobridge explain`: why each endpoint of a Service is published or not, and who provides a registered name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
-use anyhow::bail;
+use anyhow::{Context, bail};
 use jiff::Timestamp;
 use kube::Client;
 use serde::Serialize;
 use zoobridge_controllers::publish::{StoredRefusal, Summary};
 use zoobridge_core::format::printable;
-use zoobridge_core::model::{Known, MemberSource, ServiceKey, ZnodePath};
+use zoobridge_core::model::{Known, MemberSource, ServiceKey, ZnodePath, is_label};
 use zoobridge_core::publish::{EndpointOutcome, Refused, Roots};
+use zoobridge_dashboard::view::Details;
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::zookeeper::{FailedWrite, ForeignZnode, stored_failures};
 
 use super::bindings::{self, Bound};
+use super::dashboard::{self, RegistryOptions};
 use super::ignored::{self, Ignored};
 use super::imports::Imported;
 use super::kept::KeptZnode;
 use super::members::explain_members;
 use super::observed::ObservedState;
-use super::selection::{BoundObject, Selected};
+use super::output::{Output, json};
+use super::selection::{self, BoundObject, Selected};
 use super::table::table;
-use super::{OneArgs, ToolOptions, ToolResult, terminal};
+use super::{ToolOptions, ToolResult, terminal};
 use crate::cli::kubernetes;
 use crate::config::Config;
 
@@ -30,12 +33,39 @@ use crate::config::Config;
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     #[command(flatten)]
-    pub(in crate::cli) of: OneArgs,
+    common: ToolOptions,
+    /// `[NAMESPACE/]SERVICE`, an interface, an application or an address. `nodes` and `lease/NAMESPACE/NAME` stand for
+    /// the members of groups, `configmap/NAMESPACE/NAME` and `secret/NAMESPACE/NAME` for bindings. With -n, leave out the
+    /// namespace.
+    #[arg(id = "service", value_name = "NAME", value_parser = name)]
+    name: String,
+    /// The object that the name can stand for.
+    #[arg(skip)]
+    selected: Option<Selected>,
+    /// Whether the name has no namespace, so that it can also be an application.
+    #[arg(skip)]
+    is_bare: bool,
+    /// Look for the name only in the registry, even if a Service could have it.
+    #[arg(long)]
+    registered: bool,
     /// Read all Services and znodes of a large installation, instead of using the leader's summary. This needs
     /// twice the bridge's memory, so run it outside the bridge's pod.
     #[arg(long)]
     full: bool,
+    #[command(flatten)]
+    registry: RegistryOptions,
 }
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Answer {
+    Service(Box<Explanation>),
+    Registered(Box<Details>),
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("there is no Service {0}")]
+struct NoService(ServiceKey);
 
 #[derive(Serialize)]
 pub(super) struct Explanation {
@@ -75,22 +105,81 @@ pub(super) struct ExplainedEndpoint {
     pub(super) znode: Option<String>,
 }
 
-pub(in crate::cli) async fn run(Args { of: args, full }: Args) -> anyhow::Result<ExitCode> {
+impl Args {
+    /// Decides whether the name can be that of a Kubernetes object, and applies `-n`.
+    pub(in crate::cli) async fn qualify(&mut self, namespace: Option<&str>) -> anyhow::Result<()> {
+        let can_exist = |selected: &Selected| match selected {
+            Selected::Key(key) => {
+                is_label(&key.name) || selection::is_kind(&key.namespace) || MemberSource::of(key).is_some()
+            }
+            Selected::Object(_) => true,
+        };
+        let is_registered = self.registered || self.registry.server.is_some();
+        if let Some(selected) =
+            selection::service(&self.name).ok().filter(|selected| !is_registered && can_exist(selected))
+        {
+            self.selected = Some(selection::resolved(&selected, namespace).await?);
+        }
+        self.is_bare = namespace.is_none() && !self.name.contains('/');
+        Ok(())
+    }
+}
+
+fn name(text: &str) -> Result<String, &'static str> {
+    if text.split('/').any(str::is_empty) {
+        Err("expected NAME or NAMESPACE/NAME")
+    } else {
+        Ok(text.to_owned())
+    }
+}
+
+pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
+    let cluster = async || kubernetes().await.map(|(client, _)| client);
+    if let Some(servers) = &args.registry.server {
+        let model = args.registry.of_servers(servers, cluster().await)?;
+        let details = terminal::with_progress(dashboard::explain(&model, &args.name)).await?;
+        match args.common.output {
+            Output::Human => dashboard::print::details(&details)?,
+            Output::Json => json(&details)?,
+        }
+        return Ok(ExitCode::SUCCESS);
+    }
     let meant = args.common.load()?;
+    let in_registry = async |config: &Config| {
+        let has_one_ensemble = meant.len() == 1 && args.common.ensemble.is_none();
+        let model = args.registry.of_bridge(config, has_one_ensemble, cluster().await)?;
+        let details = dashboard::explain(&model, &args.name).await?;
+        anyhow::Ok(ToolResult::from(Answer::Registered(Box::new(details))))
+    };
+    let print = |answer: &Answer| match answer {
+        Answer::Service(explanation) => human(explanation),
+        Answer::Registered(details) => dashboard::print::details(details),
+    };
+    let Some(selected) = &args.selected else { return args.common.each(&meant, in_registry, print).await };
     let (client, namespace) = kubernetes().await?;
-    let key = match &args.service {
+    let key = match selected {
         Selected::Key(key) => key,
         Selected::Object(object) => return explain_bindings(object, &args.common, &meant, &client).await,
     };
     let of = async |config: &Config| {
-        let (observed, why) = ObservedState::read_about(config, &client, &namespace, key, full).await?;
+        let (observed, why) = ObservedState::read_about(config, &client, &namespace, key, args.full).await?;
         let result = match MemberSource::of(key) {
             Some(source) => explain_members(&source, config, &observed),
             None => explain(key, &config.roots()?, &observed),
         };
-        Ok(ToolResult { problems: why.iter().map(|why| with_causes(why.as_ref())).collect(), ..result? })
+        drop(observed);
+        match result {
+            Err(error) if args.is_bare && error.is::<NoService>() => {
+                in_registry(config).await.context(error.to_string())
+            }
+            result => {
+                let ToolResult { what, differs, .. } = result?;
+                let problems = why.iter().map(|why| with_causes(why.as_ref())).collect();
+                Ok(ToolResult { what: Answer::Service(Box::new(what)), differs, problems })
+            }
+        }
     };
-    args.common.each(&meant, of, human).await
+    args.common.each(&meant, of, print).await
 }
 
 async fn explain_bindings(
@@ -138,7 +227,7 @@ fn explain(
         }
     });
     if explained.is_none() && import.is_none() {
-        bail!("there is no Service {key}");
+        return Err(NoService(key.clone()).into());
     }
     let waiting = waiting(key, observed);
     let mut kept_at = BTreeMap::<_, Vec<_>>::new();

@@ -6,6 +6,7 @@ mod adopt;
 pub(super) mod agreed;
 mod bindings;
 mod confirm;
+mod dashboard;
 mod diff;
 mod doctor;
 mod dry_run;
@@ -41,6 +42,8 @@ use std::process::ExitCode;
 
 pub(super) use adopt::{Args as AdoptArgs, run as adopt};
 pub(super) use confirm::{Args as ConfirmArgs, run as confirm};
+pub(crate) use dashboard::RegistryOptions;
+pub(super) use dashboard::{Args as DashboardArgs, run as dashboard};
 pub(super) use diff::run as diff;
 pub(super) use doctor::run as doctor;
 pub(super) use dry_run::run as dry_run;

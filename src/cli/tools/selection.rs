@@ -139,7 +139,7 @@ impl OneArgs {
 }
 
 /// Parses a name. Without a namespace it must still be [`qualified`].
-fn service(text: &str) -> Result<Selected, String> {
+pub(super) fn service(text: &str) -> Result<Selected, String> {
     let whole = ServiceKey::new("", text);
     match text.split('/').collect::<Vec<_>>()[..] {
         [kind @ ("configmap" | "secret"), namespace, name] => {
@@ -155,13 +155,16 @@ fn service(text: &str) -> Result<Selected, String> {
 }
 
 /// Without `-n`, `svc/NAME` is in the current namespace as in kubectl, unless a namespace `svc` has Services.
-async fn resolved(selected: &Selected, namespace: Option<&str>) -> anyhow::Result<Selected> {
+pub(super) async fn resolved(selected: &Selected, namespace: Option<&str>) -> anyhow::Result<Selected> {
     let Selected::Key(key) = selected else { return Ok(selected.clone()) };
-    let is_kind = matches!(&*key.namespace, "service" | "svc" | "configmap" | "secret" | "lease");
-    if namespace.is_none() && is_kind && lacks_services(&key.namespace).await {
+    if namespace.is_none() && is_kind(&key.namespace) && lacks_services(&key.namespace).await {
         return qualified(selected, Some(&current_namespace()?));
     }
     qualified(selected, namespace)
+}
+
+pub(super) fn is_kind(word: &str) -> bool {
+    matches!(word, "service" | "svc" | "configmap" | "secret" | "lease")
 }
 
 async fn lacks_services(namespace: &str) -> bool {

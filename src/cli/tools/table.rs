@@ -8,7 +8,7 @@ use zoobridge_core::format::printable;
 use super::terminal;
 
 /// The headings of the columns that are coloured.
-const VERDICTS: [&str; 4] = ["RESULT", "PUBLISHED", "CALLED", "EQUAL"];
+const VERDICTS: [&str; 5] = ["RESULT", "READY", "PUBLISHED", "CALLED", "EQUAL"];
 /// Text is not wrapped into a narrower column.
 const MIN_WIDTH: usize = 30;
 const INDENT: usize = 4;
@@ -57,7 +57,8 @@ fn write<'r, const N: usize>(
                     &terminal::wrap(cell, limit.saturating_sub(start), "").join(&format!("\n{:start$}", ""));
                 break;
             }
-            let is_verdict = number > 0 && VERDICTS.contains(&&*rows[0][column]);
+            let is_verdict =
+                number > 0 && cell.parse::<usize>().is_err() && VERDICTS.contains(&&*rows[0][column]);
             let style = if is_verdict { terminal::style(cell) } else { Style::new() };
             text += &format!("{style}{cell}{style:#}{}", " ".repeat(widths[column] - length + GAP));
             start += widths[column] + GAP;

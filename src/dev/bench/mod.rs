@@ -6,6 +6,7 @@ mod bridge;
 mod child;
 mod churn;
 mod consumer;
+mod dashboard;
 mod exports;
 mod herd;
 mod latency;
@@ -44,6 +45,9 @@ enum Benchmark {
     /// Measures a bridge with many labelled ConfigMaps, in a separate process.
     #[command(after_help = examples(&["bench bindings"]))]
     Bindings(bindings::Args),
+    /// Measures the dashboard of a large Dubbo registry, in a separate process.
+    #[command(after_help = examples(&["bench dashboard"]))]
+    Dashboard(dashboard::Args),
     /// Serves the Kubernetes API of the bridge benchmarks.
     #[command(hide = true)]
     Api(api::Args),
@@ -61,6 +65,7 @@ pub(crate) async fn run(Args { what }: Args) -> anyhow::Result<()> {
         Benchmark::Reverse(args) => reverse::run(args).await,
         Benchmark::Exports(args) => exports::run(args).await,
         Benchmark::Bindings(args) => bindings::run(args).await,
+        Benchmark::Dashboard(args) => dashboard::run(args).await,
         Benchmark::Api(args) => api::run(args).await,
         Benchmark::Zk(args) => tokio::task::spawn_blocking(move || zk_load::run(args)).await?,
     }

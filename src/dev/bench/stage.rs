@@ -129,6 +129,14 @@ impl Stage {
         Child::spawn(&self.binary, &run, self.dir.path(), "bridge", &kubeconfig)
     }
 
+    /// Starts a dashboard, on the port of the bridges.
+    pub(super) fn dashboard(&self) -> anyhow::Result<Child> {
+        let kubeconfig = [("KUBECONFIG", self.kubeconfig.as_path())];
+        let port = self.port.to_string();
+        let arguments = ["dashboard", "--server", &self.zookeeper, "--port", &port];
+        Child::spawn(&self.binary, &arguments, self.dir.path(), "dashboard", &kubeconfig)
+    }
+
     /// The CPU time that the API and the server have used. An external server is not counted.
     pub(super) fn cpu(&self) -> anyhow::Result<Duration> {
         [&self.api].into_iter().chain(&self.server).map(Child::cpu).sum()

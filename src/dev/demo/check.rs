@@ -1,7 +1,7 @@
 //! `demo --for`: changes the workloads continuously, while consumers read all directories and check each read.
 
 use std::collections::BTreeSet;
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -21,7 +21,12 @@ const QUIET: Duration = Duration::from_secs(5);
 const REFRESH: Duration = Duration::from_secs(1);
 
 /// Runs for `duration`, or until it is stopped. Fails unless every read was correct.
-pub(super) async fn check(local: &Local, duration: Duration, self_test: bool) -> anyhow::Result<()> {
+pub(super) async fn check(
+    local: &Local,
+    screen: &Screen,
+    duration: Duration,
+    self_test: bool,
+) -> anyhow::Result<()> {
     let eye = CancellationToken::new();
     let witnesses: Vec<_> = subjects()
         .into_iter()
@@ -32,7 +37,6 @@ pub(super) async fn check(local: &Local, duration: Duration, self_test: bool) ->
         workload.clone().run_until_cancelled_owned(WorkloadChanger::new(local.client.clone()).run()),
     );
     let started = Instant::now();
-    let mut screen = Screen::new(std::io::stdout().is_terminal());
     let mut stop_request = std::pin::pin!(crate::cli::asked_to_stop());
     let mut quiet_since = Instant::now();
     let mut before = ready_sets(&witnesses);

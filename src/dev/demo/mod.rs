@@ -1,7 +1,9 @@
 //! `zoobridge demo`: runs a Kubernetes API, a ZooKeeper server and a bridge in one process.
 
 mod check;
+mod machines;
 mod screen;
+mod story;
 mod table;
 mod workload;
 
@@ -10,9 +12,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::Context;
+use tokio_util::task::AbortOnDropHandle;
 
 use self::screen::Screen;
+use self::story::Story;
 use self::table::table;
+use crate::cli::{RegistryOptions, asked_to_stop};
 use crate::config::Config;
 use crate::dev::local::Local;
 use crate::http::HttpServer;
@@ -32,11 +37,15 @@ pub(crate) struct Args {
 const MIN_DURATION: Duration = Duration::from_secs(10);
 /// How often the table is refreshed.
 const REFRESH: Duration = Duration::from_secs(1);
+/// How long each step of the story stays if a person is watching, and otherwise.
+const SLOW_STEP: Duration = Duration::from_secs(5);
+const FAST_STEP: Duration = Duration::from_millis(800);
 
 const CONFIG: &str = include_str!("../../../config/demo/zoobridge.yaml");
 /// The address in that configuration, which is replaced with the server's.
 const PLACEHOLDER: &str = "127.0.0.1:2181";
-const MANIFESTS: [&str; 3] = [
+const MANIFESTS: [&str; 4] = [
+    "{apiVersion: v1, kind: Namespace, metadata: {name: legacy}}",
     include_str!("../../../config/demo/orders.yaml"),
     include_str!("../../../config/demo/payments.yaml"),
     include_str!("../../../config/demo/search.yaml"),
@@ -49,6 +58,7 @@ In another terminal, run the two `export` commands above, and then for example:
   kubectl expose deployment carts
   kubectl annotate service carts zoobridge.io/curator=carts
   zoobridge explain default/carts
+  zoobridge explain com.acme.BillingService
 ";
 
 fn time(text: &str) -> Result<Duration, String> {
@@ -71,37 +81,57 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     for manifest in MANIFESTS {
         local.kube.apply_manifests(manifest).context("config/demo")?;
     }
+    let mut other_machines = Vec::new();
+    for application in &machines::OTHERS {
+        other_machines.extend(application.start(local.zookeeper()).await?);
+    }
+    let model =
+        RegistryOptions::default().of_bridge(&Config::load(&config)?, true, Ok(local.client.clone()))?;
+    let following = AbortOnDropHandle::new(tokio::spawn(model.clone().follow()));
     let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let http = HttpServer::start(any_port, local.monitored()).await?;
     let page = HttpServer::start_page(any_port, local.bridge.overview()).await?;
+    let dashboard = HttpServer::start_dashboard(any_port, model).await?;
     let mut out = std::io::stdout();
     writeln!(out, "ZooKeeper    {}", local.zookeeper())?;
     writeln!(out, "Kubernetes   export KUBECONFIG={}", kubeconfig.display())?;
     writeln!(out, "Tools        export ZOOBRIDGE_CONFIG={}", config.display())?;
     writeln!(out, "Metrics      http://{}/metrics", http.address())?;
     writeln!(out, "Status page  http://{}/", page.address())?;
+    writeln!(out, "Dashboard    http://{}/", dashboard.address())?;
     writeln!(out)?;
-    let shown = match args.duration {
-        Some(duration) => check::check(&local, duration, args.self_test).await,
-        None => show(&local).await,
+    let screen = Screen::new(out.is_terminal());
+    let pause = if out.is_terminal() && args.duration.is_none() { SLOW_STEP } else { FAST_STEP };
+    let mut billing_machines = Vec::new();
+    let showing = async {
+        Story::new(&local, &screen, pause).run(&mut billing_machines).await?;
+        if args.duration.is_some() {
+            std::future::pending::<()>().await;
+        }
+        show(&local, &screen).await
     };
+    let ending = async {
+        match args.duration {
+            Some(duration) => check::check(&local, &screen, duration, args.self_test).await,
+            None => asked_to_stop().await,
+        }
+    };
+    let result = tokio::select! {
+        result = showing => result,
+        result = ending => result,
+    };
+    drop(following);
     local.stop().await?;
-    shown
+    result
 }
 
-/// Shows what the bridge publishes until the demo is stopped. Nothing changes unless the user changes it.
-async fn show(local: &Local) -> anyhow::Result<()> {
-    let mut out = std::io::stdout();
-    writeln!(out, "{TRY}")?;
-    let mut screen = Screen::new(out.is_terminal());
-    let mut stop_request = std::pin::pin!(crate::cli::asked_to_stop());
+/// Shows what the bridge publishes. Nothing changes unless the user changes it.
+async fn show(local: &Local, screen: &Screen) -> anyhow::Result<()> {
+    writeln!(std::io::stdout(), "\n{TRY}")?;
     loop {
-        tokio::select! {
-            stopped = &mut stop_request => return stopped,
-            () = tokio::time::sleep(REFRESH) => {}
-        }
         if let Some(published) = local.bridge.published().await {
             screen.show(table(&published))?;
         }
+        tokio::time::sleep(REFRESH).await;
     }
 }

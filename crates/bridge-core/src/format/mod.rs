@@ -15,6 +15,7 @@ mod curator;
 mod curator_options;
 mod custom;
 mod definition;
+pub mod description;
 mod dubbo;
 mod dubbo3;
 mod dubbo_entry;

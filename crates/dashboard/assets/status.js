@@ -1,41 +1,11 @@
-// Polls status.json every two seconds while the page is visible, and renders it. Untrusted data becomes text, never
-// HTML.
-"use strict";
+// The status page of a replica.
+import { announce, at, become, count, make, notice, poll, sentence, some, wrapped } from "./shared.js";
 
 const PERIOD_MS = 2000;
-const at = (id) => document.getElementById(id);
-const count = (number) => number.toLocaleString("en");
-const some = (number, what) => `${count(number)} ${what}${number === 1 ? "" : "s"}`;
+const DASHBOARD = "To see all providers and their callers, run `zoobridge dashboard` on your own machine.";
 const time = (ms) => (ms < 1000 ? `${Math.round(ms * 10) / 10} ms` : `${Math.round(ms / 100) / 10} s`);
 
-// An element. Children are elements and texts.
-function make(tag, attributes, ...children) {
-  const made = document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes)) {
-    if (value) made.setAttribute(name, value);
-  }
-  made.append(...children.flat());
-  return made;
-}
-
-// Makes `old` like `now` and keeps what is equal, so that focus and selection stay where they are.
-function become(old, now) {
-  if (old.nodeType !== now.nodeType || old.nodeName !== now.nodeName) return old.replaceWith(now);
-  if (old.nodeType === Node.TEXT_NODE) {
-    if (old.data !== now.data) old.data = now.data;
-    return;
-  }
-  for (const { name } of [...old.attributes]) if (!now.hasAttribute(name)) old.removeAttribute(name);
-  for (const { name, value } of now.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
-  const [before, after] = [[...old.childNodes], [...now.childNodes]];
-  before.slice(after.length).forEach((child) => child.remove());
-  after.forEach((child, index) => (index < before.length ? become(before[index], child) : old.append(child)));
-}
-
-// A name that wraps after its dots and slashes.
-const wrapped = (name) => name.split(/(?<=[./:])/).flatMap((part) => [part, make("wbr", {})]);
-
-const fact = (what, value, isBad) => make("div", {}, make("dt", {}, what), make("dd", { class: isBad && "bad" }, value));
+const fact = (what, value, isBad) => make("div", { class: "card" }, make("dt", {}, what), make("dd", { class: isBad && "bad" }, value));
 
 function facts(ensemble) {
   const { leads, leading, sessions, missing, lag, services, znodes, imports, skipped, withoutEndpoints } = ensemble;
@@ -60,7 +30,7 @@ function facts(ensemble) {
     const value = `${made}, ${count(refused)} refused, ${count(pending)} pending${state}`;
     all.push(fact("Imported", value, stale || refused > 0));
   }
-  return make("dl", {}, all);
+  return make("dl", { class: "facts" }, all);
 }
 
 function publication({ format, view, name, directory, ready, published, selfRegistered, because }) {
@@ -92,86 +62,59 @@ function services({ list, found, refusals }, sought) {
   );
   const shown = list.length < found ? `The first ${count(list.length)} of ${some(found, "Service")}` : some(found, "Service");
   const heads = [["Service"], ["Published as"], ["Ready", "number"], ["Published", "number"]];
-  return [
-    reasons.length ? make("p", {}, "Refused: ", reasons.flatMap((reason) => [reason, " "])) : [],
-    make(
-      "table",
-      {},
-      make("caption", {}, `${shown}${sought && ` matching “${sought}”`}; those with problems first`),
-      make("thead", {}, make("tr", {}, heads.map(([text, name]) => make("th", { scope: "col", class: name }, text)))),
-      list.filter(({ publications, refusals }) => publications.length + refusals.length).map(service),
-    ),
-  ].flat();
+  const table = make(
+    "table",
+    {},
+    make("caption", {}, `${shown}${sought && ` matching “${sought}”`}; those with problems first`),
+    make("thead", {}, make("tr", {}, heads.map(([text, name]) => make("th", { scope: "col", class: name }, text)))),
+    list.filter(({ publications, refusals }) => publications.length + refusals.length).map(service),
+  );
+  return [reasons.length && make("p", {}, "Refused: ", reasons.map((reason) => [reason, " "])), make("div", { class: "card" }, table)];
 }
 
-function show(status, sought) {
+function show(status) {
+  const sought = at("find").value.trim();
   const { cluster, replica, version, ensembles } = status;
   const parts = ensembles.map((ensemble) => {
     const { name, zookeeper, trouble, leading, leads, holds, kept = [] } = ensemble;
     const stands = leads
-      ? `This replica is a standby; ${leads} leads, and its page shows the Services.`
+      ? `This replica is a standby; ${leads} leads.`
       : "No leader is known.";
     return make(
       "section",
       {},
       make("h2", {}, ensembles.length > 1 ? `Ensemble ${name} ` : "", make("span", { class: "dim" }, `ZooKeeper ${zookeeper}`)),
-      trouble ? make("p", { class: "bad" }, `Not ready: ${trouble}.`) : "",
-      holds.map(({ cause, remedy }) => make("p", { class: "bad" }, `Deletions are held because ${cause}: ${remedy}.`)),
+      trouble ? notice("bad", `Not ready: ${trouble}.`) : "",
+      holds.map(({ cause, remedy }) => notice("bad", sentence(`Deletions are held because ${cause}: ${remedy}.`))),
       kept.map(({ reason, znodes, services, because, until }) =>
-        make("p", {}, `${some(znodes, "znode")} kept (${reason}): ${because}; it ends when ${until}. Services include ${services.join(", ")}.`),
+        notice("warning", `${some(znodes, "znode")} kept (${reason}): ${because}; it ends when ${until}. Services include ${services.join(", ")}.`),
       ),
-      leading ? "" : make("p", {}, stands),
+      !leading && notice("", sentence(`${stands} ${DASHBOARD}`)),
       facts(ensemble),
       ensemble.list ? services(ensemble, sought) : [],
+      leading && make("p", { class: "dim" }, sentence(DASHBOARD)),
     );
   });
-  become(at("ensembles"), make("div", { id: "ensembles" }, parts));
+  become(at("ensembles"), make("main", { id: "ensembles" }, parts));
   at("cluster").textContent = cluster;
   at("replica").textContent = `${replica}, zoobridge ${version}`;
   const missing = ensembles.reduce((sum, ensemble) => sum + (ensemble.missing ?? 0), 0);
   document.title = `${missing ? `${some(missing, "endpoint")} missing – ` : ""}zoobridge ${cluster}`;
+  announce("Live", "good");
+  return PERIOD_MS;
 }
 
-let asking = new AbortController();
-let timer;
+const refresh = poll(() => `status.json?find=${encodeURIComponent(at("find").value.trim())}`, show);
 
-async function ask() {
-  clearTimeout(timer);
-  asking.abort();
-  const { signal } = (asking = new AbortController());
-  const sought = at("find").value.trim();
-  try {
-    const answer = await fetch(`status.json?find=${encodeURIComponent(sought)}`, { signal, cache: "no-store" });
-    if (!answer.ok) throw new Error(await answer.text());
-    const status = await answer.json();
-    if (signal.aborted) return;
-    show(status, sought);
-    tell("Live", false);
-  } catch (error) {
-    if (signal.aborted) return;
-    tell(`No response since ${new Date().toLocaleTimeString()}`, true);
-  }
-  if (!document.hidden) timer = setTimeout(ask, PERIOD_MS);
-}
-
-// Updates the text only once, so that a screen reader does not repeat it every two seconds.
-function tell(news, isSilent) {
-  if (document.body.classList.toggle("silent", isSilent) && at("news").textContent.startsWith("No response")) return;
-  if (at("news").textContent !== news) at("news").textContent = news;
-}
-
-function find(text) {
-  at("find").value = text;
-  ask();
-}
-
+// The leader answers each search, so typing waits for a pause.
+let typing;
 at("find").addEventListener("input", () => {
-  clearTimeout(timer);
-  timer = setTimeout(ask, 150);
+  clearTimeout(typing);
+  typing = setTimeout(refresh, 150);
 });
 at("ensembles").addEventListener("click", ({ target }) => {
   const reason = target.dataset.find;
-  if (reason) find(at("find").value === reason ? "" : reason);
+  if (!reason) return;
+  at("find").value = at("find").value === reason ? "" : reason;
+  refresh();
 });
-document.addEventListener("visibilitychange", () => (document.hidden ? clearTimeout(timer) : ask()));
-ask();

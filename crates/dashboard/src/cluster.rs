@@ -1,0 +1,177 @@
+//! The facts about pods, Services and EndpointSlices that the views need.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
+
+use kube::ResourceExt;
+use kube::api::DynamicObject;
+use serde_json::Value;
+use zoobridge_core::format::Format;
+use zoobridge_core::model::ANNOTATION_PREFIX;
+use zoobridge_core::model::managed::{MANAGER, SERVICE_NAME};
+use zoobridge_io::kubernetes::decode::{MANAGED_BY, OUR_SLICES, OURSELVES};
+
+#[derive(Default)]
+pub(crate) struct Cluster {
+    pub(crate) pods: Objects<Pod>,
+    pub(crate) services: Objects<Service>,
+    pub(crate) slices: Objects<Slice>,
+}
+
+/// The objects of one kind, by `namespace/name`.
+pub(crate) struct Objects<T> {
+    pub(crate) all: BTreeMap<String, T>,
+    /// The last ones that were deleted. The registration of a killed pod stays until its session expires.
+    pub(crate) deleted: VecDeque<(String, T)>,
+    pub(crate) is_listed: bool,
+    /// Why `all` may be out of date.
+    pub(crate) error: Option<String>,
+}
+
+pub(crate) struct Pod {
+    /// Empty with `hostNetwork`.
+    pub(crate) ips: Vec<IpAddr>,
+    pub(crate) node: Option<IpAddr>,
+    pub(crate) host_ports: Vec<u16>,
+    pub(crate) state: PodState,
+}
+
+/// Of several pods with one address, the first in this order has it now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum PodState {
+    Ready,
+    NotReady,
+    Terminating,
+    Gone,
+}
+
+pub(crate) struct Service {
+    /// The directory from which it was imported.
+    pub(crate) source: Option<String>,
+    /// Whether it has an annotation of the bridge.
+    pub(crate) is_annotated: bool,
+    /// The names under which its own annotations ask to be published.
+    pub(crate) requests: Vec<String>,
+}
+
+pub(crate) struct Slice {
+    /// `namespace/name`.
+    pub(crate) service: String,
+    pub(crate) is_imported: bool,
+    /// Each address, and whether it is ready.
+    pub(crate) endpoints: Vec<(IpAddr, bool)>,
+}
+
+impl<T> Default for Objects<T> {
+    fn default() -> Self {
+        Objects { all: BTreeMap::new(), deleted: VecDeque::new(), is_listed: false, error: None }
+    }
+}
+
+impl<T> Objects<T> {
+    const MAX_DELETED: usize = 1_000;
+
+    pub(crate) fn is_current(&self) -> bool {
+        self.is_listed && self.error.is_none()
+    }
+
+    pub(crate) fn delete(&mut self, key: &str) {
+        self.deleted.extend(self.all.remove_entry(key));
+        if self.deleted.len() > Self::MAX_DELETED {
+            self.deleted.pop_front();
+        }
+    }
+}
+
+impl Pod {
+    pub(crate) fn decode(object: &DynamicObject) -> Pod {
+        let spec = &object.data["spec"];
+        let status = &object.data["status"];
+        let is_ready = |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
+        let state = if status["phase"] == "Succeeded" || status["phase"] == "Failed" {
+            PodState::Gone
+        } else if object.metadata.deletion_timestamp.is_some() {
+            PodState::Terminating
+        } else if items(&status["conditions"]).any(is_ready) {
+            PodState::Ready
+        } else {
+            PodState::NotReady
+        };
+        let ips = items(&status["podIPs"]).filter(|_| spec["hostNetwork"].as_bool() != Some(true));
+        // With `hostNetwork`, the API server sets `hostPort` for each port.
+        let ports = items(&spec["containers"]).flat_map(|container| items(&container["ports"]));
+        Pod {
+            ips: ips.filter_map(|entry| ip(&entry["ip"])).collect(),
+            node: ip(&status["hostIP"]),
+            host_ports: ports.filter_map(|port| u16::try_from(port["hostPort"].as_u64()?).ok()).collect(),
+            state,
+        }
+    }
+}
+
+impl Service {
+    pub(crate) fn decode(object: &DynamicObject) -> Service {
+        let annotations = object.annotations();
+        let annotation =
+            |name: &str| annotations.get(&format!("{ANNOTATION_PREFIX}{name}")).map(|value| value.trim());
+        let or_own_name = |name: &str| if name.is_empty() { object.name_any() } else { name.to_owned() };
+        let mut requests = Vec::new();
+        let has_own_exports = annotation("exports").is_none_or(|source| source == "service");
+        for format in Format::ALL.into_iter().filter(|_| has_own_exports) {
+            let Some(value) = annotation(format.name()) else { continue };
+            match format {
+                Format::Dubbo => requests.extend(interfaces(value)),
+                Format::Dubbo3 => {
+                    requests.push(or_own_name(annotation("dubbo3-application").unwrap_or_default()))
+                }
+                _ => requests.push(or_own_name(value)),
+            }
+        }
+        let is_imported = object.labels().get(MANAGER).is_some_and(|manager| manager == OURSELVES);
+        Service {
+            source: annotation("source").filter(|_| is_imported).map(str::to_owned),
+            is_annotated: annotations.keys().any(|key| key.starts_with(ANNOTATION_PREFIX)),
+            requests,
+        }
+    }
+}
+
+impl Slice {
+    pub(crate) fn decode(object: &DynamicObject) -> Slice {
+        let label = |name: &str| object.labels().get(name).map_or("", String::as_str);
+        let endpoints = items(&object.data["endpoints"]).filter_map(|endpoint| {
+            Some((ip(&endpoint["addresses"][0])?, endpoint["conditions"]["ready"].as_bool() != Some(false)))
+        });
+        Slice {
+            service: format!("{}/{}", object.namespace().unwrap_or_default(), label(SERVICE_NAME)),
+            is_imported: label(MANAGED_BY) == OUR_SLICES,
+            endpoints: endpoints.collect(),
+        }
+    }
+}
+
+/// The interfaces in a list of `interface[:version[:group]][?parameters]`. Parameters end only at white space.
+fn interfaces(list: &str) -> impl Iterator<Item = String> {
+    let keys = list.split_whitespace().filter_map(|entry| entry.split('?').next());
+    let names = keys.flat_map(|keys| keys.split([',', ';'])).filter_map(|key| key.split(':').next());
+    names.filter(|name| !name.is_empty() && !name.contains('=')).map(str::to_owned)
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn ip(text: &Value) -> Option<IpAddr> {
+    text.as_str()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parameters_of_an_annotation_are_not_interfaces() {
+        let list = "a.One:1.0:blue, a.Two;a.Three?methods=get,put&token=secret\na.Four";
+        assert_eq!(Vec::from_iter(interfaces(list)), ["a.One", "a.Two", "a.Three", "a.Four"]);
+    }
+}

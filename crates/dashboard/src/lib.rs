@@ -1,0 +1,110 @@
+//! Answers who provides a name, who calls it, and how much of it runs outside the cluster.
+//!
+//! ```text
+//!   zookeeper/ ─────▶ Registry ─┐           ┌─▶ web.rs ─▶ assets/
+//!   kubernetes.rs ──▶ Cluster ──┴─▶ view/ ──┴─▶ the command line
+//! ```
+//!
+//! Nothing here writes to either side. `registry.rs`, `cluster.rs` and `view/` do no I/O.
+
+mod cluster;
+mod kubernetes;
+mod registry;
+pub mod view;
+pub mod web;
+mod zookeeper;
+
+use std::num::NonZeroU32;
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use zoobridge_core::format::Format;
+use zoobridge_core::model::ZnodePath;
+use zoobridge_io::zookeeper::Ensemble;
+
+use self::cluster::Cluster;
+use self::registry::Registry;
+use self::view::View;
+
+/// What to read.
+pub struct Sources {
+    /// The servers, and the identity with which to read.
+    pub ensemble: Ensemble,
+    /// The roots of the registries. Duplicates are read once.
+    pub roots: Vec<(Format, ZnodePath)>,
+    /// The znode below which bridges keep their state.
+    pub own: ZnodePath,
+    /// The bridge, if its configuration is known.
+    pub installation: Option<Installation>,
+    /// The cluster, or why there is none.
+    pub kubernetes: Result<kube::Client, String>,
+    /// The limit of requests to ZooKeeper. Each 4 KiB of a response count as one more.
+    pub reads_per_second: NonZeroU32,
+}
+
+/// The facts from a bridge's configuration.
+#[derive(Debug, Clone)]
+pub struct Installation {
+    /// The name of its cluster.
+    pub cluster: String,
+    /// Whether all that Services request belongs into this ensemble.
+    pub has_one_ensemble: bool,
+}
+
+/// What is known of both sides. Clones share it.
+#[derive(Clone)]
+pub struct Dashboard {
+    sources: Arc<Sources>,
+    model: Arc<RwLock<Model>>,
+}
+
+#[derive(Default)]
+struct Model {
+    registry: Registry,
+    cluster: Cluster,
+}
+
+/// Whether a reader ends after it has read everything.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Once,
+    Follow,
+}
+
+impl Dashboard {
+    /// A dashboard that has read nothing yet.
+    #[must_use]
+    pub fn new(sources: Sources) -> Dashboard {
+        Dashboard { sources: Arc::new(sources), model: Arc::default() }
+    }
+
+    /// Reads both sides once, without watches. The answers say what could not be read.
+    pub async fn read_once(&self) {
+        self.read(Mode::Once).await;
+    }
+
+    /// Reads both sides, and follows their changes, also across outages. Never ends.
+    pub async fn follow(self) {
+        self.read(Mode::Follow).await;
+    }
+
+    /// Answers questions about the current state. The readers wait meanwhile.
+    pub fn query<T>(&self, answer: impl FnOnce(&View<'_>) -> T) -> T {
+        let model = self.model();
+        answer(&View::new(&model, &self.sources))
+    }
+
+    /// The box keeps the readers' code in this crate, instead of in that of each caller.
+    fn read(&self, mode: Mode) -> futures::future::BoxFuture<'_, ()> {
+        Box::pin(async move {
+            tokio::join!(zookeeper::read(self, mode), kubernetes::read(self, mode));
+        })
+    }
+
+    fn model(&self) -> RwLockReadGuard<'_, Model> {
+        self.model.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn model_mut(&self) -> RwLockWriteGuard<'_, Model> {
+        self.model.write().unwrap_or_else(PoisonError::into_inner)
+    }
+}

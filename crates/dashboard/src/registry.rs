@@ -1,0 +1,226 @@
+//! What is registered in ZooKeeper. URLs and data are not kept: a registration takes 24 bytes, and shares the rest with
+//! the others of its process.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::hash::Hash;
+use std::sync::Arc;
+
+use zk_wire::ids::SessionId;
+use zoobridge_core::format::Format;
+use zoobridge_core::import::DubboRules;
+use zoobridge_core::model::{Host, ZnodePath};
+
+/// How many changes are kept, for all names together.
+pub(crate) const MAX_CHANGES: usize = 20_000;
+
+#[derive(Default)]
+pub(crate) struct Registry {
+    pub(crate) phase: Phase,
+    /// A name has one directory for each root that it is registered below.
+    pub(crate) names: BTreeMap<String, Vec<Directory>>,
+    /// The Dubbo 3 applications of each interface.
+    pub(crate) mappings: BTreeMap<String, Vec<String>>,
+    pub(crate) rules: Option<DubboRules>,
+    /// The names of the clusters whose bridges use the ensemble.
+    pub(crate) bridges: Vec<String>,
+    /// The cluster of each session of a bridge. Ended sessions stay, since a znode that is created again under its old
+    /// name is not read again.
+    pub(crate) sessions: HashMap<SessionId, String>,
+    /// The znodes that may not be read, other than directories of names.
+    pub(crate) denied: BTreeMap<ZnodePath, Hidden>,
+    pub(crate) changes: VecDeque<Change>,
+    /// The number of the newest record that was read from the bridge's history.
+    pub(crate) last_record: Option<u64>,
+    pub(crate) processes: HashSet<Arc<Process>>,
+    offers: HashSet<Arc<Offer>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum Phase {
+    #[default]
+    Connecting,
+    Reading {
+        percent: usize,
+    },
+    Current,
+    Unavailable(String),
+}
+
+/// What is unknown because a znode may not be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Hidden {
+    Names,
+    Owners,
+    Rules,
+    History,
+}
+
+/// The registrations of one name below one root.
+pub(crate) struct Directory {
+    pub(crate) format: Format,
+    /// The parent of the providers' znodes.
+    pub(crate) path: ZnodePath,
+    pub(crate) providers: Vec<Registration>,
+    pub(crate) consumers: Vec<Registration>,
+    /// Whether an ACL hides providers.
+    pub(crate) hides_providers: bool,
+    pub(crate) hides_consumers: bool,
+    /// The number of znodes among the providers that are not in the format.
+    pub(crate) malformed: usize,
+}
+
+#[derive(Clone)]
+pub(crate) struct Registration {
+    /// A hash of its path.
+    pub(crate) id: u64,
+    pub(crate) process: Arc<Process>,
+    pub(crate) offer: Arc<Offer>,
+}
+
+#[derive(PartialEq, Eq, Hash)]
+pub(crate) struct Process {
+    pub(crate) application: String,
+    pub(crate) host: Host,
+    /// Consumers have none.
+    pub(crate) port: Option<u16>,
+    /// Host and port, as text.
+    pub(crate) address: String,
+    pub(crate) owner: Owner,
+}
+
+/// Who has created a znode.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Owner {
+    Session(SessionId),
+    /// It is persistent, and a bridge has a record of its creation.
+    Bridge,
+    /// It is persistent, or its owner does not matter.
+    Nobody,
+    Unknown,
+}
+
+/// What a provider offers, or what a consumer asks for.
+#[derive(PartialEq, Eq, Hash)]
+pub(crate) struct Offer {
+    pub(crate) format: Format,
+    pub(crate) version: String,
+    pub(crate) group: String,
+    pub(crate) parameters: String,
+    /// Why the provider accepts no calls.
+    pub(crate) disabled: Option<&'static str>,
+}
+
+/// A change of one provider in one directory.
+pub(crate) struct Change {
+    pub(crate) time_ms: i64,
+    pub(crate) directory: ZnodePath,
+    pub(crate) address: String,
+    pub(crate) what: &'static str,
+    /// The Service for which the bridge made the change.
+    pub(crate) service: Option<Arc<str>>,
+}
+
+impl Directory {
+    pub(crate) fn new(format: Format, path: ZnodePath) -> Directory {
+        Directory {
+            format,
+            path,
+            providers: Vec::new(),
+            consumers: Vec::new(),
+            hides_providers: false,
+            hides_consumers: false,
+            malformed: 0,
+        }
+    }
+}
+
+impl Offer {
+    /// Whether this provider has a version and a group that a consumer accepts (Dubbo's `UrlUtils.isMatch`). Those of an
+    /// application's instance are unknown.
+    pub(crate) fn serves(&self, consumer: &Offer) -> bool {
+        let has_version = consumer.version == "*" || consumer.version == self.version;
+        let has_group = consumer.group == self.group
+            || consumer.group.split(',').any(|group| group == "*" || group.trim() == self.group);
+        self.format != Format::Dubbo || has_version && has_group
+    }
+}
+
+impl Registry {
+    pub(crate) fn directories(&self, name: &str) -> &[Directory] {
+        self.names.get(name).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn hides(&self, what: Hidden) -> bool {
+        self.denied.values().any(|hidden| *hidden == what)
+    }
+
+    pub(crate) fn is_published(&self, process: &Process) -> bool {
+        match process.owner {
+            Owner::Session(session) => self.sessions.contains_key(&session),
+            owner => owner == Owner::Bridge,
+        }
+    }
+
+    /// Replaces or removes a directory. With a time, the differences enter the history.
+    pub(crate) fn replace(
+        &mut self,
+        name: &str,
+        path: &ZnodePath,
+        new: Option<Directory>,
+        time_ms: Option<i64>,
+    ) {
+        let mut directories = self.names.remove(name).unwrap_or_default();
+        let position = directories.iter().position(|directory| directory.path == *path);
+        let old = position.map(|position| directories.remove(position));
+        let is_readable = !old.iter().chain(&new).any(|directory| directory.hides_providers);
+        if let Some(time_ms) = time_ms.filter(|_| is_readable) {
+            let before = self.foreign_addresses(old.as_ref());
+            let after = self.foreign_addresses(new.as_ref());
+            let added = after.difference(&before).map(|address| (address, "registered itself"));
+            let removed = before.difference(&after).map(|address| (address, "left the registry"));
+            for (address, what) in added.chain(removed) {
+                let address = (*address).to_owned();
+                self.record(Change { time_ms, directory: path.clone(), address, what, service: None });
+            }
+        }
+        if let Some(mut directory) = new {
+            for registration in directory.providers.iter_mut().chain(&mut directory.consumers) {
+                intern(&mut self.processes, &mut registration.process);
+                intern(&mut self.offers, &mut registration.offer);
+            }
+            directories.insert(position.unwrap_or(directories.len()), directory);
+        }
+        if !directories.is_empty() {
+            directories.shrink_to_fit();
+            self.names.insert(name.to_owned(), directories);
+        }
+    }
+
+    pub(crate) fn record(&mut self, change: Change) {
+        if self.changes.len() == MAX_CHANGES {
+            self.changes.pop_front();
+        }
+        self.changes.push_back(change);
+    }
+
+    /// Forgets the processes and offers that no registration has any more.
+    pub(crate) fn drop_unused(&mut self) {
+        self.processes.retain(|process| Arc::strong_count(process) > 1);
+        self.offers.retain(|offer| Arc::strong_count(offer) > 1);
+    }
+
+    /// The bridge records the changes of its own znodes itself, with their causes.
+    fn foreign_addresses<'d>(&self, directory: Option<&'d Directory>) -> BTreeSet<&'d str> {
+        let providers = directory.into_iter().flat_map(|directory| &directory.providers);
+        let foreign = providers.filter(|provider| !self.is_published(&provider.process));
+        foreign.map(|provider| provider.process.address.as_str()).collect()
+    }
+}
+
+fn intern<T: Eq + Hash>(known: &mut HashSet<Arc<T>>, value: &mut Arc<T>) {
+    if let Some(existing) = known.get(&*value) {
+        *value = Arc::clone(existing);
+    } else {
+        known.insert(Arc::clone(value));
+    }
+}

@@ -1,0 +1,104 @@
+//! The Kubernetes Services that belong to a name.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
+
+use serde::Serialize;
+
+use super::View;
+use crate::cluster::Slice;
+use crate::registry::Registration;
+
+/// A Service that is imported from a name, or published under it.
+#[derive(Debug, Serialize)]
+pub struct RelatedService {
+    /// `namespace/name`.
+    pub name: String,
+    /// Whether its endpoints come from the registry.
+    pub imported: bool,
+    /// The number of its ready addresses; `None` if EndpointSlices cannot be read.
+    pub ready: Option<usize>,
+}
+
+#[derive(Default)]
+pub(super) struct ServiceIndex<'m> {
+    /// The Services whose annotations request each name.
+    pub(super) requests: HashMap<&'m str, BTreeSet<&'m str>>,
+    /// The Services that were imported from each directory, or that the bridge's history names for it.
+    by_directory: HashMap<&'m str, BTreeSet<&'m str>>,
+    slices: HashMap<&'m str, Vec<&'m Slice>>,
+    /// The Services at each address that leave the names to their pods.
+    by_pod: HashMap<IpAddr, Vec<&'m str>>,
+}
+
+impl<'m> View<'m> {
+    pub(super) fn service_index(&self) -> &ServiceIndex<'m> {
+        self.services.get_or_init(|| {
+            let mut index = ServiceIndex::default();
+            let services = &self.cluster.services.all;
+            for (key, service) in services {
+                for name in &service.requests {
+                    index.requests.entry(name.as_str()).or_default().insert(key.as_str());
+                }
+                if let Some(source) = &service.source {
+                    index.by_directory.entry(source.as_str()).or_default().insert(key.as_str());
+                }
+            }
+            for change in &self.registry.changes {
+                if let Some(key) = change.service.as_deref().filter(|key| services.contains_key(*key)) {
+                    index.by_directory.entry(change.directory.as_str()).or_default().insert(key);
+                }
+            }
+            for slice in self.cluster.slices.all.values() {
+                let key = slice.service.as_str();
+                index.slices.entry(key).or_default().push(slice);
+                let has_no_names = services
+                    .get(key)
+                    .is_some_and(|service| service.is_annotated && service.requests.is_empty());
+                for (ip, _) in slice.endpoints.iter().filter(|_| has_no_names && !slice.is_imported) {
+                    index.by_pod.entry(*ip).or_default().push(key);
+                }
+            }
+            index
+        })
+    }
+
+    /// The Services of a name with these providers.
+    pub(super) fn services_of(&self, name: &str, providers: &[&Registration]) -> BTreeSet<&'m str> {
+        let index = self.service_index();
+        let mut services = index.requests.get(name).cloned().unwrap_or_default();
+        for directory in self.directories(name) {
+            services.extend(index.by_directory.get(directory.path.as_str()).into_iter().flatten().copied());
+        }
+        for provider in providers.iter().filter(|provider| self.registry.is_published(&provider.process)) {
+            let selecting = provider.process.host.ip().and_then(|ip| index.by_pod.get(&ip));
+            services.extend(selecting.into_iter().flatten().copied());
+        }
+        services
+    }
+
+    /// The imported or the other addresses of a Service, and whether each is ready.
+    pub(super) fn endpoints(&self, service: &str, imported: bool) -> BTreeMap<IpAddr, bool> {
+        let mut endpoints = BTreeMap::new();
+        let slices = self.service_index().slices.get(service).into_iter().flatten();
+        for (ip, is_ready) in
+            slices.filter(|slice| slice.is_imported == imported).flat_map(|slice| &slice.endpoints)
+        {
+            *endpoints.entry(*ip).or_insert(false) |= *is_ready;
+        }
+        endpoints
+    }
+
+    pub(super) fn related_service(&self, key: &str) -> RelatedService {
+        let mut endpoints = self.endpoints(key, true);
+        let has_source = self.cluster.services.all.get(key).is_some_and(|service| service.source.is_some());
+        let imported = has_source || !endpoints.is_empty();
+        endpoints.extend(self.endpoints(key, false));
+        let ready = endpoints.values().filter(|is_ready| **is_ready).count();
+        RelatedService {
+            name: key.to_owned(),
+            imported,
+            ready: self.cluster.slices.is_current().then_some(ready),
+        }
+    }
+}

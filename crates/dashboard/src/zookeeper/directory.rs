@@ -1,0 +1,229 @@
+//! Reads the providers and consumers of one name.
+
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Arc, PoisonError};
+
+use futures::future::join_all;
+use zk_wire::ids::SessionId;
+use zk_wire::stat::Stat;
+use zoobridge_core::format::description::{Description, describe_url, read_provider};
+use zoobridge_core::format::dubbo_routing::revision;
+use zoobridge_core::format::{Format, Overrides, Registered};
+use zoobridge_core::model::ZnodePath;
+use zoobridge_io::zookeeper::Own;
+use zoobridge_io::zookeeper::own::created::CreationRecord;
+
+use super::job::{Finding, Job, Role, Round};
+use super::paced::Unread;
+use crate::registry::{Directory, Offer, Owner, Process, Registration};
+
+/// How many children of one directory are read together.
+const CHUNK: usize = 32;
+/// Names with more path components are not read.
+const MAX_DEPTH: usize = 8;
+const DISABLED: &str = "its registration is disabled, out of service, or has weight 0";
+const OVERRIDDEN: &str = "a Dubbo override disables it";
+
+/// A znode in a directory of providers.
+enum Child {
+    Provider(Registration),
+    Subdirectory,
+    Malformed,
+}
+
+/// What is needed to read the children of a directory.
+struct Context<'c> {
+    name: &'c str,
+    format: Format,
+    overrides: Overrides,
+    /// The providers from earlier rounds that have not changed.
+    known: HashMap<u64, Registration>,
+}
+
+pub(super) fn id_of(path: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    path.hash(&mut hasher);
+    hasher.finish()
+}
+
+impl Round<'_> {
+    pub(super) async fn read_name(
+        &self,
+        job: &Job,
+        name: &str,
+        format: Format,
+    ) -> Result<(Finding, Vec<Job>), Unread> {
+        let mut directory = Directory::new(format, job.directory(format));
+        let known = self.unchanged_providers(name, &directory.path);
+        let mut context = Context { name, format, overrides: Overrides::default(), known };
+        let mut children = self.session.list(&job.path).await?;
+        if format.between().is_some() {
+            let of_consumers = (format == Format::Dubbo).then_some("consumers");
+            if !children.iter().any(|child| [format.between(), of_consumers].contains(&Some(child.as_str())))
+            {
+                return Ok((Finding::Nothing, Vec::new()));
+            }
+            let (providers, consumers, overrides) = tokio::try_join!(
+                self.list_child(job, &children, format.between()),
+                self.list_child(job, &children, of_consumers),
+                self.list_child(job, &children, format.overrides()),
+            )?;
+            directory.hides_providers = providers.is_none();
+            directory.hides_consumers = consumers.is_none();
+            directory.consumers = consumers.iter().flatten().filter_map(|url| consumer(url)).collect();
+            context.overrides = Overrides::read(name, overrides.iter().flatten().map(String::as_str));
+            children = providers.unwrap_or_default();
+        }
+        let paths =
+            Vec::from_iter(children.into_iter().filter_map(|child| directory.path.child(&child).ok()));
+        let mut nested = Vec::new();
+        for chunk in paths.chunks(CHUNK) {
+            let reads = Vec::from_iter(chunk.iter().map(|path| self.read_child(&context, path)));
+            let results = join_all(reads).await;
+            for (path, result) in chunk.iter().zip(results) {
+                match result {
+                    Ok(Child::Provider(provider)) => directory.providers.push(provider),
+                    Ok(Child::Subdirectory) => {
+                        let role = Role::Name(format!("{name}/{}", path.name()), format);
+                        nested.push(Job { role, path: path.clone() });
+                    }
+                    Ok(Child::Malformed) => directory.malformed += 1,
+                    Err(Unread::Missing) => {}
+                    Err(Unread::Denied) => directory.hides_providers = true,
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        let is_only_a_parent = !nested.is_empty() && nested.len() == paths.len();
+        if !format.nests() || name.matches('/').count() + 1 >= MAX_DEPTH {
+            nested.clear();
+        }
+        Ok((if is_only_a_parent { Finding::Nothing } else { Finding::Directory(directory) }, nested))
+    }
+
+    /// Lists a child of the job's znode. It is empty if it is not among `existing`, and `None` if it may not be read.
+    async fn list_child(
+        &self,
+        job: &Job,
+        existing: &[String],
+        child: Option<&str>,
+    ) -> Result<Option<Vec<String>>, Unread> {
+        let child = child.filter(|child| existing.iter().any(|name| name == child));
+        let Some(path) = child.and_then(|child| job.path.child(child).ok()) else {
+            return Ok(Some(Vec::new()));
+        };
+        match self.session.list(&path).await {
+            Err(Unread::Missing) => Ok(Some(Vec::new())),
+            Err(Unread::Denied) => Ok(None),
+            listed => listed.map(Some),
+        }
+    }
+
+    fn unchanged_providers(&self, name: &str, path: &ZnodePath) -> HashMap<u64, Registration> {
+        let Some(changed) = &self.changed else { return HashMap::new() };
+        let model = self.dashboard.model();
+        let directories = model.registry.directories(name).iter().filter(|directory| directory.path == *path);
+        let providers = directories.flat_map(|directory| &directory.providers);
+        let unchanged = providers.filter(|provider| !changed.contains(&provider.id));
+        unchanged.map(|provider| (provider.id, provider.clone())).collect()
+    }
+
+    async fn read_child(&self, context: &Context<'_>, path: &ZnodePath) -> Result<Child, Unread> {
+        let id = id_of(path.as_str());
+        if context.format == Format::Dubbo {
+            return self.read_url(context, path, id).await;
+        }
+        if let Some(known) = context.known.get(&id) {
+            return Ok(Child::Provider(known.clone()));
+        }
+        let (data, stat) = self.session.get(path, true).await?;
+        let is_dubbo3 = context.format.may_share_a_root(Format::Dubbo3) && revision(&data).is_some();
+        let format = if is_dubbo3 { Format::Dubbo3 } else { context.format };
+        let Some(registered) = read_provider(format, context.name, path.name(), &data) else {
+            let is_directory =
+                stat.num_children > 0 || stat.ephemeral_owner == SessionId::NONE && !data.starts_with(b"{");
+            return Ok(if is_directory { Child::Subdirectory } else { Child::Malformed });
+        };
+        let owner = self.owner_of(path, &stat).await?;
+        let description = Description { application: context.name.to_owned(), ..Description::default() };
+        let disabled = (!registered.ready).then_some(DISABLED);
+        Ok(provider(id, format, registered, description, owner, disabled))
+    }
+
+    async fn read_url(&self, context: &Context<'_>, path: &ZnodePath, id: u64) -> Result<Child, Unread> {
+        let registered = read_provider(Format::Dubbo, context.name, path.name(), &[]);
+        let Some((registered, mut description)) = registered.zip(describe_url(path.name())) else {
+            return Ok(Child::Malformed);
+        };
+        let known = context.known.get(&id).filter(|known| known.process.owner != Owner::Unknown);
+        let owner = match known {
+            Some(known) => known.process.owner,
+            None => {
+                let Description { application, writer, .. } = &description;
+                let process = format!("{} {} {application} {writer}", registered.host, registered.port);
+                self.owner_of_process(path, process).await?
+            }
+        };
+        if description.application.is_empty() {
+            context.name.clone_into(&mut description.application);
+        }
+        let reason = if registered.ready { OVERRIDDEN } else { DISABLED };
+        let disabled = (!context.overrides.ready(&registered, path.name())).then_some(reason);
+        Ok(provider(id, Format::Dubbo, registered, description, owner, disabled))
+    }
+
+    async fn owner_of_process(&self, path: &ZnodePath, process: String) -> Result<Owner, Unread> {
+        let cell = Arc::clone(
+            self.owners.lock().unwrap_or_else(PoisonError::into_inner).entry(process).or_default(),
+        );
+        let read = async {
+            let stat = self.session.stat(path, false).await?;
+            self.owner_of(path, &stat).await
+        };
+        match cell.get_or_try_init(|| read).await {
+            // Consumers need only the name. If the znode was just replaced, the next round lists its successor.
+            Err(Unread::Denied | Unread::Missing) => Ok(Owner::Unknown),
+            owner => owner.copied(),
+        }
+    }
+
+    async fn owner_of(&self, path: &ZnodePath, stat: &Stat) -> Result<Owner, Unread> {
+        if stat.ephemeral_owner != SessionId::NONE {
+            return Ok(Owner::Session(stat.ephemeral_owner));
+        }
+        let clusters = self.dashboard.model().registry.bridges.clone();
+        for cluster in clusters {
+            let Ok(own) = Own::new(&self.dashboard.sources.own, &cluster) else { continue };
+            let Some(record) = CreationRecord::leaf(path.clone()).place(&own.created) else { continue };
+            match self.session.stat(&record, false).await {
+                Ok(recorded) if recorded.czxid == stat.czxid => return Ok(Owner::Bridge),
+                Err(error @ Unread::Failed(_)) => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(Owner::Nobody)
+    }
+}
+
+fn provider(
+    id: u64,
+    format: Format,
+    Registered { host, port, .. }: Registered,
+    Description { application, version, group, parameters, .. }: Description,
+    owner: Owner,
+    disabled: Option<&'static str>,
+) -> Child {
+    let process = Process { application, address: host.with_port(port), host, port: Some(port), owner };
+    let offer = Offer { format, version, group, parameters, disabled };
+    Child::Provider(Registration { id, process: Arc::new(process), offer: Arc::new(offer) })
+}
+
+fn consumer(url: &str) -> Option<Registration> {
+    let Description { host, application, version, group, .. } = describe_url(url)?;
+    let host = host?;
+    let application = if application.is_empty() { "(unnamed)".to_owned() } else { application };
+    let process = Process { application, address: host.to_string(), host, port: None, owner: Owner::Nobody };
+    let offer = Offer { format: Format::Dubbo, version, group, parameters: String::new(), disabled: None };
+    Some(Registration { id: 0, process: Arc::new(process), offer: Arc::new(offer) })
+}

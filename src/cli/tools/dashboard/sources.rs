@@ -1,0 +1,89 @@
+//! Which registry and which cluster `dashboard` and `explain` read.
+
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use kube::Client;
+use zk_client::ConnectString;
+use zoobridge_core::format::Format;
+use zoobridge_core::model::ZnodePath;
+use zoobridge_dashboard::{Dashboard, Installation, Sources};
+use zoobridge_io::kubernetes::api_error::with_causes;
+use zoobridge_io::zookeeper::{Acls, Ensemble, IdentityFiles};
+
+use crate::config::{Config, Paths, connect_string};
+
+const READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(5_000).expect("it is not zero");
+/// The session owns no znodes, so it need not outlive its connection for long.
+const SESSION_TIMEOUT: Duration = Duration::from_secs(15);
+
+// The options for reading a whole registry.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct RegistryOptions {
+    /// Read these servers, without an installation or a configuration file.
+    #[arg(long, value_name = "HOST:PORT,…/CHROOT", value_parser = connect_string, conflicts_with = "ensemble")]
+    pub(in crate::cli) server: Option<ConnectString>,
+    /// A file with one `user:password` per line, for znodes that need a login. Only with --server.
+    #[arg(long, value_name = "FILE", requires = "server")]
+    digest_file: Option<PathBuf>,
+    /// Also read the registry below this root, such as `dubbo=/prod`. It can be repeated.
+    #[arg(long = "root", value_name = "FORMAT=PATH", value_parser = root)]
+    roots: Vec<(Format, ZnodePath)>,
+    /// The limit of requests while reading the registry. Each 4 KiB of a response count as one more. Default: 5000.
+    #[arg(long, value_name = "NUMBER")]
+    reads_per_second: Option<NonZeroU32>,
+}
+
+impl RegistryOptions {
+    /// The dashboard of some servers, with the default paths.
+    pub(in crate::cli) fn of_servers(
+        &self,
+        servers: &ConnectString,
+        client: anyhow::Result<Client>,
+    ) -> anyhow::Result<Dashboard> {
+        let files = IdentityFiles { digest_file: self.digest_file.clone(), ..IdentityFiles::default() };
+        let acls = Acls::defaults(files.is_somebody());
+        let ensemble = Ensemble::new(servers.clone(), SESSION_TIMEOUT, files, acls);
+        Ok(Dashboard::new(self.sources(ensemble, &Paths::default(), client)?))
+    }
+
+    /// The dashboard of one ensemble of a bridge.
+    pub(crate) fn of_bridge(
+        &self,
+        config: &Config,
+        has_one_ensemble: bool,
+        client: anyhow::Result<Client>,
+    ) -> anyhow::Result<Dashboard> {
+        let mut sources = self.sources(config.zookeeper.ensemble()?, &config.paths, client)?;
+        let imports =
+            config.imports.iter().filter(|import| import.ensemble == config.ensemble && !import.election);
+        sources.roots.extend(imports.map(|import| (import.format, import.root.clone())));
+        sources.installation = Some(Installation { cluster: config.cluster.clone(), has_one_ensemble });
+        Ok(Dashboard::new(sources))
+    }
+
+    fn sources(
+        &self,
+        ensemble: Ensemble,
+        paths: &Paths,
+        client: anyhow::Result<Client>,
+    ) -> anyhow::Result<Sources> {
+        Ok(Sources {
+            ensemble,
+            roots: paths.roots()?.0.into_iter().chain(self.roots.iter().cloned()).collect(),
+            own: paths.own()?,
+            installation: None,
+            kubernetes: client.map_err(|error| with_causes(error.as_ref())),
+            reads_per_second: self.reads_per_second.unwrap_or(READS_PER_SECOND),
+        })
+    }
+}
+
+fn root(text: &str) -> Result<(Format, ZnodePath), String> {
+    let (name, path) = text.split_once('=').ok_or("expected FORMAT=PATH, such as dubbo=/prod")?;
+    let format = Format::ALL.into_iter().find(|format| format.name() == name);
+    let format =
+        format.ok_or_else(|| format!("expected one of: {}", Format::ALL.map(Format::name).join(", ")))?;
+    Ok((format, ZnodePath::new(path).map_err(|error| error.to_string())?))
+}
