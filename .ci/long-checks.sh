@@ -66,7 +66,12 @@ check_leadership() { # bridge: two replicas lose one server after the other, in 
   marked -n 8
 }
 
+check_macos() { # bridge: the workspace and its tests compile for macOS
+  .ci/check-macos
+}
+
 # These checks have only marked tests.
+check_workstation() { marked; } # installation: with only a kubeconfig, the published chart is installed and operated by Helm 3 and 4
 check_differential() { marked; } # server: the same random requests and operations, on Apache's server and on ours
 check_consumers() { marked; } # bridge: legacy consumers call pods, also with a bridge that deletes first
 check_members() { marked; } # server: ensembles with members of Apache 3.9 and 3.8
