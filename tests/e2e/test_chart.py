@@ -49,8 +49,9 @@ ONLY_CHART_GRANTS = {
 }
 
 
-def kustomized(folder, components, resources=(), namespace=NAMESPACE):
+def kustomized(folder, components, resources=(), namespace=NAMESPACE, **more):
     overlay = {
+        **more,
         "namespace": namespace,
         "resources": ["zoobridge/deploy/kustomize/default", *resources],
         "components": [f"zoobridge/deploy/kustomize/{component}" for component in components],
@@ -111,7 +112,12 @@ def objects(documents):
             pod["metadata"] = pod["metadata"]["labels"]["app"]
             # The chart gives all pods the group that the server's volume needs.
             pod["spec"]["securityContext"].pop("fsGroup", None)
-            pod["spec"]["containers"][0].get("env", []).sort(key=lambda variable: variable["name"])
+            # Kustomize keeps the zone constraint that overlays patch; test_spreading.py tests both placements.
+            pod["spec"].pop("affinity", None)
+            del pod["spec"].get("topologySpreadConstraints", [])[1:]
+            container = pod["spec"]["containers"][0]
+            container["env"] = {variable["name"]: variable for variable in container.get("env", [])}
+            container["env"].pop("ZOOBRIDGE_RETRY_IF_REFUSED", None)
         found[kind, metadata["name"]] = document
     return found
 
@@ -167,6 +173,15 @@ def test_rendered_manifests_and_kustomize_opt_in_to_strict_selectors(tmp_path):
             selector = spec.get("selector") or spec["podSelector"]
             labels = {key: value for key, value in selector.get("matchLabels", selector).items() if key != "app"}
             assert labels and all(labels.items() <= pod.items() for pod in pods), spec
+
+
+def test_overlays_can_patch_the_zone_constraint(tmp_path):
+    (tmp_path / "zoobridge").symlink_to(ROOT)
+    patch = [{"op": "replace", "path": "/spec/template/spec/topologySpreadConstraints/1/maxSkew", "value": 2}]
+    patches = [{"target": {"group": "apps"}, "patch": json.dumps(patch)}]
+    workloads = [one for one in kustomized(tmp_path, ["members", "observers"], patches=patches) if one["apiVersion"] == "apps/v1"]
+    patched = [pod_template(one)["spec"]["topologySpreadConstraints"][1] for one in workloads]
+    assert [(one["topologyKey"], one["maxSkew"]) for one in patched] == [("topology.kubernetes.io/zone", 2)] * 3
 
 
 def test_bind_by_label_needs_roles_only_for_secrets():

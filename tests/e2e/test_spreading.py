@@ -1,11 +1,14 @@
-"""The real scheduler places the chart's pods. Kustomize has the same pods, as test_chart.py checks. No container runs."""
+"""The real scheduler places the pods of the chart and of kustomize. No container runs."""
 
 import json
+
+import yaml
 
 from e2e.chart import rendered
 from framework.kubernetes import items, kubectl
 from framework.nodes import start_control_plane
 from framework.process import eventually
+from framework.programs import ROOT
 
 # The scheduler prefers the large node, which stays almost empty, and then the medium one.
 SIZES = {"large": ("100", "100Gi"), "medium": ("2", "4Gi"), "small": ("400m", "1Gi")}
@@ -60,6 +63,9 @@ def test_replicas_spread_with_and_without_zone_labels(network, tmp_path, monkeyp
     for name in ("medium", "small"):
         place(bridge, 1, "old", nodeName=name)
     assert len(set(place(bridge, 2))) == 2, "an update leaves both bridges on one node"
+    kubectl("delete", "pods", "--all", "--force")
+    manifests = yaml.safe_load((ROOT / "deploy/kustomize/bridge/deployment.yaml").read_text().split("\n---\n")[0])
+    assert place(manifests, 3) == sorted(SIZES)
 
     kubectl("label", "node", "large", "medium", "topology.kubernetes.io/zone=a")
     kubectl("label", "node", "small", "topology.kubernetes.io/zone=b")

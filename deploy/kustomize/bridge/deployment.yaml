@@ -3,6 +3,8 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: zoobridge
+  # The tools find the installation by this label.
+  labels: {app.kubernetes.io/component: bridge}
 spec:
   replicas: 2
   # A bridge that ends at once, as with a mistake in its configuration, does not replace one that works.
@@ -29,11 +31,12 @@ spec:
           labelSelector: {matchLabels: {app: zoobridge}}
           # Old pods must not count, or an update can leave all new ones on one node.
           matchLabelKeys: [pod-template-hash]
-      # Not a second constraint: the scheduler would ignore both on nodes without a zone label.
+        - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: zoobridge}}}
+      # The scheduler ignores both constraints on nodes without a zone label. They stay, since overlays patch them.
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-            - {weight: 50, podAffinityTerm: {topologyKey: topology.kubernetes.io/zone, labelSelector: {matchLabels: {app: zoobridge}}}}
+            - {weight: 50, podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: zoobridge}}}}
       containers:
         - name: zoobridge
           image: zoobridge:0.5.0-dev

@@ -34,11 +34,12 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: zookeeper-observer}}}
-      # Not a second constraint: the scheduler would ignore both on nodes without a zone label.
+        - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: zookeeper-observer}}}
+      # The scheduler ignores both constraints on nodes without a zone label. They stay, since overlays patch them.
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-            - {weight: 50, podAffinityTerm: {topologyKey: topology.kubernetes.io/zone, labelSelector: {matchLabels: {app: zookeeper-observer}}}}
+            - {weight: 50, podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: zookeeper-observer}}}}
       containers:
         - name: server
           image: zoobridge:0.5.0-dev
