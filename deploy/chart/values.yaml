@@ -1,4 +1,5 @@
-# The zoobridge image. Required. It can also be one string, such as `registry.example/zoobridge:0.5.0-dev`.
+# The zoobridge image. A published chart has a default; the chart in a clone has none. It can also be one string, such as
+# `registry.example/zoobridge:0.5.0-dev`.
 image:
   # The registry. `global.imageRegistry` overrides it.
   registry: ""
@@ -110,7 +111,7 @@ server:
   # The number of pods, if there are more than `members`. Additional pods do not vote until they are added as members.
   # replicas: 5
   # The pause between the members of a rolling update, for cached DNS answers to expire. By default, 30; with more than
-  # five pods, the pauses add up to 120. Kubernetes ignores it before 1.34.
+  # three pods, the pauses add up to 60. Kubernetes ignores it before 1.34.
   # minReadySeconds: 60
   # The size of each member's volume. An upgrade cannot change it, or the next three values.
   storage: 10Gi
@@ -253,6 +254,20 @@ nameOverride: ""
 
 # The name of the bridge's objects, including its Lease and Secrets, instead of `zoobridge`. Set it only at installation.
 fullnameOverride: ""
+
+# An existing namespace for the objects, instead of the release's. Set it only at installation.
+namespaceOverride: ""
+
+# How many old revisions each Deployment and StatefulSet keeps. By default, 10.
+# revisionHistoryLimit: 3
+
+# The PodDisruptionBudgets of all workloads.
+podDisruptionBudget:
+  # Whether to install them. Without them, node drains can stop all replicas, or a majority of the servers.
+  enabled: true
+
+# Additional objects, as maps or as text. Both may use template expressions.
+extraObjects: []
 
 # Additional labels for all objects and pods.
 commonLabels: {}

@@ -1,14 +1,16 @@
-"""What the chart concludes from the objects in the cluster. No container runs."""
+"""What the chart concludes from the objects in the cluster. No bridge or server runs."""
 
 import json
 import re
+import shutil
 
 import pytest
 
 from e2e.chart import CHART, RELEASE, RELEASE_0_3, chart_at, helm, try_helm
-from e2e.workloads import NAMESPACE
+from e2e.workloads import NAMESPACE, make_image
 from framework.kubernetes import can_i, kubectl, ready_set
-from framework.process import eventually
+from framework.process import attempt, eventually
+from framework.programs import helm_program
 
 PLAIN = {"image": "registry.example/zoobridge:1"}
 INSTALL = ("install", RELEASE, CHART, "--create-namespace", "--no-hooks")
@@ -96,3 +98,33 @@ def test_global_values_apply_to_a_new_installation_and_change_no_existing_claim(
     for command in (INSTALL, UPGRADE):
         helm(*command, values=values, namespace="new")
         assert image_and_class("new") == ("mirror.example/zoobridge:1", "fast")
+
+
+@pytest.mark.long(name="chart")
+def test_subchart_uses_its_parents_objects_and_a_refused_upgrade_is_rolled_back(zoobridge, cluster, tmp_path):
+    parent = tmp_path / "parent"
+    shutil.copytree(CHART, parent / "charts/zoobridge")
+    (parent / "Chart.yaml").write_text("{apiVersion: v2, name: parent, version: 1.0.0}")
+    (parent / "templates").mkdir()
+    (parent / "templates/class.yaml").write_text(
+        "apiVersion: scheduling.k8s.io/v1\nkind: PriorityClass\nmetadata:\n  name: {{ .Release.Name }}\nvalue: 1000"
+    )
+    for tag in "12":
+        make_image(cluster, zoobridge, tag, "passwords")
+    make_image(cluster, zoobridge, "2", "check")
+
+    def release(major, **changes):
+        name = f"helm-{major}"
+        values = {**PLAIN, "namespaceOverride": name, "priorityClassName": name, "passwords": {"enabled": True}}
+        values |= {"server": {"minReadySeconds": 0}, **changes}
+        command = (helm_program(major), "upgrade", "--install", name, parent, "--atomic", "--values=-")
+        return attempt(*command, stdin=json.dumps({"zoobridge": values}))
+
+    for major in (3, 4):
+        kubectl("create", "namespace", f"helm-{major}")
+        assert (done := release(major)).returncode == 0, done.stderr
+        assert f"namespaceOverride: helm-{major}" in release(major, namespaceOverride="").stderr
+        invalid = {"rules": [{"formats": ["curator"], "names": ["{x}"]}]}
+        error = release(major, image="registry.example/zoobridge:2", config=invalid).stderr
+        assert "has been rolled back" in error, error
+        assert (done := release(major, jobs={"podLabels": {"changed": "yes"}})).returncode == 0, done.stderr

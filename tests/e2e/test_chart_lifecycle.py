@@ -80,6 +80,7 @@ def test_upgrade_from_0_2_then_tls_and_passwords_then_restore(zoobridge, cluster
     guide = page(pages.SECURE)
     for section in ("Certificates", "Client SASL", "Secure a running installation"):
         guide.run(section)
+    helm(*upgrade, "--set=server.sasl.secretName=zookeeper-users")
     consumer.is_undisturbed("enabling TLS and passwords")
     assert_own_znodes_are_protected(consumer.client)
     password = re.search('"(.*)"', (guide.directory / "jaas.conf").read_text())[1]

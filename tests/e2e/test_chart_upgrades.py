@@ -95,11 +95,9 @@ def test_dropped_values_and_lost_passwords_beside_another_zookeeper(zoobridge, c
     kubectl("create", "-f-", namespace=NAMESPACE, stdin=json.dumps(foreign))
 
     install = ("upgrade", "--install", RELEASE, CHART, "--wait")
-    error = try_helm(
-        *install, values={"image": image, "config": {"rules": [{"formats": ["curator"], "names": ["{namspace}.*"]}]}}
-    ).stderr
-    assert "pre-install" in error and "namspace" in error, error
-    assert "namspace" in kubectl("logs", "job/zoobridge-check", namespace=NAMESPACE)
+    invalid = {"rules": [{"formats": ["curator"], "names": ["{namspace}.*"]}]}
+    helm("install", RELEASE, CHART, values={**SECURE, "image": image, "config": invalid})
+    eventually("a pod names the mistake", lambda: "namspace" in str([one["status"] for one in items("pods", NAMESPACE)]))
     helm(*install, values={**SECURE, "image": image})
     eventually("no pod of the hook is left", lambda: not items("pods", NAMESPACE, "app=zoobridge-check"))
     consumer = Consumer(publish_orders())
@@ -115,7 +113,7 @@ def test_dropped_values_and_lost_passwords_beside_another_zookeeper(zoobridge, c
         rollout = ("-n", NAMESPACE, "rollout", "status", "deployment/zoobridge", "--timeout=20s")
         assert attempt(kubernetes_program("kubectl"), *rollout).returncode != 0 and ready_bridges() == working
         [new] = {one["metadata"]["name"] for one in items("pods", NAMESPACE, "app=zoobridge")} - working
-        assert re.search(r"(?s)PROBLEM +ACLs.*digestFile", tool("doctor", within=new))
+        assert re.search(r"(?s)PROBLEM +ACLs.*Restore the Secret", tool("doctor", within=new))
         consumer.is_undisturbed("a rollout without the identity")
 
     dropping = ("upgrade", RELEASE, CHART, f"--set=image={image}")

@@ -1,6 +1,7 @@
 """What the chart's values render, without a cluster."""
 
 import json
+import os
 import shutil
 
 import pytest
@@ -8,7 +9,8 @@ import yaml
 
 from e2e.chart import CHART, RELEASE, RELEASE_0_2, chart_at, files, helm, pod_template, rendered, try_helm
 from e2e.workloads import NAMESPACE
-from framework.process import attempt
+from framework.process import attempt, run
+from framework.programs import ROOT, kubernetes_program
 
 PLAIN = {"image": "zoobridge:0.5.0-dev"}
 MONITORED = {key: {"enabled": True} for key in ("podMonitor", "alerts", "dashboards")}
@@ -174,6 +176,42 @@ def test_usual_values():
     assert not [one for one in documents if "Role" in one["kind"] or one["metadata"]["name"] == "own"]
 
 
+def test_namespace_override_equals_a_release_in_that_namespace():
+    values = {
+        **ALL_OBJECTS,
+        "keeper": {"enabled": True},
+        "backup": {"enabled": True, "claim": "b"},
+        "config": {"bindByLabel": True},
+    }
+    values["server"] = {**values["server"], "tls": {"secretName": "tls"}}
+    moved = rendered({**values, "namespaceOverride": "other"})
+    del find(moved, "ClusterRole", "zoobridge")["metadata"]["annotations"]
+    assert moved == [one for one in yaml.safe_load_all(helm("template", RELEASE, CHART, values=values, namespace="other")) if one]
+
+
+def test_extra_objects_history_limit_and_disruption_budgets():
+    extra = [{"kind": "ConfigMap", "metadata": {"name": "{{ .Release.Name }}-map"}}, "kind: ConfigMap\nmetadata: {name: text}"]
+    values = {"extraObjects": extra, "revisionHistoryLimit": 0, "podDisruptionBudget": {"enabled": False}}
+    documents = rendered({**ALL_OBJECTS, "keeper": {"enabled": True}, **values})
+    assert find(documents, "ConfigMap", "zoobridge-map") and find(documents, "ConfigMap", "text")
+    assert [one["spec"]["revisionHistoryLimit"] for one in documents if one["kind"] in ("Deployment", "StatefulSet")] == [0] * 4
+    assert "PodDisruptionBudget" not in {one["kind"] for one in documents}
+
+
+def test_packaged_chart_names_its_image_unless_the_values_do(tmp_path):
+    image = f"r.example:5000/team/zoobridge:1@sha256:{'0' * 64}"
+    path = f"{os.path.dirname(kubernetes_program('helm'))}:{os.environ['PATH']}"
+    chart = run(ROOT / "deploy/package-chart", image, tmp_path, env={**os.environ, "PATH": path}).strip()
+    for values, expected in [
+        ({}, image),
+        ({"image": "own:2"}, "own:2"),
+        ({"image": {"repository": "own", "tag": "2"}}, "own:2"),
+        ({"image": {"tag": "2"}}, "r.example:5000/team/zoobridge:2"),
+        ({"global": {"imageRegistry": "mirror.example"}}, "mirror.example/team/zoobridge:1"),
+    ]:
+        assert {container(template)["image"] for template in pods(rendered(values, chart)).values()} == {expected}
+
+
 def test_rendered_manifests_warn_about_ignored_global_values():
     assert "`global` are ignored" in helm("template", RELEASE, CHART, values={**PLAIN, "global": {"storageClass": "fast"}})
 
@@ -189,7 +227,13 @@ def test_default_spreading_adds_to_the_affinity_and_yields_to_constraints() -> N
 
 
 def test_pauses_between_members_fit_into_the_default_timeout_of_helm() -> None:
-    for server, seconds in [({"members": 1}, 30), ({"members": 5}, 30), ({"replicas": 7}, 20), ({"minReadySeconds": 0}, 0)]:
+    for server, seconds in [
+        ({"members": 1}, 30),
+        ({}, 30),
+        ({"members": 5}, 15),
+        ({"replicas": 7}, 10),
+        ({"minReadySeconds": 0}, 0),
+    ]:
         [members] = [one for one in rendered({**PLAIN, "server": server}) if one["kind"] == "StatefulSet"]
         assert members["spec"]["minReadySeconds"] == seconds
 

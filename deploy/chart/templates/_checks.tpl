@@ -3,7 +3,7 @@
 {{- $config := .Values.config }}
 {{- $server := .Values.server }}
 {{- if not (include "zoobridge.image" (dict "root" . "values" dict)) }}
-{{- fail "image: name the image that you have built, as in image.repository=registry.example/zoobridge" }}
+{{- fail "image: name the image that you have built, as in image.repository=registry.example/zoobridge, or use the chart that deploy/publish has pushed" }}
 {{- end }}
 {{- if and (kindIs "string" .Values.image) (not ($server.image).repository) }}
 {{- include "zoobridge.refuse" (list "server.image." $server.image "image is a string and server.image.repository is not set") }}

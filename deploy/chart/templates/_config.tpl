@@ -10,7 +10,7 @@
 {{- $_ := merge $zookeeper (dict "connect" $plain) }}
 {{- if and (.Values.server.tls).secretName (hasPrefix $plain $zookeeper.connect) }}
 {{- $_ := set $zookeeper "connect" (replace $plain (printf "%s:2281" $server) $zookeeper.connect) }}
-{{- $tls := dict "caFile" "/etc/secrets/tls/ca.crt" "serverName" (printf "%s.%s.svc" $server .Release.Namespace) }}
+{{- $tls := dict "caFile" "/etc/secrets/tls/ca.crt" "serverName" (printf "%s.%s.svc" $server (include "zoobridge.namespace" .)) }}
 {{- if .Values.server.tls.bridgeSecretName }}
 {{- $_ := merge $tls (dict "certFile" "/etc/secrets/client-tls/tls.crt" "keyFile" "/etc/secrets/client-tls/tls.key") }}
 {{- end }}

@@ -18,6 +18,18 @@ The registry and the StorageClasses in `global` are ignored, as in earlier relea
 {{- if ne (toString (.Values.rbac).create) "false" }}yes{{ end }}
 {{- end }}
 
+{{- /* Not empty if the workloads get PodDisruptionBudgets. */}}
+{{- define "zoobridge.hasDisruptionBudgets" -}}
+{{- if ne (toString (.Values.podDisruptionBudget).enabled) "false" }}yes{{ end }}
+{{- end }}
+
+{{- /* The field of a workload's spec, if the value is set. */}}
+{{- define "zoobridge.revisionHistoryLimit" -}}
+{{- if not (kindIs "invalid" .Values.revisionHistoryLimit) }}
+  revisionHistoryLimit: {{ int .Values.revisionHistoryLimit }}
+{{- end }}
+{{- end }}
+
 {{- /* The Secrets with the sessions, one for each ensemble. */}}
 {{- define "zoobridge.secrets" -}}
 {{- $first := dig "sessions" "secret" (printf "%s-sessions" (include "zoobridge.name" .)) .Values.config }}

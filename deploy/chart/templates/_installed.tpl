@@ -8,6 +8,16 @@ template here then gives the result that is safe for any existing installation.
 {{- if or (lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt") (lookup "v1" "Service" "default" "kubernetes") }}yes{{ end }}
 {{- end }}
 
+{{- /* The bridge's Deployment, as JSON. */}}
+{{- define "zoobridge.installedBridge" -}}
+{{- lookup "apps/v1" "Deployment" (include "zoobridge.namespace" .) (include "zoobridge.name" .) | toJson }}
+{{- end }}
+
+{{- /* The annotations of a ClusterRole, as JSON. Takes its name. */}}
+{{- define "zoobridge.clusterRoleAnnotations" -}}
+{{- lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" . | dig "metadata" "annotations" dict | toJson }}
+{{- end }}
+
 {{- /*
 The labels that mutable selectors have besides `app`, as JSON. There are none while one of the release's pods lacks
 them, as those of 0.2 do: the Services would lose that pod, and the members each other.
@@ -24,7 +34,7 @@ them, as those of 0.2 do: the Services would lose that pod, and the members each
 {{- $server := include "zoobridge.serverName" . }}
 {{- $suffixes := dict $name "[a-z0-9]+-[a-z0-9]{5}" }}
 {{- if .Values.server.enabled }}{{ $_ := merge $suffixes (dict $server "[0-9]+" (print $server "-observer") "[0-9]+") }}{{ end }}
-{{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
+{{- range (lookup "v1" "Pod" (include "zoobridge.namespace" .) "").items }}
 {{- $app := dig "labels" "app" "" .metadata }}
 {{- if and (hasKey $suffixes $app) (regexMatch (printf "^%s-%s$" $app (get $suffixes $app)) .metadata.name) (not (has .status.phase (list "Succeeded" "Failed"))) }}
 {{- $pods = append $pods .metadata.labels }}
@@ -49,7 +59,7 @@ string, and such an installation keeps its images and claims. Others have an ann
 {{- define "zoobridge.usesGlobal" -}}
 {{- if kindIs "map" .Values.image }}yes
 {{- else }}
-{{- with lookup "apps/v1" "Deployment" .Release.Namespace (include "zoobridge.name" .) }}
+{{- with include "zoobridge.installedBridge" . | fromJson }}
 {{- dig "annotations" "chart.zoobridge.io/uses-global" "" .metadata }}
 {{- else }}
 {{- include "zoobridge.isConnected" . }}
@@ -62,8 +72,8 @@ string, and such an installation keeps its images and claims. Others have an ann
 {{- $name := .Release.Name }}
 {{- if include "zoobridge.createsRbac" . }}
 {{- $long := printf "%s-%s" $name .Release.Namespace }}
-{{- $ofShort := dig "metadata" "annotations" dict (lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" $name) }}
-{{- $ofLong := dig "metadata" "annotations" dict (lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" $long) }}
+{{- $ofShort := include "zoobridge.clusterRoleAnnotations" $name | fromJson }}
+{{- $ofLong := include "zoobridge.clusterRoleAnnotations" $long | fromJson }}
 {{- $owner := get $ofShort "meta.helm.sh/release-namespace" }}
 {{- if $owner | empty | ternary (eq (get $ofLong "meta.helm.sh/release-name") $name) (ne $owner .Release.Namespace) }}{{ $name = $long }}{{ end }}
 {{- end }}
@@ -73,7 +83,7 @@ string, and such an installation keeps its images and claims. Others have an ann
 {{- /* Not empty if this upgrade replaces the members' pods. */}}
 {{- define "zoobridge.restartsMembers" -}}
 {{- if and .Values.server.enabled .Release.IsUpgrade (include "zoobridge.isConnected" .) }}
-{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "zoobridge.serverName" .) }}
+{{- $installed := lookup "apps/v1" "StatefulSet" (include "zoobridge.namespace" .) (include "zoobridge.serverName" .) }}
 {{- $pod := include "zoobridge.memberPod" . }}
 {{- if ne (dig "metadata" "annotations" "checksum/pod" "" $installed) (sha256sum $pod) }}yes
 {{- else if ne (first $installed.spec.template.spec.containers).image (first (fromYaml $pod).spec.containers).image }}yes
@@ -94,7 +104,7 @@ string, and such an installation keeps its images and claims. Others have an ann
 {{- $server := .Values.server }}
 {{- $global := include "zoobridge.global" . | fromJson }}
 {{- $installed := dict }}
-{{- range dig "spec" "volumeClaimTemplates" list (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "zoobridge.serverName" .)) }}
+{{- range dig "spec" "volumeClaimTemplates" list (lookup "apps/v1" "StatefulSet" (include "zoobridge.namespace" .) (include "zoobridge.serverName" .)) }}
 {{- $_ := set $installed .metadata.name .spec }}
 {{- end }}
 {{- $claims := list }}

@@ -5,6 +5,11 @@ Names and labels.
 templates read them as `(.Values.a).b`, and apply their defaults themselves.
 */}}
 
+{{- /* The namespace of the workloads. */}}
+{{- define "zoobridge.namespace" -}}
+{{- .Values.namespaceOverride | default .Release.Namespace }}
+{{- end }}
+
 {{- /* The name of the bridge's objects, and the label `app` of its pods. */}}
 {{- define "zoobridge.name" -}}
 {{- .Values.fullnameOverride | default .Values.nameOverride | default "zoobridge" }}
@@ -44,7 +49,7 @@ templates read them as `(.Values.a).b`, and apply their defaults themselves.
   "helm.sh/chart" (printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace "+" "_" | trunc 63) -}}
 name: {{ .name }}
 {{- if not .clusterWide }}
-namespace: {{ .namespace | default .root.Release.Namespace | quote }}
+namespace: {{ .namespace | default (include "zoobridge.namespace" .root) | quote }}
 {{- end }}
 labels: {{- mergeOverwrite $labels (include "zoobridge.labels" . | fromYaml) (.labels | default dict) | toYaml | nindent 2 }}
 {{- with mergeOverwrite dict (.root.Values.commonAnnotations | default dict) (.annotations | default dict) }}

@@ -93,6 +93,16 @@ spec: {{- toYaml $spec | nindent 2 }}
 {{- $image := dict }}
 {{- $text := "" }}
 {{- if kindIs "map" .root.Values.image }}{{ $image = deepCopy .root.Values.image }}{{ else }}{{ $text = .root.Values.image }}{{ end }}
+{{- /* A packaged chart names its own image. Its digest is valid only for that registry and tag. */}}
+{{- with and (not (or $text $image.repository)) (index .root.Chart.Annotations "zoobridge.io/image") }}
+{{- $parts := regexReplaceAll "^(?:([^/]+)/)?([^:@]+):?([^@]*)@?(.*)$" . "${1} ${2} ${3} ${4}" | splitList " " }}
+{{- $packaged := dict "registry" (index $parts 0) "repository" (index $parts 1) "tag" (index $parts 2) }}
+{{- if not (or $image.registry $image.tag ($.root.Values.global).imageRegistry ($.root.Values.server.image).registry) }}
+{{- $_ := set $packaged "digest" (index $parts 3) }}
+{{- end }}
+{{- if and (kindIs "map" $.values.image) $.values.image.repository }}{{ $packaged = dict }}{{ end }}
+{{- $image = merge $image $packaged }}
+{{- end }}
 {{- $own := kindIs "map" .values.image | ternary .values.image dict }}
 {{- if or $own.repository $own.tag }}{{ $_ := unset $image "digest" }}{{ end }}
 {{- range $key, $value := $own }}{{ if $value }}{{ $_ := set $image $key $value }}{{ end }}{{ end }}

@@ -26,6 +26,13 @@ Each of the templates that it includes prints one line for each risk.
 
 {{- /* A workload that returned to its default name would replace the running one. */}}
 {{- define "zoobridge.droppedNames" -}}
+{{- if include "zoobridge.createsRbac" . }}
+{{- $role := include "zoobridge.clusterRoleAnnotations" (include "zoobridge.clusterName" .) | fromJson }}
+{{- $namespace := or (get $role "chart.zoobridge.io/namespace") (get $role "meta.helm.sh/release-namespace") }}
+{{- if and $namespace (ne $namespace (include "zoobridge.namespace" .)) }}
+  - namespaceOverride: {{ $namespace }}
+{{- end }}
+{{- end }}
 {{- $defaults := list }}
 {{- if not (or .Values.fullnameOverride .Values.nameOverride) }}
 {{- $defaults = append $defaults (dict "kind" "Deployment" "component" "bridge" "name" "zoobridge" "value" "fullnameOverride") }}
@@ -34,8 +41,8 @@ Each of the templates that it includes prints one line for each risk.
 {{- $defaults = append $defaults (dict "kind" "StatefulSet" "component" "server" "name" "zookeeper" "value" "server.fullnameOverride") }}
 {{- end }}
 {{- range $default := $defaults }}
-{{- if not (lookup "apps/v1" .kind $.Release.Namespace .name) }}
-{{- range (lookup "apps/v1" .kind $.Release.Namespace "").items }}
+{{- if not (lookup "apps/v1" .kind (include "zoobridge.namespace" $) .name) }}
+{{- range (lookup "apps/v1" .kind (include "zoobridge.namespace" $) "").items }}
 {{- if and
   (eq (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name)
   (eq (dig "labels" "app.kubernetes.io/component" "" .metadata) $default.component)
@@ -48,11 +55,11 @@ Each of the templates that it includes prints one line for each risk.
 {{- end }}
 
 {{- define "zoobridge.droppedFromBridge" -}}
-{{- with lookup "apps/v1" "Deployment" .Release.Namespace (include "zoobridge.name" .) }}
+{{- with include "zoobridge.installedBridge" . | fromJson }}
 {{- $old := include "zoobridge.installedFile" (dict "workload" . "file" "zoobridge.yaml") | fromYaml }}
 {{- $new := include "zoobridge.config" $ | fromYaml }}
 {{- $before := $old.zookeeper | default dict }}
-{{- $isBundled := regexMatch (printf "^%s(-headless)?(\\.%s(\\.svc[^:,]*)?)?:2[12]81$" (include "zoobridge.serverName" $) $.Release.Namespace) ($before.connect | default "") }}
+{{- $isBundled := regexMatch (printf "^%s(-headless)?(\\.%s(\\.svc[^:,]*)?)?:2[12]81$" (include "zoobridge.serverName" $) (include "zoobridge.namespace" $)) ($before.connect | default "") }}
 {{- if and $before.connect (not ($.Values.config.zookeeper).connect) (not $isBundled) }}
   - config.zookeeper.connect: {{ $before.connect }}
 {{- end }}
@@ -80,7 +87,7 @@ Each of the templates that it includes prints one line for each risk.
 {{- /* A key that the new values switch off explicitly, as the mode `accept` does, is not dropped. */}}
 {{- define "zoobridge.droppedFromServers" -}}
 {{- $name := include "zoobridge.serverName" . }}
-{{- with and .Values.server.enabled (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
+{{- with and .Values.server.enabled (lookup "apps/v1" "StatefulSet" (include "zoobridge.namespace" .) $name) }}
 {{- $old := include "zoobridge.installedFile" (dict "workload" . "file" "zoo.cfg") }}
 {{- $new := include "zoobridge.zooCfg" (dict "root" $ "secure" true) }}
 {{- if not (or ($.Values.server.tls).clientAuth (get ($.Values.server.config | default dict) "ssl.clientAuth")) }}
@@ -99,7 +106,7 @@ Each of the templates that it includes prints one line for each risk.
   - {{ $what }}
 {{- end }}
 {{- end }}
-{{- $ports := dig "spec" "ports" list (lookup "v1" "Service" $.Release.Namespace $name) }}
+{{- $ports := dig "spec" "ports" list (lookup "v1" "Service" (include "zoobridge.namespace" $) $name) }}
 {{- if and (eq (len $ports) 1) (eq (first $ports).name "client-tls") (not ($.Values.server.tls).only) }}
   - server.tls.only
 {{- end }}
@@ -113,11 +120,11 @@ later, and failures that Kubernetes has not noticed yet. If no pod is ready, the
 {{- define "zoobridge.votersDown" -}}
 {{- if include "zoobridge.restartsMembers" . }}
 {{- $name := include "zoobridge.serverName" . }}
-{{- $replicas := dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
+{{- $replicas := dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" (include "zoobridge.namespace" .) $name) }}
 {{- $count := min $replicas .Values.server.members | int }}
 {{- $down := list }}
 {{- range until $count }}
-{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .) }}
+{{- $pod := lookup "v1" "Pod" (include "zoobridge.namespace" $) (printf "%s-%d" $name .) }}
 {{- $isReady := false }}
 {{- range dig "status" "conditions" list $pod }}{{ if eq .type "Ready" }}{{ $isReady = eq .status "True" }}{{ end }}{{ end }}
 {{- if or (not $isReady) $pod.metadata.deletionTimestamp }}{{ $down = append $down . }}{{ end }}

@@ -22,13 +22,13 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata: {{- $metadata | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}}
-subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ .Release.Namespace | quote }}}]
+subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ include "zoobridge.namespace" . | quote }}}]
 {{- end }}
 {{- if ne (toString .Values.configMapPolicy) "false" }}
 {{- if semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version }}
 {{- fail (printf "configMapPolicy: it needs Kubernetes 1.30, not %s; set it to false to let the bridge write every ConfigMap, or remove config.bindByLabel" .Capabilities.KubeVersion.Version) }}
 {{- end }}
-{{- $text := .Files.Get "admission/configmaps/policy.yaml" | replace "$(BRIDGE_NAMESPACE)" .Release.Namespace | replace "$(BRIDGE_ACCOUNT)" $account }}
+{{- $text := .Files.Get "admission/configmaps/policy.yaml" | replace "$(BRIDGE_NAMESPACE)" (include "zoobridge.namespace" .) | replace "$(BRIDGE_ACCOUNT)" $account }}
 {{- range splitList "\n---\n" $text }}
 {{- $object := fromYaml . }}
 {{- if $object.spec.policyName }}

@@ -25,17 +25,21 @@ spec:
   # A bridge that ends at once, as with a mistake in its configuration, does not replace one that works.
   minReadySeconds: 10
   strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
+  {{- include "zoobridge.revisionHistoryLimit" . }}
   selector:
     matchLabels: {app: {{ $name }}}
   template:
     {{- $container := dict
       "name" "zoobridge"
       "args" (list "run" "--config" "/etc/zoobridge/zoobridge.yaml" "--log-format" "json")
-      "env" (list (dict "name" "POD_NAME" "valueFrom" (dict "fieldRef" (dict "fieldPath" "metadata.name"))))
+      "env" (list
+        (dict "name" "POD_NAME" "valueFrom" (dict "fieldRef" (dict "fieldPath" "metadata.name")))
+        (dict "name" "ZOOBRIDGE_RETRY_IF_REFUSED" "value" "true"))
       "ports" (list (dict "name" "http" "containerPort" 9464))
       "livenessProbe" (dict "httpGet" (dict "path" "/live" "port" "http") "periodSeconds" 10 "timeoutSeconds" 5)
       "readinessProbe" (dict "httpGet" (dict "path" "/ready?exclude=outages" "port" "http") "periodSeconds" 2 "timeoutSeconds" 5) }}
     {{- include "zoobridge.bridgePod" (dict "root" . "component" "bridge" "container" $container "spec" (dict "serviceAccountName" (include "zoobridge.account" .))) | nindent 4 }}
+{{- if include "zoobridge.hasDisruptionBudgets" . }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -46,3 +50,4 @@ spec:
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{ $selector }}
+{{- end }}

@@ -1,21 +1,21 @@
 {{- /*
-The name of a Job or a test pod. Takes `root`, `component`, `pod` and optionally `hook`.
+The name of a Job or a test pod. Takes `root`, `component`, `pod` and optionally `hook` or `hasConstantName`.
 
 Their pods are immutable, and `helm template | kubectl apply` applies hooks like any other object, so the name ends in a
 hash. If Helm runs the hook, the name is constant, so that each run deletes the previous one.
 */}}
 {{- define "zoobridge.jobName" -}}
 {{- include "zoobridge.name" .root }}-{{ .component }}
-{{- if not (and .hook (include "zoobridge.isConnected" .root)) }}-{{ sha256sum .pod | trunc 8 }}{{ end }}
+{{- if not (and (or .hook .hasConstantName) (include "zoobridge.isConnected" .root)) }}-{{ sha256sum .pod | trunc 8 }}{{ end }}
 {{- end }}
 
-{{- /* A Job. Takes the same, and `backoffLimit`. */}}
+{{- /* A Job. Takes the same, `backoffLimit`, and optionally `hookAnnotations`. */}}
 {{- define "zoobridge.job" -}}
 {{- $name := include "zoobridge.jobName" . }}
-{{- $hook := dict
+{{- $hook := merge dict (.hookAnnotations | default dict) (dict
   "helm.sh/hook" .hook
   "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded"
-  "helm.sh/hook-output-log-policy" "hook-failed,hook-succeeded" -}}
+  "helm.sh/hook-output-log-policy" "hook-failed,hook-succeeded") -}}
 apiVersion: batch/v1
 kind: Job
 metadata: {{- include "zoobridge.metadata" (dict "root" .root "name" $name "component" .component "annotations" (and .hook $hook)) | nindent 2 }}
@@ -34,7 +34,7 @@ spec:
 {{- $container := dict "args" (list "config" "check" "/etc/zoobridge/zoobridge.yaml") }}
 {{- if $server.enabled }}
 {{- $servers := include "zoobridge.serverName" . }}
-{{- $headless := printf "%s-headless.%s.svc" $servers .Release.Namespace }}
+{{- $headless := printf "%s-headless.%s.svc" $servers (include "zoobridge.namespace" .) }}
 {{- $zooCfg := include "zoobridge.zooCfg" (dict "root" . "secure" false) }}
 {{- $_ := set $files "/etc/zoobridge/zoo.cfg" (printf "%s\npod=%s-0.%s:%v" $zooCfg $servers $headless $server.members) }}
 {{- /* Variables instead of options, which the image of 0.2 would reject. */}}
@@ -45,11 +45,9 @@ spec:
 {{- if and (include "zoobridge.restartsMembers" .) (not (include "zoobridge.isForced" .)) }}
 {{- $_ := set $container "env" (append $container.env (dict "name" "ZOOBRIDGE_RESTARTING_REVISION" "value" (toString .Release.Revision))) }}
 {{- end }}
-{{- /* A new ensemble has no members to ask. */}}
-{{- if and .Release.IsInstall (include "zoobridge.isConnected" .) }}{{ $_ := set $container "env" (slice $container.env 0 1) }}{{ end }}
 {{- end }}
 {{- $pod := include "zoobridge.jobPod" (dict "root" . "component" "check" "container" $container "files" $files) }}
-{{ include "zoobridge.job" (dict "root" . "component" "check" "pod" $pod "backoffLimit" 0 "hook" "pre-install,pre-upgrade") }}
+{{ include "zoobridge.job" (dict "root" . "component" "check" "pod" $pod "backoffLimit" 0 "hook" "pre-upgrade") }}
 ---
 # For `helm test`. Its option --logs needs a Pod, not a Job, and one that still exists.
 {{- $pod = include "zoobridge.bridgePod" (dict "root" . "component" "test" "container" (dict "args" (list "doctor")) "spec" (dict "serviceAccountName" (include "zoobridge.account" .))) }}
@@ -64,5 +62,17 @@ spec: {{- toYaml $test.spec | nindent 2 }}
 # Creates the Secret with the passwords, unless it exists. Pods that mount it wait for that.
 {{- $container = dict "args" (list "config" "passwords" (include "zoobridge.passwords" .)) }}
 {{- $pod = include "zoobridge.jobPod" (dict "root" . "component" "passwords" "container" $container "spec" (dict "serviceAccountName" (include "zoobridge.account" .))) }}
-{{ include "zoobridge.job" (dict "root" . "component" "passwords" "pod" $pod "backoffLimit" 6) }}
+{{- /*
+The first run is an ordinary object, since it needs the account, and perhaps objects of a parent chart. Later runs are a
+hook of the same name, which deletes that Job before the check can fail: Helm cannot roll back to a revision whose Job
+still exists but is not in the failed revision.
+*/}}
+{{- $installed := include "zoobridge.installedBridge" . | fromJson | dig "spec" "template" "spec" dict }}
+{{- $job := dict "root" . "component" "passwords" "pod" $pod "backoffLimit" 6 "hasConstantName" true }}
+{{- range $installed.volumes }}{{ if eq .name "passwords" }}{{ $_ := unset $job "hasConstantName" }}{{ end }}{{ end }}
+{{- if and .Release.IsUpgrade (not $job.hasConstantName) (eq $installed.serviceAccountName (include "zoobridge.account" .)) }}
+{{- $_ := set $job "hook" "pre-upgrade" }}
+{{- $_ := set $job "hookAnnotations" (dict "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed") }}
+{{- end }}
+{{ include "zoobridge.job" $job }}
 {{- end }}

@@ -43,6 +43,7 @@ spec:
   # A keeper that ends at once does not replace one that works.
   minReadySeconds: 10
   strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
+  {{- include "zoobridge.revisionHistoryLimit" . }}
   selector:
     matchLabels: {app: {{ $name }}}
   template:
@@ -58,6 +59,7 @@ spec:
       "spec" (dict "serviceAccountName" $account "volumes" $volumes)
       "files" (dict "/etc/zoobridge/zoobridge.yaml" (toYaml $config))
       "annotations" (dict "chart.zoobridge.io/lease" (include "zoobridge.lease" .))) | nindent 4 }}
+{{- if include "zoobridge.hasDisruptionBudgets" . }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -67,6 +69,7 @@ spec:
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{ $selector }}
+{{- end }}
 {{- if include "zoobridge.createsRbac" . }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -79,7 +82,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {{- $metadata | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
-subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ .Release.Namespace | quote }}}]
+subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ include "zoobridge.namespace" . | quote }}}]
 {{- end }}
 {{- if ne (toString (.Values.networkPolicy).enabled) "false" }}
 ---

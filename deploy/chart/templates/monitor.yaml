@@ -31,12 +31,12 @@ metadata: {{- include "zoobridge.metadata" (dict "root" . "name" $name "componen
 {{- range $rule := $group.rules }}
 {{- /* With the chart's PodMonitor the labels are known, so the rules of two releases do not overlap. */}}
 {{- if $.Values.podMonitor.enabled }}
-{{- $selector := printf "${0}{namespace=\"%s\",job=\"%s/%s\"}" $.Release.Namespace $.Release.Namespace $name }}
+{{- $selector := printf "${0}{namespace=\"%s\",job=\"%s/%s\"}" (include "zoobridge.namespace" $) (include "zoobridge.namespace" $) $name }}
 {{- $_ := set $rule "expr" (regexReplaceAll "zoobridge_[\\w:]+" $rule.expr $selector | replace "}{" ",") }}
 {{- end }}
 {{- /* Without kube-state-metrics, this alert would never fire. */}}
 {{- if and ($.Values.backup).enabled (eq ($rule.alert | default "") "ZoobridgeBackupOld") }}
-{{- $_ := set $rule "expr" (printf "%s or absent(kube_cronjob_created{namespace=\"%s\",cronjob=\"%s-backup\"})" $rule.expr $.Release.Namespace $server) }}
+{{- $_ := set $rule "expr" (printf "%s or absent(kube_cronjob_created{namespace=\"%s\",cronjob=\"%s-backup\"})" $rule.expr (include "zoobridge.namespace" $) $server) }}
 {{- end }}
 {{- end }}
 {{- end }}

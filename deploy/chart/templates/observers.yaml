@@ -18,6 +18,7 @@ spec:
   # The HorizontalPodAutoscaler below says how many there are.
   podManagementPolicy: Parallel
   serviceName: {{ $name }}
+  {{- include "zoobridge.revisionHistoryLimit" . }}
   selector:
     matchLabels: {app: {{ $name }}}
   template:
@@ -45,6 +46,7 @@ spec:
       pods:
         metric: {name: num_alive_connections}
         target: {type: AverageValue, averageValue: {{ .Values.server.observers.connections | quote }}}
+{{- if include "zoobridge.hasDisruptionBudgets" . }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -54,4 +56,5 @@ spec:
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{ $selector }}
+{{- end }}
 {{- end }}

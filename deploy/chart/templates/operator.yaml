@@ -30,7 +30,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator" $prefix) "component" "operator" "clusterWide" true) | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $prefix }}-operator}
-subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}]
+subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ include "zoobridge.namespace" . | quote }}}]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -44,14 +44,14 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $name "component" "operator") | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
-subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}]
+subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ include "zoobridge.namespace" . | quote }}}]
 {{- range $binding := include "zoobridge.bindingsWithRoles" . | fromJsonArray }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator-binding-%s" $prefix $binding.name) "component" "operator" "namespace" $binding.namespace) | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $prefix }}-operator-binding-{{ $binding.name }}}
-subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.Release.Namespace | quote }}}]
+subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ include "zoobridge.namespace" $ | quote }}}]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -75,7 +75,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-operator-imports" $prefix) "component" "operator" "namespace" $namespace) | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $prefix }}-operator-imports}
-subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.Release.Namespace | quote }}}]
+subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ include "zoobridge.namespace" $ | quote }}}]
 {{- end }}
 {{- end }}
 ---

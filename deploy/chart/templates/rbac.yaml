@@ -11,7 +11,8 @@ metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $account "compo
 # What the bridge may do. docs/operations/deployment.md says what each right is for.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
-metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $prefix "component" "bridge" "clusterWide" true) | nindent 2 }}
+{{- $annotations := and .Values.namespaceOverride (dict "chart.zoobridge.io/namespace" .Values.namespaceOverride) }}
+metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $prefix "component" "bridge" "clusterWide" true "annotations" $annotations) | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [services], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
@@ -37,7 +38,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $prefix "component" "bridge" "clusterWide" true) | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $prefix }}}
-subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ .Release.Namespace | quote }}}]
+subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ include "zoobridge.namespace" . | quote }}}]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -53,7 +54,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $name "component" "bridge") | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
-subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ .Release.Namespace | quote }}}]
+subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ include "zoobridge.namespace" . | quote }}}]
 {{- range $binding := include "zoobridge.bindingsWithRoles" . | fromJsonArray }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -69,7 +70,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-binding-%s" $prefix $binding.name) "component" "bridge" "namespace" $binding.namespace) | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $prefix }}-binding-{{ $binding.name }}}
-subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ $.Release.Namespace | quote }}}]
+subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ include "zoobridge.namespace" $ | quote }}}]
 {{- end }}
 {{- range $namespace := include "zoobridge.importNamespaces" . | fromJsonArray }}
 ---
@@ -87,6 +88,6 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" (printf "%s-imports" $prefix) "component" "bridge" "namespace" $namespace) | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $prefix }}-imports}
-subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ $.Release.Namespace | quote }}}]
+subjects: [{kind: ServiceAccount, name: {{ $account }}, namespace: {{ include "zoobridge.namespace" $ | quote }}}]
 {{- end }}
 {{- end }}

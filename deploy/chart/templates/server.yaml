@@ -46,18 +46,20 @@ spec:
   # An update still goes member by member, but starts even if one is down; see docs/operations/upgrade.md.
   podManagementPolicy: Parallel
   # Name servers cache a member's old address for 30 s. The others must know its new one before the next member stops.
-  {{- /* Kubernetes may wait twice as long, and all pauses together must fit into Helm's default timeout of five minutes. */}}
-  {{- $pause := sub ($server.replicas | default $server.members) 1 | max 4 | div 120 }}
+  {{- /* Kubernetes may wait twice as long, and the restarts need most of Helm's default timeout of five minutes. */}}
+  {{- $pause := sub ($server.replicas | default $server.members) 1 | max 2 | div 60 }}
   minReadySeconds: {{ kindIs "invalid" $server.minReadySeconds | ternary $pause $server.minReadySeconds }}
   serviceName: {{ $name }}-headless
   {{- with $server.persistentVolumeClaimRetentionPolicy }}
   persistentVolumeClaimRetentionPolicy: {{ toJson . }}
   {{- end }}
+  {{- include "zoobridge.revisionHistoryLimit" . }}
   selector:
     matchLabels: {app: {{ $name }}}
   template:
     {{- $pod | nindent 4 }}
   volumeClaimTemplates: {{- include "zoobridge.claims" . | fromJsonArray | toYaml | nindent 4 }}
+{{- if include "zoobridge.hasDisruptionBudgets" . }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -68,4 +70,5 @@ spec:
   unhealthyPodEvictionPolicy: {{ eq (int $server.members) 1 | ternary "AlwaysAllow" "IfHealthyBudget" }}
   selector:
     matchLabels: {{ $selector }}
+{{- end }}
 {{- end }}
