@@ -85,6 +85,7 @@ nav:
       - guides/tls-sasl-acls.md
   - Operations:
       - operations/production.md
+      - operations/change.md
       - operations/secure.md
       - operations/monitoring.md
       - operations/upgrade.md

@@ -16,3 +16,13 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: ./.github/actions/setup
       - run: .ci/run
+  # The two commands of the README.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - run: rustup show active-toolchain || rustup toolchain install
+      - run: cargo demo --for 10s
+      - run: ulimit -n 10240 && cargo test --workspace

@@ -35,6 +35,7 @@ UNINSTALL = "docs/operations/uninstall.md"
 # Long tests run these, some by section.
 AUTOSCALING = "docs/server/autoscaling.md"
 BACKUP = "docs/server/backup.md"
+CHANGE = "docs/operations/change.md"
 DUBBO = "docs/tutorials/dubbo.md"
 EXISTING_ENSEMBLE = "docs/getting-started/existing-ensemble.md"
 IMPORT_DETAILS = "docs/reference/imports.md"

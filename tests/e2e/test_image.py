@@ -7,10 +7,12 @@ import shutil
 from pathlib import Path
 
 import pytest
+import yaml
 
-from framework.network import free_port, listens
+from framework import oci
+from framework.network import free_port
 from framework.process import attempt, eventually, run
-from framework.programs import ROOT, build, need
+from framework.programs import ROOT, build, kubernetes_program, need
 
 IMAGE = ROOT / "target/image"
 CONFIGURATION = """
@@ -28,43 +30,75 @@ def digest(*reference):
     return run("skopeo", "inspect", "--format", "{{.Digest}}", *reference)
 
 
+def path_with_helm():
+    return f"{Path(kubernetes_program('helm')).parent}:{os.environ['PATH']}"
+
+
+def images_of(install_command, environment):
+    manifests = run(*install_command.replace("install", "template", 1).split(), env=environment)
+    return set(re.findall(r"\bimage: (\S+)", manifests))
+
+
 def test_image_is_reproducible_runs_and_can_be_pushed(zoobridge, processes, tmp_path):
     for program in ("umoci", "skopeo", "docker-registry"):
         need(program)
     run(ROOT / "deploy/image/build", zoobridge)
     built = digest(f"oci:{IMAGE}")
-    run(ROOT / "deploy/image/build", zoobridge)
-    assert digest(f"oci:{IMAGE}") == built
     assert sum(map(os.path.getsize, IMAGE.rglob("*"))) < 50_000_000
 
     run("umoci", "unpack", "--image", f"{IMAGE}:latest", tmp_path / "bundle")
     programs_run_in_the_image(processes, tmp_path / "bundle")
 
     port = free_port()
-    config = {
-        "version": 0.1,
-        "storage": {"filesystem": {"rootdirectory": f"{tmp_path}/registry"}},
-        "http": {"addr": f"127.0.0.1:{port}"},
-    }
-    (tmp_path / "registry.yml").write_text(json.dumps(config))
-    processes.start("registry", "docker-registry", "serve", tmp_path / "registry.yml")
-    processes.wait("registry", "the registry listens", lambda: listens(port))
-    pushed = f"docker://127.0.0.1:{port}/zoobridge:test"
-    run("skopeo", "copy", "--dest-tls-verify=false", f"oci:{IMAGE}", pushed)
-    assert digest("--tls-verify=false", pushed) == built
+    oci.start_registry(processes, "127.0.0.1", port)
+    registry = f"127.0.0.1:{port}/team"
+    environment = {**os.environ, "PATH": path_with_helm()}
+    # This builds it again.
+    command = run(ROOT / "deploy/publish", registry, zoobridge, env=environment)
+    [image] = images_of(command, environment)
+    assert image.startswith(f"{registry}/zoobridge:") and image.endswith(f"@{built.strip()}")
+    assert digest("--tls-verify=false", f"docker://{image.split('@')[0]}") == built
     # The format that kind loads.
     run("skopeo", "copy", f"oci:{IMAGE}", f"docker-archive:{tmp_path}/zoobridge.tar:registry.example/zoobridge:test")
 
 
 @pytest.mark.long(name="first-steps")
-def test_release_from_a_prebuilt_program(zoobridge: Path) -> None:
-    need("skopeo")
+def test_release_workflow_with_a_prebuilt_program(zoobridge, network, processes, tmp_path):
+    network.add_host(oci.NAME, "127.0.0.1")
     architecture, dist = run(ROOT / "deploy/image/architecture", zoobridge).strip(), ROOT / "target/dist"
-    build("env", "IMAGE=registry.example/zoobridge:test", ROOT / "deploy/release", f"{architecture}={zoobridge}")
-    assert run("sha256sum", "--check", "SHA256SUMS", cwd=dist).count(": OK") == len(list(dist.iterdir())) - 1 == 6
+    version = run(zoobridge, "--version").split()[1]
+    (tmp_path / "macos").mkdir()
+    (tmp_path / "macos/zoobridge").touch()
+    (tmp_path / "gh").symlink_to(shutil.which("echo"))
+    variables = {
+        "PATH": f"{tmp_path}:{path_with_helm()}",
+        "SSL_CERT_FILE": oci.start_example_registry(processes, "127.0.0.1"),
+        "REGISTRY": oci.NAME,
+        "REGISTRY_AUTH_FILE": tmp_path / "skopeo.json",
+        "HELM_REGISTRY_CONFIG": tmp_path / "helm.json",
+        "RUNNER_TEMP": tmp_path,
+        "GITHUB_REF_NAME": f"v{version}",
+        "GITHUB_REPOSITORY_OWNER": "Team",
+        "GITHUB_ACTOR": "maintainer",
+        "GH_TOKEN": "token",
+    }
+    # These download, which the private network prevents.
+    for program in ("helm", "syft", "cargo-deny"):
+        build(ROOT / ".ci/tool", program, "--help")
+    build("cargo", "fetch", "--locked")
+    environment = {**os.environ, **variables}
+    steps = yaml.safe_load((ROOT / ".github/workflows/release.yaml").read_text())["jobs"]["release"]["steps"]
+    for script in (step["run"] for step in steps if "name" in step):
+        output = run("bash", "-ec", script.replace("amd64 arm64", f"{architecture}={zoobridge}"), cwd=ROOT, env=environment)
+    assert all(path.name in output for path in dist.iterdir())
+    name = f"{oci.NAME}/team/zoobridge:{version}"
+    pushed = run("skopeo", "inspect", "--format", "{{.Digest}}", f"docker://{name}", env=environment).strip()
+    assert images_of((tmp_path / "notes.md").read_text().splitlines()[-1], environment) == {f"{name}@{pushed}"}
+    assert images_of(f"helm install zoobridge {dist}/zoobridge-{version}.tgz", environment) == {name}
+    assert run("sha256sum", "--check", "SHA256SUMS", cwd=dist).count(": OK") == len(list(dist.iterdir())) - 1 == 7
     [image], [manifests], [sbom] = (dist.glob(pattern) for pattern in ("*-image.tar", "*.yaml", "*.cdx.json"))
     assert json.loads(run("skopeo", "inspect", f"oci-archive:{image}"))["Architecture"] == architecture
-    assert "registry.example/zoobridge:test" in manifests.read_text()
+    assert name in manifests.read_text()
     assert {"tokio", "ring"} <= {component["name"] for component in json.loads(sbom.read_text())["components"]}
     other = "arm64" if architecture == "amd64" else "amd64"
     assert f"is not a program for {other}" in attempt(ROOT / "deploy/release", f"{other}={zoobridge}").stderr

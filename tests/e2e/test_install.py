@@ -101,6 +101,9 @@ def test_release_with_one_server_grows_to_three_and_gets_observers(zoobridge, cl
     guide.run("From one server to three")
     guide.run("List the members")
     writer.progresses("scaling to three")
+    guide.run("From three to five")
+    verify(writer, 5)
+    guide.run("From five to three")
     writer.stop()
     verify(writer, 3)
     guide.path = ROOT / pages.AUTOSCALING

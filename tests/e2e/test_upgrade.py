@@ -6,6 +6,7 @@ from e2e import pages
 from e2e.service import Service
 from e2e.workloads import NAMESPACE, make_image, verify
 from framework.kubernetes import items, kubectl
+from framework.pages import PUBLISHED_CHART
 from framework.process import attempt, eventually, run
 from framework.programs import ROOT, TESTS, build, kubernetes_program
 from framework.zookeeper import Writer
@@ -69,6 +70,9 @@ def test_upgrade_from_0_1_and_scaling_lose_no_write(zoobridge, cluster, page, tm
     wait_for_rollout()
     writer.progresses("a rolling update")
     guide.path = ROOT / pages.KUBERNETES
+    # This installation is not Helm's.
+    upgrade = f"helm upgrade zoobridge {PUBLISHED_CHART} \\\n  --namespace zoobridge --reuse-values --set server."
+    guide.replacements = {upgrade: "kubectl -n zoobridge scale statefulset zookeeper --", ",server.members=3": ""}
     guide.run("From three to five")
     verify(writer, 5)
     # With only three voters, this would lose the quorum.

@@ -32,6 +32,8 @@ COMMAND = re.compile(r"(?P<retry>retry)? ?(exit (?P<code>\d+))?")
 # A background command has started when it has logged this, and then nothing for a while.
 STARTED = {"zoobridge run": "sessions attached", "zoobridge server": "serving"}
 QUIET_SECONDS = 2
+# Unless a test has a registry, a local package stands for this chart.
+PUBLISHED_CHART = "oci://registry.example/charts/zoobridge --version 0.5.0-dev"
 
 
 class Page:
@@ -48,6 +50,9 @@ class Page:
         for name in ("kubectl", "helm"):
             (self.programs / name).symlink_to(kubernetes_program(name))
         self.environment = {**os.environ, "PATH": f"{self.programs}:{os.environ['PATH']}"}
+        package = f"{ROOT}/deploy/package-chart registry.example/zoobridge:0.5.0-dev {processes.directory}"
+        # Applied to each script.
+        self.replacements = {PUBLISHED_CHART: f'"$({package})"'}
         self.background: list[str] = []
         # What the last `sh` block has printed, and its script and exit code if it may be repeated.
         self.output = ""
@@ -131,6 +136,8 @@ class Page:
 
     def attempt(self, script: str, directory: Path, *prefix: str) -> int:
         """Keeps the output in a file, because a process that the script leaves running would hold a pipe open."""
+        for printed, actual in self.replacements.items():
+            script = script.replace(printed, actual)
         directory.mkdir(exist_ok=True)
         path = self.processes.directory / "last-block.log"
         path.unlink(missing_ok=True)

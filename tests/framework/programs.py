@@ -61,6 +61,14 @@ def kubernetes_program(name: str) -> str:
     return f"{build(TESTS / 'controlplane/run', 'build')}/{name}"
 
 
+def helm_program(major: int) -> str:
+    """The path of Helm 3 or 4."""
+    if major == 4:
+        return kubernetes_program("helm")
+    install = ("micromamba", "create", "-yq", "-p", "./env", "-c", "conda-forge", "kubernetes-helm=3.19.0")
+    return f"{build(TESTS / 'framework/cached', 'helm-3', TESTS / 'framework/cached', '--', *install)}/env/bin/helm"
+
+
 def java(module: str, *words: object, home: object, memory: str = "128m", level: str = "warn") -> list[str]:
     """The command of a program in compat/consumers/java. Dubbo caches the registry in `home`."""
     need_java()
