@@ -75,8 +75,7 @@ def test_demo_with_kubectl_and_zkcli(zoobridge, processes, demo):
     "arguments",
     [
         "visibility",
-        # One change for each Service: on a busy machine, two patches of one slice can overtake each other.
-        "bridge --services 400 --endpoints 3000 --seconds 2 --output json",
+        "bridge --services 200 --endpoints 3000 --seconds 2 --output json",
         "churn --pods 100 --consumers 5 --seconds 2 --output json",
         "reverse --services 200 --instances 2000 --seconds 2 --output json",
         "bindings --bindings 40 --seconds 1 --output json",

@@ -1,5 +1,7 @@
 //! Services and EndpointSlices for a benchmark.
 
+use std::collections::HashMap;
+
 use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -7,7 +9,7 @@ use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
-use tokio::task::JoinSet;
+use tokio_util::task::AbortOnDropHandle;
 
 /// The port of every endpoint.
 pub(super) const PORT: u16 = 8080;
@@ -19,7 +21,8 @@ pub(super) struct Population {
     addresses: Vec<Vec<String>>,
     dubbo_percent: usize,
     replaced: u32,
-    patches: JoinSet<Result<EndpointSlice, kube::Error>>,
+    /// The latest patch of each Service. It waits for the previous one, which it must not overtake.
+    patches: HashMap<usize, AbortOnDropHandle<anyhow::Result<()>>>,
 }
 
 /// How many objects are created at the same time.
@@ -74,7 +77,7 @@ impl Population {
             }
         });
         futures::stream::iter(creates).buffer_unordered(CREATES).try_collect::<()>().await?;
-        Ok(Population { slices, addresses, dubbo_percent, replaced: 0, patches: JoinSet::new() })
+        Ok(Population { slices, addresses, dubbo_percent, replaced: 0, patches: HashMap::new() })
     }
 
     /// How many znodes are below the roots when everything is published. A Dubbo Service has two directories.
@@ -100,13 +103,21 @@ impl Population {
         change(addresses);
         let patch = Patch::Merge(json!({"endpoints": endpoints_of(addresses)}));
         let slices = self.slices.clone();
-        self.patches.spawn(async move { slices.patch(&name(number), &PatchParams::default(), &patch).await });
+        let previous = self.patches.remove(&number);
+        let task = tokio::spawn(async move {
+            if let Some(previous) = previous {
+                previous.await??;
+            }
+            slices.patch(&name(number), &PatchParams::default(), &patch).await?;
+            anyhow::Ok(())
+        });
+        self.patches.insert(number, AbortOnDropHandle::new(task));
     }
 
     /// Waits for the responses to all changes.
     pub(super) async fn settled(&mut self) -> anyhow::Result<()> {
-        while let Some(patched) = self.patches.join_next().await {
-            patched??;
+        for (_, patch) in self.patches.drain() {
+            patch.await??;
         }
         Ok(())
     }
