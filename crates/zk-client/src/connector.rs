@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use resolver::{Host, InUse};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 use zk_wire::path::{self, PathError};
@@ -138,8 +138,7 @@ fn parse_server(server: &str) -> Result<(String, u16), ConnectStringError> {
 
 /// The minimum timeout per address, so that a slow handshake does not fail in a short round.
 const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(200);
-/// An address that has not responded for this long is retried with twice the timeout. One name may stand for many
-/// servers: a Kubernetes Service can route one attempt to a pod that was just deleted, and the next one elsewhere.
+/// An address that has not responded for this long is retried with twice the timeout.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Tries the servers round-robin. It starts after the one that it tried last, so a server that failed is retried only
@@ -299,11 +298,32 @@ impl Connector {
 }
 
 async fn open(address: SocketAddr, host: &str, tls: Option<&Tls>) -> Result<Stream, String> {
-    let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
+    let stream =
+        with_parallel_retries(|| TcpStream::connect(address)).await.map_err(|error| error.to_string())?;
     stream.set_nodelay(true).map_err(|error| error.to_string())?;
     match tls {
         None => Ok(Either::Left(stream)),
         Some(tls) => Ok(Either::Right(Box::new(tls.connect(host, stream).await?))),
+    }
+}
+
+/// Returns the first result. While the first attempt waits, another one starts every second.
+///
+/// One address may stand for many servers. A Kubernetes Service routes some connections to a lost node, and TCP's
+/// retransmissions follow them. The first attempt continues, since the network may only be slow.
+async fn with_parallel_retries<F: Future>(attempt: impl Fn() -> F) -> F::Output {
+    let retries = async {
+        sleep(ATTEMPT_TIMEOUT).await;
+        loop {
+            if let Ok(result) = timeout(ATTEMPT_TIMEOUT, attempt()).await {
+                return result;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        result = attempt() => result,
+        result = retries => result,
     }
 }
 
@@ -448,6 +468,19 @@ mod tests {
             // The timer resolution is one millisecond; each timer may fire that much late.
             let late = began.elapsed().as_millis() - taken;
             assert!(late <= 8, "{late} ms");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_unanswered_connection_is_retried_every_second_and_a_slow_one_completes() {
+        const NEVER: u64 = 3_600_000;
+        for (delays, expected) in
+            [([NEVER, NEVER, NEVER, 0], 3), ([2_500; 4], 2), ([0, NEVER, NEVER, NEVER], 0)]
+        {
+            let delays = std::cell::RefCell::new(delays.into_iter().map(Duration::from_millis));
+            let began = Instant::now();
+            with_parallel_retries(|| sleep(delays.borrow_mut().next().unwrap())).await;
+            assert_eq!(began.elapsed().as_secs(), expected);
         }
     }
 
