@@ -59,12 +59,13 @@ def wait_for_all_pods():
 
 
 def doctor():
-    """Waits until it finds no problem. It asks the voters by name, so it misses a new pod while DNS caches the old address."""
+    """Waits until it finds no problem. It must find all voters at once, although DNS still has the old addresses."""
     wait_for_all_pods()
 
     def report():
         done = attempt(kubernetes_program("kubectl"), "-n", NAMESPACE, "exec", "deploy/zoobridge", "--", "zoobridge", "doctor")
         print(*re.findall("^PROBLEM.*", done.stdout, re.MULTILINE), done.stderr)
+        assert not re.search("^PROBLEM +voters", done.stdout, re.MULTILINE), done.stdout
         return done.returncode == 0 and done.stdout
 
     return eventually("doctor finds no problem", report)

@@ -1,6 +1,6 @@
 //! Collects the facts about an ensemble's voters. A Service in `zookeeper.connect` hides those that are down.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -34,12 +34,21 @@ pub(super) async fn voters(
         ));
     };
     let voters = members.iter().filter(|member| member.kind == MemberKind::Participant);
-    let queries = voters.map(async |voter| (&voter.host, srvr(config, servers, voter).await));
-    let (answers, other_pods) = tokio::join!(join_all(queries), other_pods(kubernetes, &members));
-    let mut voters =
-        Voters { all: answers.len(), other_pods: other_pods.unwrap_or_default(), ..Voters::default() };
-    for (host, answer) in answers {
-        match answer {
+    let by_name = join_all(voters.map(async |voter| (&voter.host, srvr(config, servers, voter).await)));
+    // After a pod is replaced, DNS caches have its old address for some time.
+    let by_address = async {
+        let pods = pods(kubernetes, &members).await.unwrap_or_default();
+        let queries = pods
+            .members
+            .iter()
+            .map(async |(host, member)| (host.clone(), srvr(config, servers, member).await));
+        let answers = BTreeMap::from_iter(join_all(queries).await);
+        (answers, pods.others)
+    };
+    let (by_name, (mut by_address, other_pods)) = tokio::join!(by_name, by_address);
+    let mut voters = Voters { all: by_name.len(), other_pods, ..Voters::default() };
+    for (host, answer) in by_name {
+        match by_address.remove(host).filter(|answer| answer.as_deref().is_ok_and(votes)).unwrap_or(answer) {
             Ok(answer) if answer.contains("Mode: leader") => voters.leaders.push(host.clone()),
             Ok(answer) if votes(&answer) => {}
             Ok(_) => voters.missing.push(format!("{host} is not serving")),
@@ -90,18 +99,39 @@ async fn srvr(config: &Config, servers: &[Server], voter: &Member) -> Known<Stri
     .await
 }
 
-/// The pods behind the members' headless Service that are not members. Unknown outside Kubernetes.
-async fn other_pods(kubernetes: &Kubernetes<'_>, members: &[Member]) -> Option<Vec<String>> {
-    let pods: Vec<_> = members.iter().filter_map(|member| pod(&member.host)).collect();
-    let &(_, service, namespace) = pods.first()?;
+/// The pods behind the members' headless Service.
+#[derive(Default)]
+struct Pods {
+    /// The host name of each member, and that member with its pod's address as the host.
+    members: Vec<(String, Member)>,
+    /// The names of the pods that are not members.
+    others: Vec<String>,
+}
+
+/// Unknown outside Kubernetes.
+async fn pods(kubernetes: &Kubernetes<'_>, members: &[Member]) -> Option<Pods> {
+    let (_, service, namespace) = members.iter().find_map(|member| pod(&member.host))?;
     let (client, _) = kubernetes.as_ref().ok()?;
     let slices: Api<EndpointSlice> = Api::namespaced(client.clone(), namespace);
     let selector = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));
     let slices =
         within(async { slices.list(&selector).await.map_err(|error| error.to_string()) }).await.ok()?;
     let endpoints = slices.items.into_iter().flat_map(|slice| slice.endpoints);
-    let names: BTreeSet<_> = endpoints.filter_map(|endpoint| endpoint.hostname).collect();
-    Some(names.into_iter().filter(|name| !pods.contains(&(name.as_str(), service, namespace))).collect())
+    let addresses: BTreeMap<_, _> = endpoints
+        .filter_map(|endpoint| endpoint.hostname.zip(endpoint.addresses.into_iter().next()))
+        .collect();
+    let mut pods = Pods::default();
+    for (name, host) in addresses {
+        let named =
+            members.iter().filter(|member| pod(&member.host) == Some((name.as_str(), service, namespace)));
+        match named.collect::<Vec<_>>()[..] {
+            [] => pods.others.push(name.clone()),
+            [member] => pods.members.push((member.host.clone(), Member { host, ..member.clone() })),
+            // They differ only in the cluster's domain, so it is unknown which one is this pod.
+            _ => {}
+        }
+    }
+    Some(pods)
 }
 
 /// The pod, the Service and the namespace in a name of the cluster's DNS.
