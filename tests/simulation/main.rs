@@ -22,8 +22,8 @@
 //! ZOOBRIDGE_SEED=17 cargo test --test simulation invariants_hold -- --nocapture  # one seed, with the replicas' log
 //! ```
 //!
-//! With a seed, `ZOOBRIDGE_SCENARIO` selects `random`, `ordinary`, `moves`, `staged` or a script, and `ZOOBRIDGE_FAILPOINT`
-//! injects a bug.
+//! With a seed, `ZOOBRIDGE_SCENARIO` selects `random`, `ordinary`, `moves`, `staged` or a script, by its name or
+//! as `{controllers: …}`. `ZOOBRIDGE_FAILPOINT` injects a bug.
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // A failed unwrap is a failed test.
 
 mod cluster;
@@ -88,6 +88,7 @@ fn run_here(seed: u64) {
         Ok(name) if name == ORDINARY => Scenario::ordinary(seed),
         Ok(name) if name == MOVES => Scenario::moves(seed),
         Ok(name) if name == STAGED => Scenario::staged(seed),
+        Ok(yaml) if yaml.starts_with('{') => serde_saphyr::from_str(&yaml).unwrap(),
         Ok(name) => {
             scripts().into_iter().find(|script| script.name == name).expect("it is a script").scenario
         }

@@ -114,7 +114,9 @@ impl Importer {
         let ended = driver.run(&mut controller, &stop).await;
         // The next leader can safely retry an interrupted write, since each names the version that it replaces.
         driver.shutdown(Duration::ZERO).await;
-        controller.keep_unhandled_reset();
+        if !failpoints::is_active("forgets-wipe") {
+            controller.keep_unhandled_reset();
+        }
         match ended {
             Ended::Stopped => Ok(()),
             Ended::Exited(result) => result,

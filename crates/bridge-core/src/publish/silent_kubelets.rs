@@ -151,9 +151,11 @@ impl SilentKubelets {
         let mut outage = self.outages.remove(key).unwrap_or_default();
         outage.directories.retain(|directory| directories.contains_key(directory));
         // A write whose outcome was unknown when the directory emptied may have published another host.
-        outage
-            .last_hosts
-            .extend(outage.directories.iter().flat_map(|directory| &directories[directory]).cloned());
+        if !failpoints::is_active("ignores-late-create") {
+            outage
+                .last_hosts
+                .extend(outage.directories.iter().flat_map(|directory| &directories[directory]).cloned());
+        }
         let joining: Vec<_> = directories
             .into_iter()
             .filter(|(directory, hosts)| !hosts.is_empty() && !outage.directories.contains(directory))

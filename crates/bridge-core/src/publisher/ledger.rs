@@ -438,7 +438,9 @@ impl Ledger {
     /// Publishes no new holder of a Lease until the sessions' lists are read. A restore may have revived an old one.
     pub(super) fn require_lists(&mut self) {
         self.wants_lists = true;
-        self.awaiting_lists.get_or_insert_default();
+        if !failpoints::is_active("ignores-restored-holder") {
+            self.awaiting_lists.get_or_insert_default();
+        }
     }
 
     /// A session has expired, and all its leaves are deleted.

@@ -266,7 +266,9 @@ impl Pool {
     /// ZooKeeper, where the fence does not protect the write. A former leader would otherwise undo its successor's writes.
     pub async fn wait_for_fence(&self) {
         self.wait_until_it_may_write().await;
-        let _confirmed = self.0.permit().await;
+        if !failpoints::is_active("imports-without-fence") {
+            let _confirmed = self.0.permit().await;
+        }
     }
 
     /// Waits until [`Self::may_write`] is true.

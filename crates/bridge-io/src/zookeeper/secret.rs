@@ -83,6 +83,9 @@ impl Shared {
 
     async fn write_secret(&self) -> Result<(), CredentialError> {
         match with_timeout(self.store.save(&self.credentials())).await {
+            Err(CredentialError::Conflict { .. }) if failpoints::is_active("keeps-old-secret") => {
+                Err(CredentialError::Timeout)
+            }
             Err(CredentialError::Conflict { .. }) => {
                 // The previous leader may have written the Secret late. Overwrite it, since the fence determines the
                 // leader.
