@@ -83,7 +83,6 @@ pub(super) fn breaks_calls(name: &str, value: &str, methods: Option<&str>) -> bo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::is_blank;
 
     fn keys(value: &str) -> Vec<String> {
         super::keys(value).into_iter().map(Result::unwrap).collect()
