@@ -81,6 +81,7 @@ check_accidents() { marked; } # bridge: typos, restores and mass failures, while
 check_first-steps() { marked; } # installation: from the image, by the chart, to a consumer and the dashboards
 check_tutorials() { marked; } # installation: the tutorials for Dubbo, Spring Cloud and VMs end in real calls
 check_exports() { marked; } # bridge: Dubbo, Spring and Curator use exports from pod annotations and staged registrations
+check_later-releases() { marked -s; } # bridge: moved Dubbo and Spring Cloud applications fail no longer than self-registered ones
 check_imports() { marked; } # bridge: two minutes without writes, and calls through a real kube-proxy
 check_bindings() { marked; } # bridge: Dubbo, Spring and kazoo read ConfigMaps, while leaders are killed; teams bind their own
 check_nodes() { marked; } # installation: on real nodes, a Dubbo consumer calls through rollouts, upgrades, drains and power cuts
