@@ -60,6 +60,7 @@ nav:
   - Tutorials:
       - tutorials/dubbo.md
       - tutorials/spring-cloud.md
+      - tutorials/spring-cloud-migration.md
       - tutorials/import-vm.md
       - tutorials/move-to-pods.md
       - tutorials/replace-apache.md

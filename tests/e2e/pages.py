@@ -48,6 +48,7 @@ RUNBOOK = "docs/runbook.md"
 SECURE = "docs/operations/secure.md"
 SERVICE = "docs/server/service.md"
 SPRING_CLOUD = "docs/tutorials/spring-cloud.md"
+SPRING_CLOUD_MIGRATION = "docs/tutorials/spring-cloud-migration.md"
 TROUBLESHOOTING = "docs/operations/troubleshooting.md"
 UPGRADE = "docs/operations/upgrade.md"
 

@@ -143,7 +143,7 @@ class Shop(Installation):
 
     def patch(self, application):
         registry = ["--registry", application.registry] if application.registry else []
-        patch = self.tool("adopt", NAMESPACE, "--patch", application.name, *registry)
+        patch = self.tool("adopt", NAMESPACE, "--patch", application.name, "--address", ADDRESS, *registry)
         self.kubectl("patch", f"deployment/{application.name}", "--patch", patch)
 
     def lists(self):
@@ -242,6 +242,6 @@ def test_an_application_with_a_registry_group_moves_and_goes_offline(cluster, ne
     eventually("the interface is withdrawn", lambda: not shop.znodes("Wide"))
     assert shop.znodes("Orders")
     qos(application.address(), "offline")
-    eventually("the probe withdraws the pod", lambda: not shop.are_of_bridge())
+    eventually("the pod is withdrawn", lambda: not shop.are_of_bridge())
     qos(application.address(), "online")
     eventually("the pod returns", lambda: shop.znodes("Wide") and shop.znodes("Orders"))

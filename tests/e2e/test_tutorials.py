@@ -4,6 +4,7 @@ import itertools
 import json
 import re
 import sys
+import time
 from pathlib import Path
 from urllib.parse import unquote_plus
 
@@ -25,6 +26,7 @@ from e2e.applications import (
     pod_addresses,
     start_zookeeper,
 )
+from e2e.moving import Caller, Provider
 from e2e.registry import DUBBO, dubbo_urls
 from framework.kubernetes import items, kubectl
 from framework.network import ip, listens
@@ -142,7 +144,6 @@ def test_dubbo_consumers_behave_alike_through_migration_and_rollback(zookeeper, 
     properties.write_text(REGISTRY.removeprefix("-D"))
     keys = [f"{ORDERS}?timeout=5000&retries=0&create.timeout=30000&token=true", REFUNDS]
     provider = dubbo("dubbo3", "orders", f"-Ddubbo.properties.file={properties}", provide=keys)
-    provider.remove("-Ddubbo.application.qos.enable=false")
     deploy("orders", provider, port=8080, annotations={"controlplane.test/terminate-after": "15s"}, minReadySeconds=10)
     eventually("the pod registers itself", lambda: children(zookeeper, "/services/orders"))
     consumers = [Consumer(processes, module, [ORDERS, REFUNDS]) for module in ("dubbo2", "dubbo3")]
@@ -173,6 +174,33 @@ def test_spring_cloud_client_finds_the_pods(zookeeper, processes, page, capfd):
     tutorial.run_through()
     wait_for_answers(processes, "spring answered", 3)
     assert "spring failed" not in processes.log("consumer")
+
+
+def test_spring_cloud_application_moves_and_drains_in_the_rollback(zookeeper, processes, page, capfd):
+    def instances():
+        found = (zookeeper.get(f"/services/stock/{name}") for name in children(zookeeper, "/services/stock"))
+        sessions = {int(name, 16) for name in children(zookeeper, "/zoobridge/shop-eu/sessions")}
+        return [(json.loads(data)["payload"]["metadata"], stat.ephemeralOwner in sessions) for data, stat in found]
+
+    def verify(by_bridge):
+        stock.wait_for_pods()
+        consumer.wait_for_answers("stock", stock.addresses(), time.time())
+        assert instances() == [({"instance_status": "UP", "version": "v1"}, by_bridge)]
+
+    stock = Provider(
+        processes.directory, "shop", "stock", "spring", "stock", {"SPRING_CLOUD_ZOOKEEPER_DISCOVERY_METADATA_VERSION": "v1"}
+    )
+    # In place of the hook, which the stand-in kubelet does not run. The grace period limits it.
+    stock.deploy({"controlplane.test/terminate-after": "40s"})
+    consumer = Caller(processes, "consumer").start("spring", ["stock"])
+    verify(by_bridge=False)
+    tutorial = Tutorial(page(pages.SPRING_CLOUD_MIGRATION), capfd)
+    tutorial.run_through("Turn off self-registration")
+    verify(by_bridge=True)
+    moved = time.time()
+    tutorial.run_through()
+    verify(by_bridge=False)
+    assert not consumer.failures("stock", moved)
 
 
 def start_node(cluster, network, processes, **machines):

@@ -7,7 +7,7 @@ use zoobridge_core::format::printable_json;
 const KEYWORDS: [&str; 12] =
     ["y", "yes", "n", "no", "true", "false", "on", "off", "null", "inf", "infinity", "nan"];
 /// A list of scalars up to this length is written on one line.
-const MAX_INLINE: usize = 80;
+const MAX_INLINE: usize = 90;
 
 /// An object as a document.
 pub(super) fn document(value: &Value) -> String {
