@@ -20,6 +20,7 @@ use bytes::Bytes;
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::quorum::{ACCEPTED_BEFORE, LearnerInfo, Packet};
 
+use super::adoption::Offer;
 use super::command::{Command, DiskRequest, Local, OldData, PeerRequest, Serving};
 use super::entry::Entry;
 use super::event::{Done, Incoming};
@@ -359,9 +360,8 @@ impl Learning {
                 }
                 let members = config.parse::<Members>().ok();
                 if let Some(list) = members.as_ref().filter(|_| self.voters.is_none())
-                    && let Some(voters) = member.voters_to_adopt(list, self.epoch)
+                    && member.adopt_voters(Offer::LeaderList { list, epoch: self.epoch }, commands).is_some()
                 {
-                    member.set_voters(voters);
                     member.save(commands);
                     self.keeps_its_role(member)?;
                 }
@@ -464,12 +464,7 @@ impl Learning {
             self.voters = Some(theirs);
             return Ok(());
         }
-        let is_later = member.tally.static_voters().is_some_and(|ours| theirs.version() > ours.version());
-        if !member.tally.is_fixed() {
-            member.record_static_voters(theirs);
-        } else if is_later || member.is_empty() {
-            member.set_voters(theirs);
-        }
+        member.adopt_voters(Offer::LeaderVoters(&theirs), commands);
         // Voters that arrive before the synchronization are saved when it begins.
         if self.phase > LearnerPhase::Positioned {
             member.save(commands);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use zk_wire::ids::Zxid;
 use zk_wire::txn::{SetDataTxn, Txn};
 
+use super::adoption::{self, Adoption, Offer};
 use super::command::{Command, DiskRequest};
 use super::entry::Entry;
 use super::history::History;
@@ -175,41 +176,27 @@ impl LocalMember {
         }
     }
 
-    /// The voters to adopt under a leader that stores none and counts by this list. It decides, as far as this member
-    /// knows no voters, has missed a reconfiguration, or has the same list in `zoo.cfg`.
-    pub(super) fn voters_to_adopt(&self, list: &Members, epoch: u32) -> Option<Voters> {
-        let ours = self.tally.static_voters().filter(|_| list.voters().next().is_some())?;
-        if ours.is_provisional() || (list.version > ours.version() && !ours.is_only(list)) {
-            return Some(Voters::of_dynamic(list.clone()));
-        }
-        (self.tally.is_changing() && list.has_the_quorums_of(self.tally.active()))
-            .then(|| ours.replaced_by(self.tally.active(), epoch))
-    }
-
-    /// Records the voters of a static leader, with `reconfigEnabled=true`. That leader sends no configuration, so only
-    /// its voters show later that a configuration, or the list in `zoo.cfg`, is outdated.
-    pub(super) fn record_static_voters(&mut self, voters: Voters) {
-        if voters.version() > self.record.voters_version() {
-            self.record.voters = Some(voters);
-        }
+    /// Takes over what [`adoption::decide`] accepts of an offer. Returns whether the quorums have changed, or `None` if
+    /// it accepts nothing. The caller saves the record.
+    pub(super) fn adopt_voters(&mut self, offer: Offer<'_>, commands: &mut Vec<Command>) -> Option<bool> {
+        Some(match adoption::decide(self, offer)? {
+            Adoption::Voters(voters) => self.set_voters(voters),
+            Adoption::Configuration(members) => {
+                let has_changed = !members.has_the_quorums_of(self.tally.active());
+                self.activate(members, commands);
+                has_changed
+            }
+            Adoption::Stored(voters) => {
+                self.record.voters = Some(voters);
+                false
+            }
+        })
     }
 
     /// The voters from before `reconfigEnabled` was turned on, until this member has a configuration that is as recent.
-    fn former_static_voters(&self) -> Option<&Voters> {
+    pub(super) fn former_static_voters(&self) -> Option<&Voters> {
         let voters = self.record.voters.as_ref()?;
         (voters.is_from_a_leader() && voters.version() > self.tally.active().version).then_some(voters)
-    }
-
-    /// The configuration to adopt when a vote has a higher version than this member's. The sender may have been down
-    /// while `reconfigEnabled` was off. If the voters changed in that time, they replace its configuration, whose
-    /// majority may lack acknowledged writes. `None` if that change is incomplete.
-    pub(super) fn configuration_to_adopt(&self, received: Members) -> Option<Members> {
-        match self.former_static_voters() {
-            Some(voters) if voters.version() > received.version && !voters.is_only(&received) => {
-                voters.to_dynamic(self.tally.active())
-            }
-            _ => Some(received),
-        }
     }
 
     /// Whether it was rescued, has not served since, and has other voters in `zoo.cfg`.

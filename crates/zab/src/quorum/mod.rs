@@ -20,6 +20,7 @@
 //!
 //! One server is a quorum of one: its proposals commit when its own log has them, in the same code as for an ensemble.
 
+mod adoption;
 pub mod command;
 pub mod election;
 pub mod entry;
@@ -52,6 +53,7 @@ use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::quorum::{Forwarded, LearnerInfo, Packet};
 use zk_wire::request::ReconfigRequest;
 
+use adoption::Offer;
 use command::{Command, DiskRequest, Local, PeerRequest, Serving};
 use election::{Election, EmptyVote, Outcome};
 use entry::Entry;
@@ -805,8 +807,9 @@ impl Quorum {
             }
             Outcome::Learned(received) => {
                 let is_other = !received.same_as(self.member.tally.active());
-                let Some(members) = self.member.configuration_to_adopt(received) else { return };
-                self.member.activate(members, commands);
+                if self.member.adopt_voters(Offer::LaterConfiguration(&received), commands).is_none() {
+                    return;
+                }
                 self.apply_membership(now, commands);
                 if is_other {
                     self.vote(now);

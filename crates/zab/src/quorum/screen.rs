@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use zk_wire::election::{MemberState, Notification};
 
+use super::adoption::{Offer, VoteOffer};
 use super::identity::{self, EnsembleId, Identity, Origin, comments};
 use super::members::{Members, Sid};
 use super::tally::Tally;
@@ -66,37 +67,17 @@ impl VoteFilter {
         !(member.is_empty() && is_looking && self.has_two_ensembles(&member.tally))
     }
 
-    /// The voters that this member should adopt from the last vote of an admitted sender.
-    pub(super) fn later_voters(&self, member: &LocalMember, from: Sid, epoch: u32) -> Option<Voters> {
-        let ours = member.tally.static_voters()?;
-        let sender = self.senders.get(&from)?;
-        let is_leader = sender.state == Some(MemberState::Leading);
-        let Some(theirs) = &sender.voters else {
-            let list = sender.configuration.as_ref()?;
-            // There may be no leader until this member counts by the reconfiguration that it has missed.
-            let is_missed = sender.has_the_ensemble_of(member)
-                && ours.is_from_a_leader()
-                && list.version > ours.version();
-            return member.voters_to_adopt(list, epoch).filter(|_| is_leader || is_missed);
-        };
-        // A member without data may have adopted the voters of a foreign disk, and an observer may know only some.
-        let is_trusted = (member.record.ensemble.established().is_none() || sender.ensemble.is_some())
-            && (theirs.is_from_a_leader() || theirs.ids().contains(&from));
-        let is_later = theirs.version() > ours.version()
-            || (member.is_empty() && is_leader && theirs.is_from_a_leader() && theirs != ours);
-        (is_trusted && is_later).then(|| theirs.clone())
-    }
-
-    /// The configuration that a member with `reconfigEnabled=true` should adopt from the last vote of an admitted
-    /// sender: the others have disabled it, and have changed the voters since.
-    pub(super) fn later_configuration(&self, member: &LocalMember, from: Sid) -> Option<Members> {
-        let ours = member.tally.active();
-        let sender = self.senders.get(&from)?;
-        let theirs = sender.voters.as_ref()?.to_dynamic(ours)?;
-        let theirs = member.configuration_to_adopt(theirs)?;
-        let is_trusted = sender.has_the_ensemble_of(member);
-        let is_later = ours.version > 0 && theirs.version > ours.version && !theirs.has_the_quorums_of(ours);
-        (!member.tally.is_fixed() && is_trusted && is_later && theirs.wildcard().is_none()).then_some(theirs)
+    /// What this vote says about the voters. It must be the last one of an admitted sender.
+    pub(super) fn offer(&self, from: Sid, notification: &Notification) -> Offer<'_> {
+        let sender = self.senders.get(&from);
+        Offer::Vote(VoteOffer {
+            from,
+            ensemble: sender.and_then(|sender| sender.ensemble),
+            is_leader: notification.state == MemberState::Leading,
+            epoch: u32::try_from(notification.epoch).unwrap_or_default(),
+            configuration: self.configuration(from),
+            voters: sender.and_then(|sender| sender.voters.as_ref()),
+        })
     }
 
     /// Whether the last vote of this sender is from a list that could elect a second leader.
@@ -138,10 +119,6 @@ impl VoteFilter {
 impl Sender {
     fn has_leader(&self) -> bool {
         self.state.is_some_and(|state| state != MemberState::Looking)
-    }
-
-    fn has_the_ensemble_of(&self, member: &LocalMember) -> bool {
-        self.ensemble.is_some() && self.ensemble == member.record.ensemble.established()
     }
 
     /// Whether the sender would count the vote of this member by a very different list. With `reconfigEnabled=true`, a

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use zk_wire::election::{MemberState, Notification};
 
+use super::adoption::{self, Adoption};
 use super::command::{Command, Local};
 use super::identity::{EnsembleId, Identity, Replaces, add_comment, comments};
 use super::members::Members;
@@ -81,13 +82,14 @@ impl Quorum {
 
     /// Whether this member leads by voters that the sender knows to be replaced. Its quorum then has restored volumes.
     fn leads_replaced_voters(&self, from: Sid, notification: &Notification) -> bool {
-        let epoch = u32::try_from(notification.epoch).unwrap_or_default();
-        let both =
-            self.member.tally.static_voters().zip(self.vote_filter.later_voters(&self.member, from, epoch));
+        let offer = self.vote_filter.offer(from, notification);
+        let Some(Adoption::Voters(theirs)) = adoption::decide(&self.member, offer) else { return false };
         matches!(&self.role, Role::Leading(leading) if leading.is_serving())
-            && both.is_some_and(|(ours, theirs)| {
-                theirs.version() > ours.version() && !theirs.has_the_quorums_of(ours)
-            })
+            && self
+                .member
+                .tally
+                .static_voters()
+                .is_some_and(|ours| theirs.version() > ours.version() && !theirs.has_the_quorums_of(ours))
     }
 
     /// Adopts later voters while there is no leader, and votes again if they have other quorums.
@@ -101,14 +103,8 @@ impl Quorum {
         if self.election.state() != MemberState::Looking {
             return;
         }
-        if let Some(later) = self.vote_filter.later_configuration(&self.member, from) {
-            self.member.activate(later, commands);
-            return self.vote(now);
-        }
-        let epoch = u32::try_from(notification.epoch).unwrap_or_default();
-        if let Some(later) = self.vote_filter.later_voters(&self.member, from, epoch)
-            && self.member.set_voters(later)
-        {
+        let offer = self.vote_filter.offer(from, notification);
+        if self.member.adopt_voters(offer, commands) == Some(true) {
             self.vote(now);
         }
     }
