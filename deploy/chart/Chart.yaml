@@ -4,4 +4,4 @@ description: A bridge between Kubernetes and ZooKeeper for service discovery, wi
 type: application
 version: 0.5.0-dev
 appVersion: 0.5.0-dev
-kubeVersion: ">=1.27.0-0"
+kubeVersion: ">=1.23.0-0"

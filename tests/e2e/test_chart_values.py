@@ -356,6 +356,13 @@ def test_bind_by_label_on_old_kubernetes_needs_the_policy_switched_off():
     assert "ValidatingAdmissionPolicy" not in helm(*template, values={**values, "configMapPolicy": False})
 
 
+@pytest.mark.parametrize(("version", "has_fields"), [("v1.23.0", False), ("v1.26.9-eks.1", False), ("v1.27.0-gke.1", True)])
+def test_newer_fields_are_rendered_only_where_kubernetes_has_them(version, has_fields):
+    values = {**ALL_OBJECTS, "admission": False, "keeper": {"enabled": True}}
+    text = helm("template", RELEASE, CHART, f"--kube-version={version}", values=values)
+    assert [field in text for field in ("unhealthyPodEvictionPolicy", "matchLabelKeys")] == [has_fields] * 2
+
+
 def test_admission_names_the_kubernetes_that_it_needs():
     template = ("template", RELEASE, CHART)
     values = {**PLAIN, "admission": True}

@@ -5,6 +5,7 @@ A Service with a ready endpoint shows exactly its ready endpoints. Only silent k
 
 import json
 import os
+import re
 import shutil
 import signal
 import time
@@ -181,3 +182,34 @@ def test_safeguards_keep_no_dead_endpoint(cluster, processes, server):
         step()
         print(f"  {step.__name__.replace('_', ' ')}: passed", flush=True)
     failures.end_bridges()
+
+
+@pytest.mark.long(name="accidents")
+def test_a_hold_for_silent_kubelets_reads_no_pods_from_etcd(cluster, processes, server):
+    failures = Failures(processes, cluster, server)
+    failures.grant("*")
+    failures.start_bridge()
+    failures.deploy("orders", 1)
+    [pod] = failures.items("pods", "app=orders")
+
+    def mark_false(kind):
+        [current] = failures.items("pods", "app=orders")
+        next(one for one in current["status"]["conditions"] if one["type"] == kind)["status"] = "False"
+        url = f"/api/v1/namespaces/{failures.namespace}/pods/{pod['metadata']['name']}/status"
+        kubectl("replace", "--raw", url, "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "Pod", **current}))
+
+    def lists_and_reads():
+        time.sleep(2)
+        metrics = kubectl("get", "--raw", "/metrics")
+        patterns = ('apiserver_request_total.*"pods".*"LIST"', 'apiserver_storage_list_total.*"pods"')
+        return [sum(map(float, re.findall(rf"^{pattern}.* (\S+)$", metrics, re.MULTILINE))) for pattern in patterns]
+
+    with failures.paused("kubelet-stand-in"):
+        # As the node controller does.
+        mark_false("Ready")
+        eventually("the hold is stored", lambda: failures.holds() == [HOLD])
+        lists, reads = lists_and_reads()
+        eventually("the bridge repeats its list", lambda: lists_and_reads()[0] >= lists + 5)
+        assert lists_and_reads()[1] == reads and failures.published("orders")
+        mark_false("ContainersReady")
+        failures.shows_ready("orders", 0)

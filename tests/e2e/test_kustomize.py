@@ -3,7 +3,7 @@
 import json
 import shutil
 
-from framework.kubernetes import can_i, kubectl
+from framework.kubernetes import RELEASE_COMPONENTS, can_i, kubectl
 from framework.process import TIMEOUT, eventually
 from framework.programs import ROOT
 
@@ -29,7 +29,7 @@ def test_components_install_upgrade_and_grant_their_permissions(cluster, tmp_pat
             kustomization = {
                 "namespace": "zoobridge",
                 "resources": ["zoobridge/deploy/kustomize/default"],
-                "components": [f"zoobridge/deploy/kustomize/{name}" for name in ("members", *components)],
+                "components": [f"zoobridge/deploy/kustomize/{name}" for name in ("members", *components, *RELEASE_COMPONENTS)],
                 "configMapGenerator": [{"name": "zoobridge-config", "behavior": "replace", "files": ["zoobridge.yaml"]}],
                 "images": [{"name": "zoobridge", "newTag": tag}],
                 "patches": [{"patch": NO_PAUSE}],

@@ -6,7 +6,7 @@ import signal
 from pathlib import Path
 from typing import Any
 
-from framework.kubernetes import items, kubectl
+from framework.kubernetes import RELEASE_COMPONENTS, items, kubectl
 from framework.process import Processes, eventually
 from framework.programs import ROOT, zoobridge
 
@@ -31,7 +31,7 @@ class Installation:
         kustomization = {
             "namespace": self.namespace,
             "resources": [f"{base}/bridge"],
-            "components": [f"{base}/{component}" for component in components],
+            "components": [f"{base}/{component}" for component in (*components, *RELEASE_COMPONENTS)],
             "replicas": [{"name": "zoobridge", "count": 0}],
         }
         (overlay / "kustomization.yaml").write_text(json.dumps(kustomization))
@@ -56,7 +56,12 @@ class Installation:
 
     def kubeconfig_of(self, account: str) -> Path:
         config = json.loads(self.kubectl("config", "view", "--raw", "--flatten", "--minify", "-o", "json"))
-        config["users"][0]["user"] = {"token": self.kubectl("create", "token", account).strip()}
+        # kubectl 1.23 lacks `create token`.
+        url = f"/api/v1/namespaces/{self.namespace}/serviceaccounts/{account}/token"
+        request = json.dumps({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest"})
+        config["users"][0]["user"] = {
+            "token": json.loads(kubectl("create", "--raw", url, "-f", "-", stdin=request))["status"]["token"]
+        }
         path = self.directory / f"{account}.kubeconfig"
         path.write_text(json.dumps(config))
         return path

@@ -16,6 +16,8 @@ from framework.programs import example, kubernetes_program
 # Addresses for the endpoints of the stand-in API.
 PODS = [f"10.244.0.{last}" for last in range(1, 7)]
 API_GROUPS = {"endpointslices": "apis/discovery.k8s.io/v1", "leases": "apis/coordination.k8s.io/v1"}
+# The components of deploy/kustomize that the release under test needs.
+RELEASE_COMPONENTS = ["old-kubernetes"] if os.environ.get("KUBERNETES_VERSION", "1.27") < "1.27" else []
 
 
 def kubectl(*arguments: object, namespace: str = "", stdin: str | None = None) -> str:

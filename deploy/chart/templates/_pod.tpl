@@ -63,7 +63,7 @@ Files are annotations of the pod, not a ConfigMap. Each revision thus keeps its 
 {{- /* The scheduler ignores all constraints on a node that lacks the label of one, so zones get an anti-affinity instead. */}}
 {{- $nodes := dict "maxSkew" 1 "topologyKey" "kubernetes.io/hostname" "whenUnsatisfiable" "ScheduleAnyway" "labelSelector" $selector }}
 {{- /* The old pods of a Deployment must not count, or an update can leave all new ones on one node. */}}
-{{- if not .hasData }}{{ $_ := set $nodes "matchLabelKeys" (list "pod-template-hash") }}{{ end }}
+{{- if and (not .hasData) (semverCompare ">=1.27.0-0" .root.Capabilities.KubeVersion.Version) }}{{ $_ := set $nodes "matchLabelKeys" (list "pod-template-hash") }}{{ end }}
 {{- $_ := set $spec "topologySpreadConstraints" (list $nodes) }}
 {{- $zones := dict "weight" 50 "podAffinityTerm" (dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $selector) }}
 {{- $affinity := deepCopy ($spec.affinity | default dict) }}

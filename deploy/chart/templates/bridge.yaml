@@ -46,8 +46,10 @@ kind: PodDisruptionBudget
 metadata: {{- $metadata | nindent 2 }}
 spec:
   maxUnavailable: 1
+  {{- if semverCompare ">=1.27.0-0" $.Capabilities.KubeVersion.Version }}
   # A pod that is not ready serves nobody: it must not hold up the drain of its node.
   unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
   selector:
     matchLabels: {{ $selector }}
 {{- end }}

@@ -66,7 +66,9 @@ kind: PodDisruptionBudget
 metadata: {{- $metadata | nindent 2 }}
 spec:
   maxUnavailable: 1
+  {{- if semverCompare ">=1.27.0-0" $.Capabilities.KubeVersion.Version }}
   unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
   selector:
     matchLabels: {{ $selector }}
 {{- end }}

@@ -66,8 +66,10 @@ kind: PodDisruptionBudget
 metadata: {{- $metadata | nindent 2 }}
 spec:
   maxUnavailable: 1
+  {{- if semverCompare ">=1.27.0-0" $.Capabilities.KubeVersion.Version }}
   # While members elect a leader none is ready. They must not all be evicted then. One server must not hold up a drain.
   unhealthyPodEvictionPolicy: {{ eq (int $server.members) 1 | ternary "AlwaysAllow" "IfHealthyBudget" }}
+  {{- end }}
   selector:
     matchLabels: {{ $selector }}
 {{- end }}
