@@ -2,6 +2,7 @@
 
 import json
 import re
+import signal
 
 import pytest
 
@@ -10,9 +11,13 @@ from framework.installation import Installation
 from framework.kubernetes import ready_set
 from framework.process import attempt, eventually, run
 from framework.programs import zoobridge
-from framework.zookeeper import children, connect
+from framework.zookeeper import Ensemble, children, connect
 
 LOGINS = 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_bridge="secret"; };\n'
+SASL = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
+PROVIDERS = "/dubbo/com.acme.OrderService/providers"
+# What a leader of 3.4 logs for `create2` in a multi.
+UNKNOWN_OP = "Invalid type of op"
 RULE = f"{{namespaces: [{NAMESPACE}], formats: [], bindings: {{paths: [/config]}}}}"
 KEYS = f"""
 imports: [{{name: machines, format: hostport, root: /machines, namespace: {NAMESPACE}, addresses: [10.99.0.0/16]}}]
@@ -24,58 +29,162 @@ SERVICE = {
     "metadata": {"name": "orders", "annotations": {"zoobridge.io/dubbo": ORDERS}},
     "spec": {"selector": {"app": "orders"}, "ports": [{"name": "dubbo", "port": 20880}]},
 }
+IN_CI, LONG = [pytest.mark.load_sensitive, pytest.mark.xdist_group("jvms")], pytest.mark.long(name="old-ensembles")
 # Before 3.7.2 and 3.8.2, the results of a multi have no stats. 3.6 also closes the connection after `whoAmI`.
 VERSIONS = [
-    pytest.param("3.6.4", marks=[pytest.mark.load_sensitive, pytest.mark.xdist_group("jvms")]),
-    *(pytest.param(version, marks=pytest.mark.long(name="old-ensembles")) for version in ("3.7.1", "3.8.0", "3.9.3")),
+    pytest.param("3.6.4", marks=IN_CI),
+    *(pytest.param(version, marks=LONG) for version in ("3.7.1", "3.8.0", "3.9.3")),
 ]
 
 
+class OldEnsemble(Ensemble):
+    def line(self, myid, role="participant"):
+        # In 3.4, the client port is not part of this line.
+        return super().line(myid, role).partition(";")[0]
+
+    def upgrade(self, member, version):
+        member.stop()
+        member.version = version
+        self.start(member)
+        assert member.fields("srvr")["Zookeeper version"].startswith(version)
+
+    def elections(self):
+        """How often each member has lost its leader, or started."""
+        counts = [member.log().count("New election") for member in self.members]
+        assert all(counts)
+        return counts
+
+
 class Shop(Installation):
+    """A provider with its consumer, an import and a binding."""
+
     namespace = NAMESPACE
 
+    def __init__(self, processes, zookeeper):
+        super().__init__(processes, zookeeper, "imports", "bindings")
+        self.client, self.releases = connect(zookeeper, timeout=40), 0
+        self.client.create("/machines/stock/10.99.0.1:80", ephemeral=True, makepath=True)
+        self.connect_to(zookeeper)
+        self.kubectl("apply", "-f", "-", stdin=json.dumps(SERVICE))
+        self.kubectl("create", "configmap", "orders", "--from-literal=limit=1")
+        self.start_bridge()
+        self.pods = self.release()
+        registry = f"-Ddubbo.registry.address=zookeeper://{zookeeper.replace(',', '?backup=', 1)}"
+        self.consumer = Consumer(
+            processes, "dubbo2", [ORDERS], registry, "-Ddubbo.consumer.retries=0", "-Ddubbo.consumer.timeout=30000"
+        )
+        self.consumer.require(ORDERS)
+        self.consumer.wait_for_answers(ORDERS, self.pods)
 
-def release(number):
-    """Rolls out a provider, and returns the address of its pod."""
-    command = dubbo("dubbo2", "orders", "-Ddubbo.registry.address=N/A", f"-Drelease={number}", provide=[ORDERS])
-    # Like a preStop hook.
-    return deploy("orders", command, port=8080, annotations={"controlplane.test/terminate-after": "5s"})
+    def connect_to(self, zookeeper):
+        """Applies to the replicas that start from now on."""
+        self.zookeeper = zookeeper
+        self.configure(RULE, zookeeper=f"sessionTimeout: 40s, saslFile: {self.directory}/sasl", more=KEYS)
+
+    def release(self):
+        """Rolls out a provider, and returns the address of its pod."""
+        self.releases += 1
+        command = dubbo("dubbo2", "orders", "-Ddubbo.registry.address=N/A", f"-Drelease={self.releases}", provide=[ORDERS])
+        # Like a preStop hook.
+        return deploy("orders", command, port=8080, annotations={"controlplane.test/terminate-after": "5s"})
+
+    def change_everything(self):
+        old, self.pods = self.pods, self.release()
+        assert self.pods != old
+        self.consumer.wait_for_answers(ORDERS, self.pods)
+        number = self.releases
+        self.client.create(f"/machines/stock/10.99.0.{number}:80", ephemeral=True)
+        self.client.delete(f"/machines/stock/10.99.0.{number - 1}:80")
+        eventually("the new machine is imported", lambda: ready_set(NAMESPACE, "stock") == {f"10.99.0.{number}:80"})
+        self.kubectl("patch", "configmap", "orders", "--patch", json.dumps({"data": {f"key-{number}": "1"}}))
+        eventually("the new key is in ZooKeeper", lambda: self.client.exists(f"/config/orders/key-{number}"))
+        self.client.set("/config/orders/limit", str(number).encode())
+        eventually(
+            "the new value is in Kubernetes",
+            lambda: any(one["data"].get("limit") == str(number) for one in self.items("configmaps")),
+        )
+
+    def fail_over(self, how):
+        before = self.client.exists(PROVIDERS).pzxid
+        self.start_bridge()
+        self.end_leader(how)
+        self.consumer.wait_for_answers(ORDERS, self.pods)
+        assert self.client.exists(PROVIDERS).pzxid == before
+
+    def check_and_uninstall(self):
+        """Returns the output of `doctor`."""
+        doctor = attempt(zoobridge(), "doctor", "--config", self.config)
+        assert doctor.returncode == 0 and "readable by sasl:bridge" in doctor.stdout, doctor.stdout + doctor.stderr
+        self.consumer.check()
+        self.end_bridges()
+        run(zoobridge(), "uninstall", "--yes", "--config", self.config)
+        self.client.sync("/")
+        assert not children(self.client, PROVIDERS)
+        assert not self.client.exists("/zoobridge/test/fence")
+        return doctor.stdout
+
+    def logged(self, pattern):
+        return re.findall(f".*(?:{pattern}).*", "".join(self.processes.log(f"bridge-{n + 1}") for n in range(self.replicas)))
+
+
+@pytest.fixture
+def login(tmp_path):
+    """The Java property with which a server accepts the bridge's SASL user."""
+    (tmp_path / "jaas.conf").write_text(LOGINS)
+    (tmp_path / "sasl").write_text("bridge:secret\n")
+    return f"java.security.auth.login.config={tmp_path}/jaas.conf"
+
+
+def three_members(processes, version, login):
+    # A member of 3.4 may have no snapshot yet when it is upgraded.
+    properties = [login, "zookeeper.snapshot.trust.empty=true"]
+    return OldEnsemble(processes, ["apache"] * 3, "tickTime=2000", SASL, version=version, properties=properties).start()
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_rollout_import_and_binding_without_a_reconnect(cluster, network, processes, tmp_path, version):
-    (tmp_path / "jaas.conf").write_text(LOGINS)
-    (tmp_path / "sasl").write_text("bridge:secret\n")
-    sasl = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
-    login = f"java.security.auth.login.config={tmp_path}/jaas.conf"
-    server = start_zookeeper(network, processes, "apache", sasl, version=version, properties=[login])
+def test_rollout_import_and_binding_without_a_reconnect(cluster, network, processes, login, version):
+    server = start_zookeeper(network, processes, "apache", SASL, version=version, properties=[login])
     assert server.fields("srvr")["Zookeeper version"].startswith(version)
-    client = connect(server.address)
-    client.create("/machines/stock/10.99.0.1:80", ephemeral=True, makepath=True)
-    shop = Shop(processes, server.address, "imports", "bindings")
-    shop.configure(RULE, zookeeper=f"sessionTimeout: 20s, saslFile: {tmp_path}/sasl", more=KEYS)
-    shop.kubectl("apply", "-f", "-", stdin=json.dumps(SERVICE))
-    shop.kubectl("create", "configmap", "orders", "--from-literal=limit=1")
-    shop.start_bridge()
+    shop = Shop(processes, server.address)
+    shop.change_everything()
+    assert not shop.client.exists("/zoobridge/test/state/directories")
+    assert "one-time watches" not in shop.check_and_uninstall()
+    assert not shop.logged("lost the connection|violated the protocol|another writer|one-time watches")
 
-    old = release(1)
-    consumer = Consumer(processes, "dubbo2", [ORDERS], "-Ddubbo.consumer.retries=0", "-Ddubbo.consumer.timeout=30000")
-    consumer.require(ORDERS)
-    consumer.wait_for_answers(ORDERS, old)
-    client.create("/machines/stock/10.99.0.2:80", ephemeral=True)
-    shop.kubectl("patch", "configmap", "orders", "--patch", '{"data": {"timeout": "2"}}')
-    new = release(2)
-    assert new != old
-    consumer.wait_for_answers(ORDERS, new)
-    eventually("both machines are imported", lambda: ready_set(NAMESPACE, "stock") == {"10.99.0.1:80", "10.99.0.2:80"})
-    eventually("both keys are in ZooKeeper", lambda: sorted(children(client, "/config/orders")) == ["limit", "timeout"])
 
-    doctor = attempt(zoobridge(), "doctor", "--config", shop.config)
-    assert doctor.returncode == 0 and "readable by sasl:bridge" in doctor.stdout, doctor.stdout + doctor.stderr
-    log = processes.log(shop.leader())
-    assert not re.findall(".*(?:lost the connection|violated the protocol|another writer).*", log)
-    consumer.check()
-    shop.end_bridges()
-    run(zoobridge(), "uninstall", "--yes", "--config", shop.config)
-    assert not children(client, "/dubbo/com.acme.OrderService/providers")
-    assert not client.exists("/zoobridge/test/fence")
+@pytest.mark.parametrize(
+    "version", [pytest.param("3.4.6", marks=IN_CI), pytest.param("3.4.14", marks=LONG), pytest.param("3.5.10", marks=LONG)]
+)
+def test_failover_and_rollout_on_three_old_members(cluster, processes, login, version):
+    ensemble = three_members(processes, version, login)
+    assert ensemble.leader().fields("srvr")["Zookeeper version"].startswith(version)
+    elections = ensemble.elections()
+    shop = Shop(processes, ensemble.address)
+    shop.fail_over(signal.SIGKILL)
+    shop.change_everything()
+    assert "one-time watches" in shop.check_and_uninstall()
+    assert not shop.logged("lost the connection|violated the protocol|another writer")
+    assert ensemble.elections() == elections and UNKNOWN_OP not in ensemble.leader().log()
+
+
+@LONG
+@pytest.mark.parametrize("version", ["3.5.10", "3.6.4"])
+def test_members_are_upgraded_one_by_one(cluster, processes, login, version):
+    ensemble = three_members(processes, "3.4.14", login)
+    leader = ensemble.leader()
+    followers = [member for member in ensemble.members if member is not leader]
+    shop = Shop(processes, ensemble.address)
+    for follower in followers:
+        ensemble.upgrade(follower, version)
+    elections = ensemble.elections()
+    # This replica never sees the old leader, which parses its writes.
+    shop.connect_to(",".join(follower.address for follower in followers))
+    shop.fail_over(signal.SIGTERM)
+    shop.change_everything()
+    assert ensemble.leader() is leader and ensemble.elections() == elections
+    assert (UNKNOWN_OP in leader.log()) == (version >= "3.6")
+
+    ensemble.upgrade(leader, version)
+    shop.change_everything()
+    assert ("one-time watches" in shop.check_and_uninstall()) == (version < "3.6")
+    assert not shop.logged("expired|violated the protocol|another writer")
