@@ -127,6 +127,7 @@ nav:
       - reference/server-limits.md
       - glossary.md
       - reference/compatibility.md
+      - reference/old-zookeeper.md
       - reference/benchmarks.md
       - Changelog: changelog.md
   - Chinese (中文):

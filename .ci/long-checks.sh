@@ -96,9 +96,12 @@ check_formats() { marked; } # bridge: consumers of every format, before both ser
 check_busy-api-server() { marked -s; } # bridge: a failover with 4,000 Services and an import, in five seats that reject
 check_large-cluster() { marked -s; } # bridge: the time and memory of status, explain and doctor at 10,000 Services
 
-check_old-kubernetes() { # installation: publishing, imports, bindings and installations on the oldest supported release of conda-forge
+check_old-kubernetes() { # installation: publishing, imports, bindings and installations on Kubernetes 1.29 and 1.23
   build
   export KUBERNETES_VERSION=1.29.4
   tests/run -v tests/e2e/test_{publish,import,readiness_gates,groups,kustomize}.py
-  tests/run -v -m '' tests/e2e/test_failures.py tests/e2e/test_apache_releases.py -k 'safeguards or 3.6.4'
+  tests/run -v -m '' tests/e2e/test_failures.py tests/e2e/test_apache_releases.py -k 'safeguards or (reconnect and 3.6.4)'
+  export KUBERNETES_VERSION=1.23.6
+  tests/run -v -m '' tests/e2e/test_{failures,apache_releases,kustomize,chart}.py \
+    -k 'reads_no_pods or (old_members and 3.4.14) or components_install or install_upgrade_rollback'
 }

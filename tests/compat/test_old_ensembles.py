@@ -26,7 +26,7 @@ class Bridge:
         self.client = connect(self.server.address, timeout=120)
         self.client.ensure_path(ORDERS)
         keys = {"cluster": "old", "zookeeper": {"connect": self.server.address, "sessionTimeout": "120s"}}
-        keys |= {"http": {"address": "127.0.0.1:0"}, "rules": [{"formats": ["curator"], "names": ["*"]}]}
+        keys |= {"http": {"address": "127.0.0.1:0", "statusPage": "none"}, "rules": [{"formats": ["curator"], "names": ["*"]}]}
         self.config.write_text(json.dumps(keys))
         self.publish("orders", PODS[:2])
         self.publish("stock", PODS[2:])
@@ -70,7 +70,7 @@ def test_repair_failover_and_tools(processes, api, server):
         bridge.wait_for(STOCK, 4)
         client.set(leaf, b"other")
         eventually("the data is repaired", lambda: client.get(leaf)[0] == data)
-    for command in ("status", "verify", "diff", "history", "explain default/stock", "zk tree /services"):
+    for command in ("status", "verify", "diff", "history default/stock", "explain default/stock", "zk tree /services"):
         bridge.tool(*command.split())
     doctor = " ".join(attempt(zoobridge(), "doctor", "--config", bridge.config).stdout.split())
     reason = "its watchManagerName refuses addWatch" if OPTIMIZED in server else "older than 3.6"

@@ -181,7 +181,7 @@ func (p *plane) startControllerManager() error {
 		"--kubeconfig", p.kubeconfig("kube-controller-manager"), "--use-service-account-credentials",
 		"--authentication-kubeconfig", p.kubeconfig("kube-controller-manager"),
 		"--authorization-kubeconfig", p.kubeconfig("kube-controller-manager"),
-		"--controllers", "*,-node-ipam-controller",
+		"--controllers", "*,-nodeipam",
 		// A test should not wait for minutes until something is scaled.
 		"--horizontal-pod-autoscaler-sync-period", "2s", "--horizontal-pod-autoscaler-downscale-stabilization", "10s",
 		"--service-account-private-key-file", p.pki("sa.key"), "--root-ca-file", p.pki("ca.crt"),

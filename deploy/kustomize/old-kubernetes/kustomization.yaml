@@ -1,4 +1,4 @@
-# Removes the fields that Kubernetes before 1.27 lacks. List it after all other components.
+# Removes the fields that Kubernetes before 1.27 lacks. List it after members and observers.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
