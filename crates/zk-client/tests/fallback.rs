@@ -130,6 +130,15 @@ async fn a_removed_watch_is_not_renewed_until_it_is_added_again() {
 }
 
 #[tokio::test]
+async fn removing_a_watch_does_not_affect_another_tree() {
+    let mut watching = Watching::with(&["/r", "/r/a"]).await;
+    watching.session.add_watch("/s", RECURSIVE).await.unwrap();
+    watching.session.remove_watch("/s", RECURSIVE).await.unwrap();
+    watching.other.multi(vec![create("/r/b")]).await.unwrap();
+    watching.expect_events(EventType::NodeCreated, &["/r/b"]).await;
+}
+
+#[tokio::test]
 async fn a_list_may_exceed_the_limit_of_requests() {
     let [first, second] = ["a", "b"].map(|letter| format!("/r/{}", letter.repeat(MAX_FRAME * 2 / 3)));
     let mut watching = Watching::with(&["/r", &first, &second]).await;

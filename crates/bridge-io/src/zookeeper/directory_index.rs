@@ -38,8 +38,6 @@ pub(super) struct DirectoryIndex {
     shards: Mutex<BTreeMap<RecordKey, BTreeSet<ZnodePath>>>,
     /// Whether it has the directories of all known leaves.
     is_active: AtomicBool,
-    /// Whether the previous leader recorded nothing, so that its leaves may be anywhere.
-    is_partial: AtomicBool,
 }
 
 /// The children of a directory, each with its session; `None` if it may not be listed.
@@ -63,6 +61,10 @@ impl DirectoryIndex {
                 .or_default()
                 .extend(text.lines().filter_map(|line| ZnodePath::new(line).ok()));
         }
+    }
+
+    fn contains(&self, directory: &ZnodePath) -> bool {
+        lock(&self.shards).get(&shard_of(directory)).is_some_and(|shard| shard.contains(directory))
     }
 
     fn is_empty(&self) -> bool {
@@ -102,16 +104,20 @@ impl Shared {
         written.map_err(|_| WriteError::NotSent(Lost::Detached))
     }
 
-    /// With a partial index, a directory that has children may have inherited leaves. Makes the planner list them.
-    pub(super) async fn search_directory(&self, directory: &ZnodePath, session: SessionId) {
-        if self.index.is_partial.load(Ordering::Relaxed)
-            && !lock(&self.index.shards)
-                .get(&shard_of(directory))
-                .is_some_and(|shard| shard.contains(directory))
-        {
-            self.record_directories(BTreeSet::from([directory.clone()]));
+    /// An earlier leader that saw only newer servers may have left leaves in a directory without recording it. If so,
+    /// makes the planner list all leaves again.
+    pub(super) async fn search_directory(&self, directory: &ZnodePath) -> Result<(), RequestError> {
+        if !self.config.ensemble.fallback.has_basic_server() || self.index.contains(directory) {
+            return Ok(());
+        }
+        let Some(reader) = self.basic_session() else { return Ok(()) };
+        let (directory, children) = child_owners(&reader, directory.clone()).await?;
+        self.record_directories(BTreeSet::from([directory]));
+        let ours = children.into_iter().flatten().find(|(session, _)| self.slot(*session).is_some());
+        if let Some((session, _)) = ours {
             let _ = self.events.send(PoolEvent::Resumed(session)).await;
         }
+        Ok(())
     }
 
     /// Lists the leaves that the previous leader has left, and forgets the empty directories. Only a new leader may
@@ -122,7 +128,6 @@ impl Shared {
         has_resumed: bool,
     ) -> Result<LeafLists, WriteError> {
         if has_resumed && self.index.is_empty() {
-            self.index.is_partial.store(true, Ordering::Relaxed);
             self.record_directories(created_directories(reader, &self.own.paths.created).await?);
         }
         let (lists, empty) = self.list_directories(reader).await?;

@@ -537,7 +537,7 @@ impl Sessions for Pool {
             Found::Made => Ensured { wrote: true, names: Vec::new() },
             Found::Childless => Ensured::default(),
             Found::Filled => {
-                self.0.search_directory(&shared_znode.path, session.credentials().id).await;
+                self.0.search_directory(&shared_znode.path).await?;
                 Ensured { wrote: false, names: self.0.list(&shared_znode.path).await? }
             }
         })

@@ -34,9 +34,10 @@ pub(super) struct WatchedTrees {
 }
 
 /// Why a znode is read.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Cause {
     Event,
+    /// It skips no znode, because a tree that was removed earlier has only some of its watches.
     NewRoot,
     /// The owner has seen the znode, or a session was resumed.
     Background,
@@ -90,8 +91,11 @@ impl WatchedTrees {
     pub(super) fn add_root(&mut self, root: &str) {
         if self.roots.insert(root.to_owned()) {
             self.starting.insert(root.to_owned());
+            self.watch(root, None, Cause::NewRoot);
+        } else {
+            // It may have been unreadable.
+            self.watch(root, None, Cause::Background);
         }
-        self.watch(root, None, Cause::NewRoot);
     }
 
     /// Watches a tree for an owner that does not wait. Each znode is reported as created once it is watched.
@@ -103,8 +107,6 @@ impl WatchedTrees {
     /// Stops renewing the watches of a tree. Returns whether it was watched.
     pub(super) fn remove_root(&mut self, root: &str) -> bool {
         self.starting.remove(root);
-        // The hashes do not show which znodes are affected. A forgotten znode costs one more read and event.
-        self.watched.clear();
         self.roots.remove(root)
     }
 
@@ -137,7 +139,10 @@ impl WatchedTrees {
         let path = event.path.as_str();
         match event.kind {
             // The owner may have set it.
-            _ if !self.covers(path) => self.events.push(event),
+            _ if !self.covers(path) => {
+                self.forget(path);
+                self.events.push(event);
+            }
             EventType::NodeChildrenChanged => self.list(path, Cause::Event),
             EventType::NodeDataChanged => self.watch(path, Some(OUTDATED), Cause::Event),
             kind => {
@@ -173,7 +178,9 @@ impl WatchedTrees {
             while reads.len() < limit
                 && let Some(((path, kind), seen)) = self.queues[cause as usize].pop()
             {
-                if self.covers(&path) && (kind == ReadKind::Children || !self.is_current(&path, seen)) {
+                if !self.covers(&path) {
+                    self.forget(&path);
+                } else if kind == ReadKind::Children || self.needs_watch(&path, seen, cause) {
                     reads.push(Read { path, kind, seen, cause });
                 }
             }
@@ -188,6 +195,8 @@ impl WatchedTrees {
         for (read, found) in results {
             if self.covers(&read.path) {
                 self.apply(read, found);
+            } else {
+                self.forget(&read.path);
             }
         }
         let queue = &self.queues[Cause::NewRoot as usize];
@@ -226,7 +235,7 @@ impl WatchedTrees {
     }
 
     fn watch(&mut self, path: &str, seen: Option<Zxid>, cause: Cause) {
-        if self.covers(path) && !self.is_current(path, seen) {
+        if self.covers(path) && self.needs_watch(path, seen, cause) {
             let kind = if self.roots.contains(path) { ReadKind::Exists } else { ReadKind::Data };
             let oldest = self.queues[cause as usize].reads.entry((path.to_owned(), kind)).or_default();
             *oldest = (*oldest).into_iter().chain(seen).min();
@@ -246,9 +255,10 @@ impl WatchedTrees {
         self.events.push(WatcherEvent { kind, state: KeeperState::SyncConnected, path: path.to_owned() });
     }
 
-    /// Whether a watch reports each change after the one that the owner has seen.
-    fn is_current(&self, path: &str, seen: Option<Zxid>) -> bool {
-        self.watched.get(&self.key(path)).is_some_and(|since| *since <= seen.unwrap_or(Zxid::MAX))
+    /// False if a watch already reports each change after the one that the owner has seen.
+    fn needs_watch(&self, path: &str, seen: Option<Zxid>, cause: Cause) -> bool {
+        cause == Cause::NewRoot
+            || self.watched.get(&self.key(path)).is_none_or(|since| *since > seen.unwrap_or(Zxid::MAX))
     }
 
     fn covers(&self, path: &str) -> bool {

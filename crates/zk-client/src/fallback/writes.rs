@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use zk_wire::codes::ErrorCode;
 use zk_wire::multi::{MultiResult, WriteOp};
 use zk_wire::reply::Response;
-use zk_wire::request::{PathRequest, Request, SetAclRequest};
+use zk_wire::request::{PathRequest, Request, SetAclRequest, WatchedRead};
 
 use crate::error::RequestError;
 use crate::session::Session;
@@ -28,12 +28,20 @@ impl Session {
             && let Some(index) =
                 results.0.iter().position(|result| *result == MultiResult::Error(ErrorCode::NotEmpty))
             && repaired < Some(index)
+            && self.may_have_old_leader().await
             && self.repair_child_count(ops[index].path(), &ops[..index]).await
         {
             repaired = Some(index);
             answer = self.send_request(multi).await;
         }
         answer
+    }
+
+    /// A tool may not have sent any request yet that shows the release. Servers have this znode since 3.5.
+    async fn may_have_old_leader(&self) -> bool {
+        let read = Request::Exists(WatchedRead { path: "/zookeeper/config".to_owned(), watch: false });
+        self.lacks_create2.load(Ordering::Relaxed)
+            || self.send_request(&read).await == Err(RequestError::Refused(ErrorCode::NoNode))
     }
 
     /// After a failed multi, a leader of 3.4.6 keeps a directory's number of children, and does not lower it when a
