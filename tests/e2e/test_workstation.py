@@ -27,7 +27,14 @@ from framework.process import TIMEOUT, attempt, eventually, run
 from framework.programs import ROOT, helm_program, zoobridge
 from framework.zookeeper import connect
 
-BILLING = {"name": "legacy", "format": "curator", "root": "/old", "namespace": "shop", "addresses": ["10.0.0.0/8"]}
+BILLING = {
+    "name": "legacy",
+    "format": "curator",
+    "root": "/old",
+    "namespace": "shop",
+    "addresses": ["10.0.0.0/8"],
+    "resolveNames": True,
+}
 VALUES = {
     "image": "registry.example/zoobridge:test",
     "replicaCount": 1,
@@ -76,6 +83,7 @@ def installed(cluster, network, processes):
     tool("status", code=1, says="has no installation")
     install()
     eventually("the endpoints are published", lambda: addresses(kazoo, ORDERS) == ready)
+    eventually("the import exists", lambda: ready_set("shop", "billing"))
     return kazoo
 
 
@@ -153,7 +161,6 @@ def probe(pod, path):
 def test_installation_with_another_password_stays_up_and_both_remedies_work(installed):
     secret = json.loads(kubectl("get", "secret/zoobridge-passwords", "-o=json", namespace=NAMESPACE))
     acl = installed.get_acls("/zoobridge/shop/fence")[0]
-    eventually("the import exists", lambda: ready_set("shop", "billing"))
 
     def install_again():
         helm("uninstall", RELEASE, "--wait")
@@ -196,6 +203,7 @@ zoobridge diff
 zoobridge verify
 zoobridge adopt shop
 zoobridge confirm
+zoobridge dashboard -o human
 zoobridge take-over
 zoobridge gc --owner retired
 zoobridge zk tree /services

@@ -45,7 +45,8 @@ impl InstalledBridge {
             None => Api::all(client.clone()),
         };
         let mut listed = Self::list(api(namespace), name).await;
-        if namespace.is_none() && listed.as_ref().is_err_and(is_forbidden) {
+        let is_restricted = namespace.is_none() && listed.as_ref().is_err_and(is_forbidden);
+        if is_restricted {
             namespace = Some(assumed.as_str());
             listed = Self::list(api(namespace), name).await;
         }
@@ -64,6 +65,12 @@ impl InstalledBridge {
         if found.len() > 1 {
             let options: Vec<_> = found.iter().map(|bridge| format!("  --installation {bridge}")).collect();
             bail!("{place} has several installations; name one:\n{}", options.join("\n"));
+        }
+        if is_restricted && found.is_empty() {
+            bail!(
+                "{place} has no installation, and you may not list the Deployments of all namespaces; name the \
+                 bridge's namespace with --bridge-namespace"
+            );
         }
         let name = name.map(|name| format!(" named {name}")).unwrap_or_default();
         found.pop_first().ok_or_else(|| {

@@ -18,6 +18,7 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use k8s_openapi::api::authorization::v1::ResourceAttributes;
@@ -32,7 +33,7 @@ use zoobridge_io::remote::RemotePod;
 
 use self::discovery::InstalledBridge;
 use self::exec::RunningRelay;
-use self::protocol::{Addresses, Request};
+use self::protocol::{Addresses, Description, Files, Request};
 use super::kubernetes;
 use super::source::ConfigText;
 use crate::release::VERSION;
@@ -41,11 +42,15 @@ use crate::release::VERSION;
 pub(super) struct Remote {
     pub(super) bridge: InstalledBridge,
     relay: watch::Sender<Arc<RunningRelay>>,
+    files: watch::Sender<Files>,
     /// Held while a relay that has ended is replaced.
     restart: Mutex<()>,
 }
 
 static REMOTE: OnceCell<Remote> = OnceCell::const_new();
+
+/// The kubelet updates mounted Secrets about as often.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Finds the installation, routes this process through it, and returns its configuration.
 pub(super) async fn connect() -> anyhow::Result<ConfigText> {
@@ -54,6 +59,7 @@ pub(super) async fn connect() -> anyhow::Result<ConfigText> {
     zk_client::tunnel::install(Box::new(move |host: &str, port: u16| -> zk_client::tunnel::Connecting {
         Box::pin(remote.open_socket(host.to_owned(), port))
     }));
+    tokio::spawn(remote.refresh_files());
     let relay = remote.latest_relay();
     let origin = format!("{}/{}:{}", remote.bridge.namespace, relay.pod, relay.description.path.display());
     Ok(ConfigText { origin: origin.into(), yaml: relay.description.yaml.clone() })
@@ -80,12 +86,23 @@ impl Remote {
                 "warning: the bridge is zoobridge {version} and this program is {VERSION}, so their plans may differ"
             ))?;
         }
-        Ok(Remote { bridge, relay: watch::Sender::new(Arc::new(relay)), restart: Mutex::new(()) })
+        let files = watch::Sender::new(relay.description.files.clone());
+        Ok(Remote { bridge, files, relay: watch::Sender::new(Arc::new(relay)), restart: Mutex::new(()) })
     }
 
     /// Whether the bridge's ServiceAccount has a permission.
     pub(super) async fn is_allowed(&'static self, attributes: ResourceAttributes) -> io::Result<bool> {
         Ok(self.call::<bool>(Request::Review(Box::new(attributes))).await?.0)
+    }
+
+    /// A tool that runs for long needs renewed credentials when it reconnects.
+    async fn refresh_files(&'static self) {
+        loop {
+            tokio::time::sleep(REFRESH_INTERVAL).await;
+            if let Ok((description, _)) = self.call::<Description>(Request::Describe).await {
+                self.files.send_modify(|files| files.extend(description.files));
+            }
+        }
     }
 
     async fn open_socket(&'static self, host: String, port: u16) -> io::Result<TcpStream> {
@@ -127,7 +144,7 @@ impl Remote {
 impl RemotePod for Remote {
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         let relay = self.latest_relay();
-        let file = relay.description.files.get(path).cloned();
+        let file = self.files.borrow().get(path).cloned();
         let file = file.unwrap_or_else(|| Err("the running configuration does not name it".to_owned()));
         file.map_err(|reason| io::Error::other(format!("in the pod {}: {reason}", relay.pod)))
     }

@@ -33,9 +33,11 @@ pub(super) struct Description {
     /// The configuration file.
     pub(super) path: PathBuf,
     pub(super) yaml: String,
-    /// The files that it names, or why they cannot be read.
-    pub(super) files: BTreeMap<PathBuf, Result<Vec<u8>, String>>,
+    pub(super) files: Files,
 }
+
+/// The files that a configuration names, or why they cannot be read.
+pub(super) type Files = BTreeMap<PathBuf, Result<Vec<u8>, String>>;
 
 /// The addresses of a name, and whether the queries for IPv4 and for IPv6 were answered.
 pub(super) type Addresses = (BTreeSet<IpAddr>, bool, bool);
