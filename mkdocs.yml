@@ -93,6 +93,7 @@ nav:
       - operations/troubleshooting.md
       - runbook.md
       - operations/tools.md
+      - operations/dashboard.md
       - operations/status-page.md
       - operations/api-server.md
       - operations/cluster-loss.md

@@ -91,6 +91,19 @@ def bindings(program: str) -> str:
     return table(["Measurement", "Result"], rows)
 
 
+def dashboard(program: str) -> str:
+    figures = medians(program, "dashboard", rounds=1)
+    rows = [
+        ["First rows", number(figures["first_rows_s"], "s")],
+        ["Whole registry", number(figures["total_s"], "s")],
+        ["Slowest search", number(figures["search_max_ms"], "ms")],
+        ["Slowest overview", number(figures["overview_max_ms"], "ms")],
+        ["Peak resident memory", number(figures["rss_mb"], "MB")],
+    ]
+    version = output_of(program, "--version").strip()
+    return table([f"Measurement of {version}", "Result"], rows)
+
+
 def replace_section(page: str, name: str, text: str) -> str:
     section = re.search(f"<!-- measured: {name} -->(.*?)<!-- end -->", page, flags=re.DOTALL)
     if not section:
@@ -101,12 +114,16 @@ def replace_section(page: str, name: str, text: str) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--zoobridge", metavar="PROGRAM", help="by default, the release build of this checkout")
-    program = parser.parse_args().zoobridge
+    parser.add_argument("--only-dashboard", action="store_true", help="measure only that table, which names its own version")
+    arguments = parser.parse_args()
+    program = arguments.zoobridge
     if not program:
         subprocess.run(["cargo", "build", "--release", "--locked"], cwd=ROOT, check=True)
         program = str(ROOT / "target/release/zoobridge")
-    sections = {measure.__name__: measure(program) for measure in (publishing, rolling_update, exports, imports, bindings)}
-    sections |= server_sections(program)
+    sections = {"dashboard": dashboard(program)}
+    if not arguments.only_dashboard:
+        sections |= {measure.__name__: measure(program) for measure in (publishing, rolling_update, exports, imports, bindings)}
+        sections |= server_sections(program)
     # The page changes only after the last measurement, so that it never mixes two runs.
     page = PAGE.read_text()
     for name, text in sections.items():

@@ -20,7 +20,8 @@ ON_MACHINES = [ENSEMBLE, "docs/tutorials/replace-apache.md"]
 RECOVERY = "docs/server/recovery.md"
 # One section is for an installation with a single server; test_upgrade.py runs that.
 KUSTOMIZE = "docs/operations/deployment.md"
-# Its commands run against `zoobridge demo`.
+# Their commands run against `zoobridge demo`.
+DASHBOARD = "docs/operations/dashboard.md"
 DEMO = "docs/getting-started/demo.md"
 # Its commands run beside a bridge with one Service.
 TOOLS = "docs/operations/tools.md"

@@ -31,7 +31,7 @@ spec: {selector: {app: users}, ports: [{port: 9000}]}
 @pytest.mark.load_sensitive
 @pytest.mark.parametrize("duration", ["20s", pytest.param("120s", marks=pytest.mark.long(name="stress"))])
 def test_demo_passes_its_own_check(zoobridge, duration):
-    run(zoobridge, "demo", "--for", duration)
+    assert "billing has moved" in run(zoobridge, "demo", "--for", duration)
 
 
 @pytest.mark.load_sensitive
@@ -78,6 +78,7 @@ def test_demo_with_kubectl_and_zkcli(zoobridge, processes, demo):
         "bridge --services 200 --endpoints 3000 --seconds 2 --output json",
         "churn --pods 100 --consumers 5 --seconds 2 --output json",
         "reverse --services 200 --instances 2000 --seconds 2 --output json",
+        "dashboard --applications 6 --output json",
         "bindings --bindings 40 --seconds 1 --output json",
     ],
     ids=lambda arguments: arguments.split()[0],

@@ -1,38 +1,20 @@
 """The status page in Chromium. With STATUS_PAGE_PICTURE=FILE, the test saves a screenshot."""
 
-import json
 import os
 import re
-import urllib.parse
 
-from selenium import webdriver
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 
+from framework.browser import Browser
 from framework.kubernetes import kubectl
-from framework.process import cleanup, eventually
-from framework.programs import need
+from framework.process import eventually
 
 # Markup in an annotation must be shown as text.
 MARKUP = "<img src=x onerror=document.title='taken'><script>document.title='taken'</script>"
 
 
-class Browser:
-    def __init__(self):
-        need("chromium")
-        need("chromedriver", "chromium-driver")
-        options = webdriver.ChromeOptions()
-        # A foreign host name that resolves to this machine, as in DNS rebinding.
-        rebound = "--host-resolver-rules=MAP foreign.example 127.0.0.1"
-        for argument in ("--headless=new", "--no-sandbox", "--disable-dev-shm-usage", "--window-size=1100,950", rebound):
-            options.add_argument(argument)
-        options.set_capability("goog:loggingPrefs", {"performance": "ALL", "browser": "ALL"})
-        self.driver = webdriver.Chrome(options, webdriver.ChromeService("/usr/bin/chromedriver"))
-        cleanup.callback(self.driver.quit)
-
-    def text(self, selector="body"):
-        return self.driver.execute_script("return document.querySelector(arguments[0])?.innerText ?? ''", selector)
-
+class StatusPage(Browser):
     def rows(self):
         """What the table says of each Service."""
         script = "return [...document.querySelectorAll('tbody')].map((it) => [it.querySelector('th').innerText, it.innerText])"
@@ -42,14 +24,8 @@ class Browser:
         """Ready and published endpoints of a Service, for each directory."""
         return re.findall(r"\t(\d+)\t(\d+)$", self.rows().get(f"default/{service}", ""), re.MULTILINE)
 
-    def press(self, *keys):
-        webdriver.ActionChains(self.driver).send_keys(*keys).perform()
-
     def focused(self):
         return self.driver.switch_to.active_element.text or self.driver.switch_to.active_element.get_attribute("id")
-
-    def log(self, name):
-        return self.driver.get_log(name)
 
 
 def follows_changes(page, url):
@@ -101,8 +77,7 @@ def keeps_long_names_readable(page):
         return new Set([...range.getClientRects()].filter((box) => box.width).map((box) => box.top)).size;
     })"""
     for width in (390, 1280):
-        screen = {"width": width, "height": 1100, "deviceScaleFactor": 1, "mobile": False}
-        page.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
+        page.resize(width, 1100)
         if picture := os.environ.get("STATUS_PAGE_PICTURE"):
             page.driver.save_screenshot(picture.replace(".png", f"-{width}.png"))
         assert set(page.driver.execute_script(lines)) == {1}, "each Service's name is on one line"
@@ -133,14 +108,10 @@ def follows_the_color_scheme(page):
         colors = "const it = getComputedStyle(document.body); return [it.backgroundColor, it.color]"
         return [sum(map(int, re.findall(r"\d+", color)[:3])) / 765 for color in page.driver.execute_script(colors)]
 
-    def prefer(scheme):
-        features = [{"name": "prefers-color-scheme", "value": scheme}]
-        page.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
-
-    prefer("dark")
+    page.prefer("dark")
     back, text = brightness()
     assert back < 0.15 and text > 0.7, (back, text)
-    prefer("light")
+    page.prefer("light")
     back, text = brightness()
     assert back > 0.9 and text < 0.3, (back, text)
 
@@ -158,22 +129,12 @@ def names_the_leader(page, processes, zoobridge, zookeeper):
         page.driver.get(urls[name])
         expected = "first_[-0-9a-f]+ " + (r"\(this replica\)" if name == "first" else "leads")
         eventually(f"{name} says who leads", lambda: re.search(expected, page.text()))
-    assert "This replica is a standby" in page.text(), page.text()
-
-
-def makes_only_local_requests(page, url):
-    """Also, the page has violated no content security policy, and is not served under a foreign host name."""
-    events = [json.loads(entry["message"])["message"] for entry in page.log("performance")]
-    requests = [event["params"]["request"]["url"] for event in events if event["method"] == "Network.requestWillBeSent"]
-    places = {urllib.parse.urlsplit(request).hostname for request in requests if not request.startswith("data:")}
-    assert places == {"127.0.0.1"}, places
-    assert not (said := page.log("browser")), said
-    page.driver.get(url.replace("127.0.0.1", "foreign.example"))
-    assert "open this page at an address" in page.text(), page.text()
+    assert "This replica is a standby" in page.text() and "run zoobridge dashboard" in page.text(), page.text()
 
 
 def test_status_page_in_a_browser(zoobridge, processes, demo):
-    page = Browser()
+    processes.wait("demo", "the story ends", lambda: "billing has moved" in processes.log("demo"))
+    page = StatusPage()
     follows_changes(page, demo.status_page)
     if picture := os.environ.get("STATUS_PAGE_PICTURE"):
         page.driver.save_screenshot(picture)
@@ -183,4 +144,4 @@ def test_status_page_in_a_browser(zoobridge, processes, demo):
     works_with_the_keyboard(page)
     follows_the_color_scheme(page)
     names_the_leader(page, processes, zoobridge, demo.zookeeper)
-    makes_only_local_requests(page, demo.status_page)
+    page.check_isolation(demo.status_page)

@@ -39,11 +39,13 @@ def on_terminal(*command, until=None, typed="", **variables):
     return output.decode().replace("\r\n", "\n")
 
 
-def test_output_fits_and_verdicts_have_colours(demo, zoobridge, monkeypatch):
+def test_output_fits_and_verdicts_have_colours(demo, processes, zoobridge, monkeypatch):
+    processes.wait("demo", "the story ends", lambda: "billing has moved" in processes.log("demo"))
     monkeypatch.setenv("ZOOBRIDGE_CONFIG", demo.config)
     service = eventually("a Service has znodes", lambda: re.search(r"(\S+) +znode", run(zoobridge, "plan")))[1]
     commands = ["--help", "explain -h", "doctor --help", "server tool -h", "status", "doctor", "verify", "diff", "plan", "confirm"]
     commands += ["zk ls /", "zk tree /dubbo", "zk stat /dubbo", "take-over", "config check /etc/os-release", "config log none"]
+    commands += ["dashboard -o human", "explain com.acme.BillingService"]
     for command in [*commands, f"explain {service}", f"history {service} --last 1", "uninstall", "gc"]:
         # A slow machine shows progress, which is erased again.
         text = re.sub(r".*\x1b\[2K", "", COLOUR.sub("", on_terminal(zoobridge, *command.split())))

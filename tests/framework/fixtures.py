@@ -100,6 +100,7 @@ class Demo:
     metrics: str
     status_page: str
     config: str
+    dashboard: str
 
 
 @pytest.fixture
@@ -113,7 +114,7 @@ def demo(request: pytest.FixtureRequest, zoobridge: Path, processes: Processes, 
         return processes.wait("demo", f"the demo prints {label}", lambda: pattern.search(processes.log("demo")))[1]
 
     monkeypatch.setenv("KUBECONFIG", printed("Kubernetes"))
-    return Demo(*map(printed, ("ZooKeeper", "Metrics", "Status page", "Tools")))
+    return Demo(*map(printed, ("ZooKeeper", "Metrics", "Status page", "Tools", "Dashboard")))
 
 
 def enter_network(request: pytest.FixtureRequest) -> None:
