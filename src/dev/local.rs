@@ -176,11 +176,23 @@ impl Local {
     ///
     /// # Errors
     /// One of them failed to start.
-    pub async fn start(dir: &Path, options: kube_dev::Options, mut config: Config) -> anyhow::Result<Local> {
+    pub async fn start(dir: &Path, options: kube_dev::Options, config: Config) -> anyhow::Result<Local> {
+        Local::with_server(Local::start_server(dir).await?, options, config).await
+    }
+
+    pub(super) async fn start_server(dir: &Path) -> anyhow::Result<Server> {
         let mut settings = ServerConfig::local(dir.to_owned());
         // `doctor` reads `maxClientCnxns` from it.
         settings.words.push("conf".to_owned());
-        let server = Server::start(settings).await?;
+        Ok(Server::start(settings).await?)
+    }
+
+    /// Like [`Local::start`], with a server that already runs.
+    pub(super) async fn with_server(
+        server: Server,
+        options: kube_dev::Options,
+        mut config: Config,
+    ) -> anyhow::Result<Local> {
         let kube = KubeDev::start(options).await?;
         let client = client_of(&kube)?;
         config.zookeeper.connect = server.client_address().to_string().parse()?;

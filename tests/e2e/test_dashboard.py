@@ -132,7 +132,8 @@ def test_a_migration_in_a_browser(zoobridge, processes, demo):
     page.driver.refresh()
     page.shows("#providers", "10.0.5.11:20880 Outside the cluster Ready", "Published pod Ready default/orders-")
     page.shows("#callers", "inventory storefront")
-    page.shows("#callees", "CouponService No known provider billing inventory")
+    page.shows("#calls", "Called from 1 host outside the cluster")
+    page.shows("#callees", "CouponService No provider billing inventory")
     page.shows("#calls", "What the published pods of orders call is unknown", "billing and search-api may also call it")
     pod = re.search(r"default/(orders-\S+)", page.text("#providers"))[1]
     kubectl("annotate", "pod", pod, "kube-dev/ready=false")
@@ -247,6 +248,8 @@ def test_shows_no_credentials_and_never_takes_unreadable_for_absent(zoobridge, p
     registry.client.set_acls("/dubbo/a.Private/providers", PRIVATE)
     dashboard = Dashboard(zoobridge, processes, "--server", server.address)
     dashboard.has_problems({"a.Absent": "NoProvider", "a.Malformed": "Unreadable", "a.Private": "Unreadable"})
+    callees = dashboard.get("details", kind="application", name="web")["calls"]["callees"]
+    assert [callee["name"] for callee in callees if callee["missing"]] == ["a.Absent"]
     shown = json.dumps([dashboard.get("overview"), *map(dashboard.name, ("a.Open", "a.Malformed", "carts"))])
     assert "weight=50" in shown and "secret" not in shown.lower()
     assert not dashboard.get("search", find="SECRET")["matches"]
@@ -329,6 +332,7 @@ def test_locations_beside_a_bridge(zoobridge, processes, api, server, monkeypatc
 
 def test_dashboard_page(demo, page, processes):
     processes.wait("demo", "the story ends", lambda: "billing has moved" in processes.log("demo"))
+    assert "root does not exist" not in processes.log("demo")
     guide = page(pages.DASHBOARD)
     guide.environment |= {"KUBECONFIG": os.environ["KUBECONFIG"], "ZOOBRIDGE_CONFIG": demo.config}
     guide.run()

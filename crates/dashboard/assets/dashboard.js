@@ -77,9 +77,14 @@ function problems(list) {
   return list.length && card("problems", some(list.length, "problem"), null, table("problems", [], list, 4, cells));
 }
 
+function warning(text) {
+  const [summary, cause] = text.split(/: (.+)/s);
+  return notice("warning", cause ? [`${summary}.`, make("small", {}, capitalized(cause))] : summary);
+}
+
 function notices({ state, zookeeper, error, warnings }) {
-  const unavailable = [make("strong", {}, `Cannot read ZooKeeper at ${zookeeper}. `), "Anything below may be out of date. Retrying. ", make("small", {}, error)];
-  return make("div", { id: "notices" }, state === "unavailable" && notice("bad", unavailable), warnings.map((text) => notice("warning", text)));
+  const unavailable = [make("strong", {}, `Cannot read ZooKeeper at ${zookeeper}. `), "Anything below may be out of date. Retrying. ", error && make("small", {}, capitalized(error))];
+  return make("div", { id: "notices" }, state === "unavailable" && notice("bad", unavailable), warnings.map(warning));
 }
 
 // What to say in place of "there is none" while that is not known.
@@ -115,9 +120,12 @@ function applicationTable({ applications, providers: all }, isComplete) {
     ...(all.unknown ? [[hasLocations ? "Unknown" : "Hosts", "unknown"]] : []),
   ];
   const headings = ["Application", ["Providers", "wide"], ...columns.map(([label]) => [label, "number"]), ["Names", "number"]];
+  // Without locations, a bar shows the size of its application.
+  const largest = applications.reduce((most, { providers }) => Math.max(most, total(providers)), 1);
+  const gauge = (counts) => (hasLocations ? meter(counts) : make("div", { style: `width: ${Math.ceil((100 * total(counts)) / largest)}%` }, bar(counts)));
   const cells = ({ name, providers, names, problems }) => [
     make("th", { scope: "row" }, link("application", name), problems && [" ", badge("bad", some(problems, "problem"))]),
-    cell(total(providers) ? meter(providers) : dim(isComplete ? "Only a consumer" : "Unknown")),
+    cell(total(providers) ? gauge(providers) : dim(isComplete ? "Only a consumer" : "Unknown")),
     columns.map(([label, location]) => number(label, providers[location])),
     number("Names", names),
   ];
@@ -165,14 +173,14 @@ function providerTable({ providers, hasAllProviders, status }) {
   return card("providers", "Providers", dim(ready, !hasAllProviders && "; there may be others"), rows);
 }
 
-function calls({ name, counts, status, calls: { callers, callees, unknown } }) {
+function calls({ name, counts, status, calls: { callers, callees, unknown, hostsOutside } }) {
   const label = (text) => make("span", { title: text }, /^([a-z]\w*\.)+[A-Z]/.test(text) ? text.replace(/^([a-z]\w*\.)+/, "") : text);
   const node = (neighbour) =>
     make(
       "a",
-      { class: neighbour.kind === "name" ? "node missing" : "node", href: href(neighbour.kind, neighbour.name) },
+      { class: neighbour.missing ? "node missing" : "node", href: href(neighbour.kind, neighbour.name) },
       label(neighbour.name),
-      neighbour.kind === "name" ? make("small", {}, "No known provider") : bar(neighbour.providers),
+      neighbour.kind === "name" ? make("small", {}, neighbour.missing ? "No provider" : "Providers unknown") : bar(neighbour.providers),
     );
   const side = (id, title, neighbours) => {
     const [shown, more] = limited(id, neighbours, 5);
@@ -181,7 +189,8 @@ function calls({ name, counts, status, calls: { callers, callees, unknown } }) {
   };
   const subject = make("div", { class: "node subject" }, label(name), bar(counts));
   const diagram = make("div", { class: "diagram" }, side("callers", "Called by", callers), subject, side("callees", "Calls", callees));
-  return card("calls", "Dependencies", dim("From the registrations of consumers"), diagram, unknown.length && make("ul", { class: "notes" }, unknown.map((text) => make("li", {}, text))));
+  const aside = hostsOutside ? key("outside", `Called from ${some(hostsOutside, "host")} outside the cluster`) : "From the registrations of consumers";
+  return card("calls", "Dependencies", dim(aside), diagram, unknown.length && make("ul", { class: "notes" }, unknown.map((text) => make("li", {}, text))));
 }
 
 // Curves between the subject and a column of nodes. One unit of height is one node.

@@ -73,17 +73,18 @@ fn time(text: &str) -> Result<Duration, String> {
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let dir = tempfile::tempdir().context("a temporary directory for the server")?;
     let options = kube_dev::Options { pod_start: Duration::from_millis(500), ..kube_dev::Options::default() };
-    let local = Local::start(dir.path(), options, Config::parse(CONFIG)?).await?;
+    let server = Local::start_server(dir.path()).await?;
+    let mut other_machines = Vec::new();
+    for application in &machines::OTHERS {
+        other_machines.extend(application.start(server.client_address()).await?);
+    }
+    let local = Local::with_server(server, options, Config::parse(CONFIG)?).await?;
     let kubeconfig = dir.path().join("kubeconfig");
     std::fs::write(&kubeconfig, local.kube.kubeconfig())?;
     let config = dir.path().join("zoobridge.yaml");
     std::fs::write(&config, CONFIG.replace(PLACEHOLDER, &local.zookeeper().to_string()))?;
     for manifest in MANIFESTS {
         local.kube.apply_manifests(manifest).context("config/demo")?;
-    }
-    let mut other_machines = Vec::new();
-    for application in &machines::OTHERS {
-        other_machines.extend(application.start(local.zookeeper()).await?);
     }
     let model =
         RegistryOptions::default().of_bridge(&Config::load(&config)?, true, Ok(local.client.clone()))?;

@@ -6,13 +6,16 @@ use serde::Serialize;
 use zoobridge_core::format::Format;
 
 use super::details::Selection;
-use super::{Counts, Kind, View, enumerate};
+use super::{Counts, Kind, Location, View, enumerate};
 
 /// The applications on both sides of a subject.
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Calls {
     /// The applications that call it.
     pub callers: Vec<Neighbour>,
+    /// The number of their hosts that are known to be outside the cluster.
+    pub hosts_outside: usize,
     /// The applications that it calls. A name without a known provider stands for itself, and comes first.
     pub callees: Vec<Neighbour>,
     /// Sentences that say which calls cannot be seen.
@@ -30,6 +33,8 @@ pub struct Neighbour {
     pub names: usize,
     /// The providers of the application.
     pub providers: Counts,
+    /// Whether it is a name that certainly has no matching provider.
+    pub missing: bool,
 }
 
 type Edges<'m> = BTreeMap<(Kind, &'m str), BTreeSet<&'m str>>;
@@ -37,11 +42,15 @@ type Edges<'m> = BTreeMap<(Kind, &'m str), BTreeSet<&'m str>>;
 impl<'m> View<'m> {
     pub(super) fn calls(&self, selection: &Selection<'m>, is_imported: bool) -> Calls {
         let mut callers = Edges::new();
+        let mut outside = HashSet::new();
         for (name, providers) in &selection.provided {
             for consumer in self.consumers(name) {
                 if selection.has_whole_names
                     || providers.iter().any(|provider| provider.offer.serves(&consumer.offer))
                 {
+                    if self.locate(&consumer.process).0 == Location::Outside {
+                        outside.insert(&consumer.process.host);
+                    }
                     callers
                         .entry((Kind::Application, consumer.process.application.as_str()))
                         .or_default()
@@ -67,13 +76,15 @@ impl<'m> View<'m> {
         let neighbours = |edges: Edges<'m>| {
             let mut all = Vec::from_iter(edges.into_iter().map(|((kind, name), names)| {
                 let providers = self.count(applications.get(name).into_iter().flatten().copied());
-                Neighbour { kind, name: name.to_owned(), names: names.len(), providers }
+                let missing = kind == Kind::Name && self.has_all_providers(name);
+                Neighbour { kind, name: name.to_owned(), names: names.len(), providers, missing }
             }));
             all.sort_by_key(|neighbour| neighbour.kind != Kind::Name);
             all
         };
         Calls {
             callers: neighbours(callers),
+            hosts_outside: outside.len(),
             callees: neighbours(callees),
             unknown: self.unknown_calls(selection, is_imported),
         }

@@ -25,7 +25,7 @@ use crate::{Dashboard, Mode};
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// A denied read leaves no watch, so it is repeated.
 const DENIED_INTERVAL: Duration = Duration::from_secs(60);
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(8);
 /// Each attempt tries another server.
 const ATTEMPTS: usize = 3;
 /// How many jobs run together.

@@ -61,6 +61,10 @@ pub(in crate::cli::tools) fn details(details: &Details) -> io::Result<()> {
         ("called by", neighbours(&details.calls.callers)),
         ("calls", neighbours(&details.calls.callees)),
     ];
+    if details.calls.hosts_outside > 0 {
+        let hosts = count(details.calls.hosts_outside, "host", "hosts");
+        facts.push(("note", format!("It is called from {hosts} outside the cluster.")));
+    }
     facts.extend(details.calls.unknown.iter().map(|sentence| ("note", sentence.clone())));
     facts.extend(details.history.iter().take(HISTORY_LINES).map(|change| {
         let time = Timestamp::from_second(change.time_ms / 1_000).unwrap_or_default();

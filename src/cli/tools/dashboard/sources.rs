@@ -12,6 +12,8 @@ use zoobridge_dashboard::{Dashboard, Installation, Sources};
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::zookeeper::{Acls, Ensemble, IdentityFiles};
 
+use crate::cli::kubernetes::context_name;
+use crate::cli::tools::terminal::error_line;
 use crate::config::{Config, Paths, connect_string};
 
 const READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(5_000).expect("it is not zero");
@@ -42,6 +44,10 @@ impl RegistryOptions {
         servers: &ConnectString,
         client: anyhow::Result<Client>,
     ) -> anyhow::Result<Dashboard> {
+        if client.is_ok() {
+            // Nothing shows that this cluster belongs to these servers.
+            error_line(&format!("note: addresses are compared with the pods of {}", context_name()))?;
+        }
         let files = IdentityFiles { digest_file: self.digest_file.clone(), ..IdentityFiles::default() };
         let acls = Acls::defaults(files.is_somebody());
         let ensemble = Ensemble::new(servers.clone(), SESSION_TIMEOUT, files, acls);
