@@ -421,6 +421,15 @@ async fn an_existing_service_keeps_its_selector_ports_and_annotations() {
     let manifest = &report["services"][0]["manifest"];
     assert_eq!(manifest["metadata"], metadata);
     assert_eq!((&manifest["spec"]["selector"], &manifest["spec"]["ports"]), (&spec["selector"], &ports));
+
+    interface(&shop.reader, "/staging/dubbo", &ip, "shop.B").await;
+    let (rules, notes) = shop.rules(json!([{"formats": ["dubbo"], "names": ["shop.B"]}])).await;
+    assert_eq!(
+        rules[0]["formats"],
+        json!(["dubbo", "dubbo3"]),
+        "a staged name needs each format of the Service"
+    );
+    assert!(notes.contains("check the new grant of shop.B"), "{notes}");
 }
 
 #[tokio::test]

@@ -143,7 +143,7 @@ class Shop(Installation):
 
     def patch(self, application):
         registry = ["--registry", application.registry] if application.registry else []
-        patch = self.tool("adopt", NAMESPACE, "--patch", application.name, "--address", ADDRESS, *registry)
+        patch = self.tool("adopt", NAMESPACE, "--patch", application.name, *registry)
         self.kubectl("patch", f"deployment/{application.name}", "--patch", patch)
 
     def lists(self):

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::annotations::claims;
 use super::providers::{self, Origin};
-use super::{Adopted, Live, ServiceClaims, service};
+use super::{Adopted, ExistingService, Live, ServiceClaims, is_dubbo, service};
 use crate::exports::{DUBBO3_INSTANCE, RegistrationRoots};
 use crate::format::{Format, shortened};
 use crate::model::{Service, ServiceKey};
@@ -97,6 +97,12 @@ pub(super) fn rules(
         add_moved(live, origin, &mut users, &mut rules, notes);
     }
     for (namespace, rule) in &mut rules {
+        if rule.parameters.iter().any(|pattern| pattern == DUBBO3_INSTANCE) {
+            notes.insert(format!(
+                "with {DUBBO3_INSTANCE}, consumers that discover by application read interfaces and parameters from the \
+                 pods, as they do today, and the rule cannot restrict those; remove it if it must"
+            ));
+        }
         for (name, pattern) in
             rule.names.iter().filter_map(|name| Some((name, foreign_grant(live, namespace, name)?)))
         {
@@ -128,7 +134,8 @@ fn add_moved(
     for provider in &providers {
         let pod = provider.pod;
         let namespace = &*pod.workload.namespace;
-        let service = match service::earlier(live, &[provider]) {
+        let earlier = service::earlier(live, &[provider]);
+        let service = match earlier {
             Some(earlier) => Service::named(earlier.key.clone()),
             None if origin == Origin::Staged => Service::named(pod.workload.clone()),
             None => continue,
@@ -137,12 +144,12 @@ fn add_moved(
             let Ok(ServiceClaims { names, parameters }) = claims(export, ExportSource::Registration) else {
                 continue;
             };
-            // A staged interface may be published only by application.
-            let formats =
-                [export.format].into_iter().chain((export.format == Format::Dubbo).then_some(Format::Dubbo3));
+            let formats = published_formats(export.format, earlier);
             for name in names {
+                // Only one format has the name of the application.
+                let formats = if name == export.claim() { formats.clone() } else { vec![export.format] };
                 let is_granted =
-                    formats.clone().any(|format| live.rules.naming(&service, format, &name).next().is_some());
+                    formats.iter().all(|format| live.rules.naming(&service, *format, &name).next().is_some());
                 if is_granted || origin == Origin::Staged && matches(&pod.optional_names, &name) {
                     continue;
                 }
@@ -156,16 +163,29 @@ fn add_moved(
                 }
                 let rule = rules.entry(namespace.to_owned()).or_default();
                 rule.has_host_ports |= provider.has_host_port();
-                rule.formats.insert(export.format);
+                rule.formats.extend(formats);
                 if origin == Origin::Bridged {
                     rule.allow_parameters(&parameters);
                 } else if export.format == Format::Dubbo3 && name != export.claim() {
                     rule.allow_instances();
                 }
-                rule.names.insert(name);
+                if rule.names.insert(name.clone()) && origin == Origin::Staged {
+                    notes.insert(format!(
+                        "check the new grant of {}: it is staged at an address of {}",
+                        shortened(&name),
+                        pod.workload
+                    ));
+                }
             }
         }
     }
+}
+
+/// The formats in which a Service publishes an export of this format.
+fn published_formats(format: Format, service: Option<&ExistingService>) -> Vec<Format> {
+    let mut requested = vec![Format::Dubbo, Format::Dubbo3];
+    requested.retain(|format| service.is_some_and(|service| service.annotations.contains_key(format.name())));
+    if is_dubbo(format) && !requested.is_empty() { requested } else { vec![format] }
 }
 
 /// Whether a name belongs to others, and consumers find no pod of the namespace under it.

@@ -1,5 +1,7 @@
 //! Extends the address of a Dubbo registry, so that the application registers below the staging root. Pure.
 
+use std::net::IpAddr;
+
 /// The roots, each with the chroot.
 pub(super) struct Staging {
     pub(super) root: String,
@@ -55,9 +57,34 @@ impl Staging {
     }
 }
 
+/// The address of these servers, each `host:port`. `None` if one is on the loopback interface, and the pods are not.
+pub(super) fn of_servers(servers: &[String], are_pods_local: bool) -> Option<String> {
+    let is_local = |server: &String| {
+        let host = server.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+    };
+    let is_usable = are_pods_local || !servers.iter().any(is_local);
+    is_usable.then(|| format!("zookeeper://{}", servers.join(",").replacen(',', "?backup=", 1)))
+}
+
 /// The variables in the hosts and ports of an address, in the syntax of Kubernetes or of a shell.
 pub(super) fn variables(address: &str) -> impl Iterator<Item = &str> {
     let servers = address.split('?').next().and_then(|text| text.rsplit('@').next()).unwrap_or_default();
     let references = servers.split('$').skip(1).map(|text| text.trim_start_matches(['(', '{']));
     references.filter_map(|text| text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forwarded_port_is_no_address_for_pods() {
+        let servers = ["a:1", "b:2", "c:3"].map(str::to_owned);
+        assert_eq!(of_servers(&servers, false).unwrap(), "zookeeper://a:1?backup=b:2,c:3");
+        for server in ["localhost:1", "127.0.0.2:1", "[::1]:1"] {
+            let servers = [server.to_owned()];
+            assert!(of_servers(&servers, false).is_none() && of_servers(&servers, true).is_some());
+        }
+    }
 }

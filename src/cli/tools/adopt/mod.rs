@@ -126,6 +126,10 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
             .extend(tree.unreadable.iter().map(|path| format!("not adopted: no permission to read {path}")));
         let dubbo = roots.0.get(&Format::Dubbo).map_or("", |root| root.as_str());
         let chroot = config.zookeeper.connect.chroot();
+        let servers = config.zookeeper.connect.servers().map(|server| server.to_string());
+        let servers: Vec<_> =
+            servers.map(|server| server.strip_suffix(chroot).unwrap_or(&server).to_owned()).collect();
+        let are_pods_local = live.pods.iter().flat_map(|pod| &pod.addresses).all(|ip| ip.is_loopback());
         let settings = PatchSettings {
             staging: Staging {
                 dubbo_root: format!("{chroot}{dubbo}"),
@@ -133,6 +137,7 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
             },
             registry: args.registry.as_deref(),
             address: args.address.as_deref(),
+            ensemble: address::of_servers(&servers, are_pods_local),
             sets_properties: !args.no_properties,
             has_gates: config.readiness_gates,
             rules: &config.rules,
@@ -140,9 +145,11 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         let report = report(config, &args.namespaces, &settings, &cluster, adoption);
         if let Some(name) = &args.patch {
             report.check_patch(name)?;
-            if !config.readiness_gates {
-                // Nobody reads the comments of a patch that is piped into kubectl.
-                tracing::warn!("{}", patch::WITHOUT_GATES);
+            // Nobody reads the comments of a patch that is piped into kubectl.
+            for note in report.patches_of(name).flat_map(|patch| &patch.notes) {
+                if [patch::WITHOUT_GATES, patch::ENSEMBLE_ADDRESS].contains(&note.as_str()) {
+                    tracing::warn!("{note}");
+                }
             }
         }
         Ok(report.into())
@@ -167,8 +174,8 @@ impl AdoptReport {
             (1, None) => Ok(()),
             (0, Some((key, why))) => bail!("there is no patch for {key}: {}", printable(why)),
             (0, None) => bail!(
-                "there is no patch for {name}: it has moved already, or is not adopted; without --patch, the \
-                 comments say what is not adopted"
+                "there is no patch for {name}: without --patch, the comments say what is not adopted; if it has \
+                 moved already, its pod template needs only the annotation zoobridge.io/strict: \"true\""
             ),
             _ => bail!("several namespaces have a workload {name}; name one namespace"),
         }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use zoobridge_core::adopt::{Adopted, MISSING_CONSUMERS};
 use zoobridge_core::exports::{DUBBO3_INSTANCE, STRICT};
 use zoobridge_core::format::Format;
-use zoobridge_core::model::{GATE, ServiceKey};
+use zoobridge_core::model::{ANNOTATION_PREFIX, GATE, ServiceKey};
 use zoobridge_core::rules::{Rules, matches};
 
 use super::address::{SEPARATORS, Staging, variables};
@@ -23,6 +23,8 @@ pub(super) struct PatchSettings<'a> {
     pub(super) registry: Option<&'a str>,
     /// Its address, from the command line.
     pub(super) address: Option<&'a str>,
+    /// The address of this ensemble, in which the pods have registered, unless only this machine can use it.
+    pub(super) ensemble: Option<String>,
     pub(super) sets_properties: bool,
     pub(super) has_gates: bool,
     pub(super) rules: &'a Rules,
@@ -48,6 +50,9 @@ pub(super) struct Patch {
     pub(super) notes: Vec<String>,
 }
 
+pub(super) const ENSEMBLE_ADDRESS: &str = "the pod template does not show the registry's address, so the patch has \
+     that of zoobridge.yaml; if the application's has other hosts, credentials, parameters or a second registry, use \
+     --address or --no-properties; use --registry for a named registry or for Spring XML with Dubbo 2.7";
 pub(super) const WITHOUT_GATES: &str = "set readinessGates: true in zoobridge.yaml first; without it, a rollout \
      continues although its pods are not published, and a JVM that hangs may stay published";
 /// Dubbo 3 consumers apply address changes at least 5 s apart.
@@ -94,7 +99,8 @@ impl PatchSettings<'_> {
             SPRING_DRAIN_SECONDS
         };
         let mut annotations = adopted.pod_annotations.get(name).cloned().unwrap_or_default();
-        annotations.insert(STRICT.to_owned(), "true".to_owned());
+        let strictness = template["metadata"]["annotations"][format!("{ANNOTATION_PREFIX}{STRICT}")].as_str();
+        annotations.insert(STRICT.to_owned(), strictness.unwrap_or("true").to_owned());
         let mut changes = json!({"metadata": {"annotations": prefixed(&annotations)}, "spec": {"containers": [properties.patch()]}});
         if adopted.needs_label {
             changes["metadata"]["labels"] = json!(adopted.selector);
@@ -150,12 +156,13 @@ impl PatchSettings<'_> {
             return Ok(());
         }
         let selected = self.registry.map(|id| format!("dubbo.registries.{id}.address"));
-        let found = properties.find(|name| match &selected {
-            Some(selected) => name.eq_ignore_ascii_case(selected),
-            None => {
-                name == DUBBO_ADDRESS || name.starts_with("dubbo.registries.") && name.ends_with(".address")
-            }
+        let mut found = properties.find(|name| {
+            name == DUBBO_ADDRESS || name.starts_with("dubbo.registries.") && name.ends_with(".address")
         });
+        let ensemble = self.ensemble.as_deref().filter(|_| found.is_empty() && self.address.is_none());
+        notes.extend(ensemble.map(|_| ENSEMBLE_ADDRESS.to_owned()));
+        found
+            .retain(|property| selected.as_ref().is_none_or(|name| property.name.eq_ignore_ascii_case(name)));
         let values = || found.iter().filter_map(|property| property.value);
         if values().any(|address| self.staging.is_in(address)) {
             return Ok(());
@@ -166,7 +173,7 @@ impl PatchSettings<'_> {
             return Err("it has several registries; give each its own property dubbo.registries.ID.address, and select \
                         the one of this ensemble with --registry ID".to_owned());
         }
-        let staged = if let Some(address) = self.address {
+        let staged = if let Some(address) = self.address.or(ensemble) {
             let name = selected.as_deref().or(found.first().map(|property| &*property.name));
             self.add_address(properties, name.unwrap_or(DUBBO_ADDRESS), address, adopted, notes)
         } else if found.is_empty() {

@@ -22,6 +22,7 @@ fn patch(format: Format, mut container: Value, address: Option<&str>) -> Result<
         staging: Staging { root: "/staging".to_owned(), dubbo_root: "/dubbo".to_owned() },
         registry: None,
         address,
+        ensemble: None,
         sets_properties: true,
         has_gates: true,
         rules: &Rules::default(),
