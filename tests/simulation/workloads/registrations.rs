@@ -203,8 +203,10 @@ impl Workload for Registrations {
         if !cluster.zookeeper.serves() {
             return;
         }
-        if application != Application::Annotated && cluster.one_in(3) {
-            self.lose_sessions(application, cluster.one_in(2), cluster.random.u64(1..35), cluster);
+        if application != Application::Annotated && cluster.one_in(2) {
+            // Some pods do not return before the end of the run.
+            let seconds = if cluster.one_in(3) { 3_600 } else { cluster.random.u64(1..35) };
+            self.lose_sessions(application, cluster.one_in(3), seconds, cluster);
         } else {
             self.roll_out(application, cluster);
         }

@@ -158,7 +158,7 @@ fn registrations_of_another_team_have_no_effect() {
         shop.set(&own, None);
         shop.now += SETTLE;
     }
-    shop.assert_refused(&["NotGranted: the dubbo registration \"ads.Banners\""]);
+    shop.assert_refused(&["NotGranted: the dubbo registration \"ads.Banners\"", "NotStrict"]);
     assert_eq!(shop.withheld("a"), "");
 }
 
@@ -195,8 +195,13 @@ fn each_ignored_registration_has_a_reason() {
         Some((1, instance.to_string())),
     );
     shop.plan();
-    let expected =
-        ["no rule grants", "registry-type=interface", "has disabled it", "no targetPort 1", "persistent"];
+    let expected = [
+        "no rule grants",
+        "also registers its interfaces",
+        "has disabled it",
+        "no targetPort 1",
+        "persistent",
+    ];
     assert_eq!(shop.ignored.len(), expected.len(), "{:?}", shop.ignored);
     assert!(
         shop.ignored.iter().zip(expected).all(|(reason, part)| reason.contains(part)),
