@@ -114,3 +114,45 @@ async fn version_while_closed(client: Client, pod: &GatedPod) -> Result<Option<S
     };
     Ok(listed.items.iter().find(is_closed).and_then(ResourceExt::resource_version))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::sync::mpsc;
+
+    use axum::http::{Method, Request, Response};
+    use kube::client::Body;
+    use serde_json::Value;
+    use zoobridge_core::model::ServiceKey;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_late_refusal_does_not_close_an_open_gate() {
+        for (status, expected) in [("True", vec![]), ("False", vec![json!("7")])] {
+            let (sender, versions) = mpsc::channel::<Value>();
+            let respond = move |request: Request<Body>| {
+                let sender = sender.clone();
+                async move {
+                    let conditions = json!([{"type": GATE, "status": status}]);
+                    let mut body =
+                        json!({"metadata": {"resourceVersion": "7"}, "status": {"conditions": conditions}});
+                    if request.method() == Method::GET {
+                        body = json!({"metadata": {}, "items": [body]});
+                    } else {
+                        let bytes = request.into_body().collect_bytes().await.unwrap();
+                        let patch: Value = serde_json::from_slice(&bytes).unwrap();
+                        sender.send(patch["metadata"]["resourceVersion"].clone()).unwrap();
+                    }
+                    Ok::<_, Infallible>(Response::new(Body::from(body.to_string().into_bytes())))
+                }
+            };
+            let client = Client::new(tower::service_fn(respond), "shop");
+            let key = ServiceKey::new("shop", "a");
+            let stale =
+                GatedPod { key, uid: "a".into(), labels: [].into(), is_up: true, is_registered: None };
+            write_condition(client, &stale, &GateCondition::invalid_strictness()).await.unwrap();
+            assert_eq!(versions.try_iter().collect::<Vec<_>>(), expected);
+        }
+    }
+}
