@@ -34,6 +34,7 @@ BILLING = {
     "namespace": "shop",
     "addresses": ["10.0.0.0/8"],
     "resolveNames": True,
+    "staticInstances": True,
 }
 VALUES = {
     "image": "registry.example/zoobridge:test",
