@@ -163,6 +163,24 @@ fn old_bugs_of_this_server_are_found() {
     }
 }
 
+/// The bug: a static follower is made a voter and does not notice, so a restarted member finds no quorum to join.
+#[test]
+fn members_that_differ_in_reconfig_enabled_survive_reconfigurations() {
+    let mut counts = Counts::default();
+    for seed in 0..12 {
+        match World::run_with_mixed_modes(seed) {
+            Ok(report) => counts.merge(&report.counts),
+            Err(violation) => {
+                panic!("{violation}\nreproduce it with: {} --scenario mixed-modes", repeat(seed))
+            }
+        }
+    }
+    for what in ["reconfigurations beside a static member", "writes: reconfig is disabled"] {
+        assert!(counts.get(what) > 0, "{counts}");
+    }
+    is_found("static-learner-ignores-reconfig", 6, |seed| World::run_with_mixed_modes(seed).err());
+}
+
 /// The bug: an observer serves a resumed session while writes of its earlier connection are not committed.
 #[test]
 fn a_client_that_moves_never_gets_the_answer_to_an_earlier_write() {

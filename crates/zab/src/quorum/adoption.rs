@@ -17,7 +17,7 @@ pub(super) enum Offer<'a> {
     LaterConfiguration(&'a Members),
     /// The voters of a static leader whose epoch this member has accepted.
     LeaderVoters(&'a Voters),
-    /// The list in `NEWLEADER` of a leader that sends no voters.
+    /// The list of a leader that sends no voters: from `NEWLEADER`, or from a committed reconfiguration.
     LeaderList { list: &'a Members, epoch: u32 },
 }
 

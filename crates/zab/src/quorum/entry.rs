@@ -6,7 +6,9 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use zk_wire::ids::Zxid;
 use zk_wire::jute::{DecodeError, Jute, Reader};
-use zk_wire::txn::LoggedTxn;
+use zk_wire::txn::{LoggedTxn, SetDataTxn, Txn};
+
+use super::members::Members;
 
 /// A transaction with its encoding, which the log and all peer connections share. It is encoded at most once, and never
 /// by a standalone server, whose log writes it into its own buffer.
@@ -39,6 +41,12 @@ impl Entry {
     #[must_use]
     pub fn zxid(&self) -> Zxid {
         self.txn.header.zxid
+    }
+
+    /// The new configuration, if this is a reconfiguration.
+    pub(super) fn members(&self) -> Option<Members> {
+        let Txn::Reconfig(SetDataTxn { data: Some(data), .. }) = &self.txn.txn else { return None };
+        String::from_utf8_lossy(data).parse().ok()
     }
 
     /// The transaction, encoded.

@@ -359,11 +359,8 @@ impl Learning {
                     return Err("the leader has changed its epoch");
                 }
                 let members = config.parse::<Members>().ok();
-                if let Some(list) = members.as_ref().filter(|_| self.voters.is_none())
-                    && member.adopt_voters(Offer::LeaderList { list, epoch: self.epoch }, commands).is_some()
-                {
-                    member.save(commands);
-                    self.keeps_its_role(member)?;
+                if let Some(list) = members.as_ref().filter(|_| self.voters.is_none()) {
+                    self.adopt_list(member, list, commands)?;
                 }
                 // It becomes active with `UPTODATE`, when a quorum has it.
                 if let Some(members) = members.filter(|members| members.version > 0) {
@@ -405,15 +402,13 @@ impl Learning {
                 self.commit(member, zxid, commands)?;
             }
             (phase, Packet::CommitAndActivate { zxid, leader }) if phase >= LearnerPhase::Synchronising => {
-                self.commit(member, zxid, commands)?;
-                self.activate(member, zxid, Sid(leader), commands)?;
+                self.commit_and_activate(member, zxid, Sid(leader), commands)?;
             }
             (phase, Packet::InformAndActivate { zxid, leader, entry })
                 if phase >= LearnerPhase::Synchronising =>
             {
                 self.append(member, entry, commands)?;
-                self.commit(member, zxid, commands)?;
-                self.activate(member, zxid, Sid(leader), commands)?;
+                self.commit_and_activate(member, zxid, Sid(leader), commands)?;
             }
             (_, Packet::Ping { zxid, .. }) => {
                 let touched = std::mem::take(&mut self.touched).into_iter().collect();
@@ -470,6 +465,20 @@ impl Learning {
             member.save(commands);
         }
         if member.tally.is_fixed() { self.keeps_its_role(member) } else { Ok(()) }
+    }
+
+    /// Lets a static member count by the list of a leader that sends no voters.
+    fn adopt_list(
+        &self,
+        member: &mut LocalMember,
+        list: &Members,
+        commands: &mut Vec<Command>,
+    ) -> Result<(), Left> {
+        if member.adopt_voters(Offer::LeaderList { list, epoch: self.epoch }, commands).is_none() {
+            return Ok(());
+        }
+        member.save(commands);
+        self.keeps_its_role(member)
     }
 
     /// Whether the leader counts by voters that have been replaced. A quorum of those proves nothing.
@@ -567,14 +576,25 @@ impl Learning {
         Ok(())
     }
 
-    /// Activates the reconfiguration with this zxid. `leader` is the designated leader.
-    fn activate(
+    /// Commits the reconfiguration with this zxid. `leader` is the designated leader.
+    fn commit_and_activate(
         &mut self,
         member: &mut LocalMember,
         zxid: Zxid,
         leader: Sid,
         commands: &mut Vec<Command>,
     ) -> Result<(), Left> {
+        let delivered = member.history.delivered();
+        let proposed = member
+            .history
+            .behind(delivered)
+            .find(|entry| entry.zxid() == zxid)
+            .and_then(|entry| entry.members());
+        self.commit(member, zxid, commands)?;
+        // A static member has no pending configuration. If it became a voter unawares, it would answer no vote.
+        if let Some(list) = proposed.filter(|_| !failpoints::is_active("static-learner-ignores-reconfig")) {
+            self.adopt_list(member, &list, commands)?;
+        }
         let Some(next) = member.tally.pending().filter(|next| next.version == zxid.0).cloned() else {
             return Ok(());
         };

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use zk_wire::ids::Zxid;
-use zk_wire::txn::{SetDataTxn, Txn};
 
 use super::adoption::{self, Adoption, Offer};
 use super::command::{Command, DiskRequest};
@@ -342,9 +341,7 @@ impl LocalMember {
 
     /// Processes a newly logged transaction. After a reconfiguration, both configurations apply until it is committed.
     pub(super) fn record_logged(&mut self, entry: &Entry) {
-        if let Txn::Reconfig(SetDataTxn { data: Some(data), .. }) = &entry.txn
-            && let Ok(members) = String::from_utf8_lossy(data).parse()
-        {
+        if let Some(members) = entry.members() {
             self.tally.propose(members);
             self.has_new_members = true;
         }
