@@ -279,8 +279,9 @@
       - [13, {user: toggle-node}, 0]
       - [16, {user: toggle-node}, 0]
 
-# A Lease changes hands just before the sessions reach a restored ensemble, which has an earlier holder.
-- name: holder-after-restore
+# The new holder of a Lease is published before a restored ensemble is searched for an earlier one.
+- name: ignores-restored-holder
+  violation: two holders
   scenario:
     controllers: [groups]
     is-scripted: true
@@ -304,17 +305,20 @@
       - [50, {user: replace-leader}, 0]
       - [100, {accident: zookeeper-restored}, 10]
 
-# The first term after a wipe ends before the holds of imports are stored.
-- name: short-term-after-wipe
+# A process forgets a wipe if its first term ends before the holds of imports are stored.
+- name: forgets-wipe
+  violation: loses its last endpoints
   scenario:
     controllers: [imports]
     is-scripted: true
-    script: [[10, {accident: zookeeper-wiped}, 4], [10, pause-next-leader, 30]]
+    script: [[10, {api-for-all: refused}, 38], [10, {accident: zookeeper-wiped}, 4], [17, pause, 18], [36, kill, 60]]
 
-# Kubelets fall silent while the outcome of a create is unknown.
-- name: silent-during-create
+# A pod is not held if kubelets fall silent while the outcome of its create is unknown.
+- name: ignores-late-create
+  violation: its pod is ready
   scenario:
     controllers: [publishing]
+    conditions: {latency-ms: 2000}
     is-scripted: true
     script:
       - [10, {partition: {up: true, down: false}}, 2]
@@ -322,16 +326,18 @@
       - [11, {accident: kubelets-disconnected}, 20]
       - [11.5, reset, 1]
 
-# A new leader needs three slow requests to replace the Secret.
-- name: slow-secret
+# A new leader does not complete the three slow requests that replace the Secret.
+- name: keeps-old-secret
+  violation: nothing changes
   scenario:
     controllers: [publishing]
     conditions: {latency-ms: 2000, session-seconds: 10}
     is-scripted: true
     script: [[10, {accident: zookeeper-wiped}, 4], [10, kill, 1]]
 
-# A former leader in a partition sees the imports of its successor.
-- name: partitioned-importer
+# A former leader in a partition undoes the imports of its successor.
+- name: imports-without-fence
+  violation: and is registered
   scenario:
     controllers: [imports]
     script: [[10, {partition: {up: false, down: false}}, 45]]
