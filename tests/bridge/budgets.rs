@@ -227,6 +227,7 @@ async fn stored_shares(eye: &Session, directory: &str) -> usize {
 }
 
 /// The session holds about 280 of these paths. The Service that waits, `default/late`, is always planned first.
+/// It fails with `ZOOBRIDGE_FAILPOINT=forgets-shares`.
 async fn capacity_stays_with_its_service(sides: &Sides, owner: &kube::Client, records: &str) {
     let keys = "sessions: {limit: 1}";
     let eye = session(sides.zookeeper()).await;

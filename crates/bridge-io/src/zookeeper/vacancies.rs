@@ -53,7 +53,7 @@ impl Vacancies {
 
     /// Reserves what directories had before an expiry or a failover.
     pub(super) fn reserve(&mut self, shares: &Shares, now: Instant) {
-        for (directory, share) in shares.iter() {
+        for (directory, share) in shares.iter().filter(|_| !failpoints::is_active("forgets-shares")) {
             self.add(directory, share, now);
         }
     }

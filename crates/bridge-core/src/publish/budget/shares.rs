@@ -25,7 +25,7 @@ impl Usage {
             let rows: BTreeMap<String, Row> = serde_json::from_slice(data).unwrap_or_default();
             for (name, (bytes, session_bytes, is_refused)) in rows {
                 let key = ServiceKey::new(record.name.as_str(), name.as_str());
-                if will_be_planned(&key) {
+                if will_be_planned(&key) && !failpoints::is_active("forgets-shares") {
                     usage.set(&key, Size { bytes: bytes.into(), session_bytes: session_bytes.into() });
                     usage.refused.extend(is_refused.then_some(key));
                 }
