@@ -8,7 +8,7 @@ from kazoo.client import KazooState
 from framework.membership import THREE, started
 from framework.process import eventually, run
 from framework.programs import zoobridge
-from framework.zookeeper import Server, connect
+from framework.zookeeper import Server, connect, disconnect
 
 # Sessions must not expire by themselves while the servers are stopped.
 TIMEOUT = 600
@@ -103,11 +103,13 @@ def test_each_restore_is_recorded_and_a_restart_is_none(processes, tmp_path, suc
     recorded = restores(client)
     assert all(last < zxid < resumed for zxid, (last, resumed) in zip(lost, recorded, strict=True))
 
+    # Apache never answers a connection that arrives while it starts.
+    disconnect(client)
     server.stop()
     # The successor must replay the transactions of both restores.
     for snapshot in server.data.glob("version-2/snapshot.[!0]*"):
         snapshot.unlink()
     server.kind, server.starts = successor, 0
-    server.start()
-    assert not has_expired(states) and restores(client) == recorded and not client.exists("/ephemeral")
+    client = connect(server.start().address)
+    assert restores(client) == recorded and not client.exists("/ephemeral")
     assert server.fields("mntr")["zk_digest_mismatches_count"] == "0"

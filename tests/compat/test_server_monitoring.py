@@ -8,7 +8,7 @@ from e2e.prometheus import Prometheus, metrics_settings
 from framework.disks import slow_syncs
 from framework.membership import THREE, Members, started
 from framework.network import free_port
-from framework.process import cleanup, eventually
+from framework.process import cleanup, eventually, run
 from framework.zookeeper import Server, connect
 
 
@@ -46,7 +46,7 @@ def test_the_log_level_does_not_disable_the_audit_log(processes):
 
 @pytest.mark.long(name="differential")
 def test_each_alert_of_the_monitoring_guide_fires(processes):
-    """The expressions of https://zookeeper.apache.org/doc/current/zookeeperMonitor.html, except that of the JVM's heap."""
+    """The expressions of https://zookeeper.apache.org/doc/current/zookeeperMonitor.html, except the JVM's heap and the next test's."""
     ports = [free_port(), free_port()]
     server = Server(processes, "ours", "maxClientCnxns=0", "snapCount=50", "tickTime=6000", *metrics_settings(ports[0])).start()
     members = Members(processes)
@@ -72,12 +72,9 @@ def test_each_alert_of_the_monitoring_guide_fires(processes):
             for _ in range(15):
                 [result.get() for result in [client.set_async("/", b"") for _ in range(60)]]
 
-    def create(count, batch, size):
-        for _ in range(count // batch):
-            transaction = client.transaction()
-            for _ in range(batch):
-                transaction.create("/n", bytes(size), sequence=True)
-            transaction.commit()
+    def create_a_gigabyte():
+        for _ in range(1_100):
+            client.create("/n", bytes(1_000_000), sequence=True)
 
     fire(
         lambda: (members.stop(2, 3), eventually("no leader", lambda: not members[1].mode()), members.start(2)),
@@ -91,5 +88,15 @@ def test_each_alert_of_the_monitoring_guide_fires(processes):
     server.properties = ["snapCount=100000", "forceSync=no"]
     client = connect(server.start().address, timeout=120)
     fire(lambda: [client.exists(f"/{name}", watch=repr) for name in range(10_001)], "watch_count > 10000")
-    fire(lambda: create(1_100, 1, 1_000_000), "approximate_data_size / 1024 / 1024 > 1024")
-    fire(lambda: create(1_000_000, 5_000, 0), "znode_count > 1000000")
+    fire(create_a_gigabyte, "approximate_data_size / 1024 / 1024 > 1024")
+
+
+@pytest.mark.long(name="differential")
+def test_the_guides_alert_for_a_million_znodes_fires(zoobridge, processes):
+    port = free_port()
+    server = Server(processes, "ours", "snapCount=10000000", "forceSync=no", "tickTime=6000", *metrics_settings(port)).start()
+    prometheus = Prometheus(processes, static_configs=[{"targets": [f"127.0.0.1:{port}"]}])
+    prometheus.wait_for_data("znode_count < 100")
+    load = ("--mix", "create=1", "--requests", 1_000_000, "--value-bytes", 1, "--keep")
+    run(zoobridge, "bench", "zk", "load", "--server", server.address, *load)
+    prometheus.wait_for_data("znode_count > 1000000")
