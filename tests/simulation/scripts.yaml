@@ -380,6 +380,13 @@
     is-scripted: true
     script: [[15, {user: hang-pod}, 0], [50, {user: disconnect-pods}, 0], [65, stop, 1]]
 
+# After a wipe, some pods register only their Dubbo 3 instances, which stay through a failover.
+- name: staged-wipe
+  scenario:
+    controllers: [registrations]
+    is-scripted: true
+    script: [[15, {accident: zookeeper-wiped}, 10], [110, stop, 1]]
+
 # A new leader replaces the copies of Dubbo 3 instances before it has read the staging root.
 - name: overwrites-instances
   violation: is overwritten

@@ -138,7 +138,8 @@ impl Registrations {
         cluster: &mut Cluster,
     ) {
         let mut ready = self.ready(application);
-        let is_settled = |pod: &Pod| !pod.is_absent() && cluster.is_overdue(pod.since, PROMPT);
+        let is_settled =
+            |pod: &Pod| !pod.is_bare && !pod.is_absent() && cluster.is_overdue(pod.since, PROMPT);
         let is_certain = application == Application::Strict
             && ready.len() >= REPLICAS
             && self.pods_of(application).all(is_settled);
@@ -156,7 +157,8 @@ impl Registrations {
         let address = &pod.address;
         let mut seen =
             pod.absences.iter().filter(|absence| absence.end > cluster.replicas[replica].caught_up);
-        if pod.application != Application::Strict || !seen.any(|absence| absence.start + GRACE <= cluster.now)
+        if pod.application != Application::Strict
+            || !seen.any(|absence| pod.is_bare || absence.start + GRACE <= cluster.now)
         {
             return Err(format!("{address} is removed, and is ready"));
         }
@@ -172,6 +174,8 @@ impl Registrations {
     fn expected(&self, pod: &Pod, cluster: &Cluster) -> Option<BTreeSet<String>> {
         if pod.phase == Phase::Gone || pod.release == Release::Unselected {
             Some(BTreeSet::new())
+        } else if pod.is_bare && !pod.is_absent() {
+            Some([pod.application.name().to_owned()].into())
         } else if !pod.is_absent() {
             Some(pod.names())
         } else if pod.application == Application::Lenient {
@@ -214,7 +218,7 @@ impl Workload for Registrations {
 
     /// Pods register again, and the kubelet reports a pod as ready when its gate is open.
     fn tick(&mut self, cluster: &mut Cluster) {
-        let absent = self.pods_of(Application::Strict).filter(|pod| pod.is_absent()).count();
+        let absent = self.pods_of(Application::Strict).filter(|pod| pod.is_absent() || pod.is_bare).count();
         if absent > 1 && 2 * absent > self.ready(Application::Strict).len() {
             self.last_majority = cluster.now;
         }
@@ -255,6 +259,7 @@ impl Workload for Registrations {
             for pod in self.pods.values_mut().filter(|pod| pod.phase != Phase::Gone) {
                 let returns = cluster.now + cluster.seconds(1.0..40.0);
                 pod.expire(returns, cluster);
+                pod.is_bare = pod.instance.is_some() && pod.phase == Phase::Ready && cluster.one_in(2);
             }
         }
     }

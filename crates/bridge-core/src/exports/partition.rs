@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::Tracker;
 use super::own_instance::OwnInstance;
-use crate::format::shortened;
+use crate::format::{Export, ServiceExport, shortened};
 use crate::model::{ChosenPort, Nodes, PodId, Protocol, Service, Slice, SliceEndpoint};
 use crate::publish::overlay::requested;
 use crate::publish::{Annotations, ExportProblem, ExportSource, Overlay, Refusal};
@@ -165,6 +165,7 @@ impl Partition {
         let annotations = rules.complete(service).annotations;
         let mut partition = Partition::empty(ExportSource::Registration);
         let mut groups = BTreeMap::new();
+        let mut cohorts = BTreeMap::<Overlay, CohortMembers>::new();
         for member in members(slices) {
             let Some(pod) = tracker.pod(&service.key, member.id()) else {
                 partition.unknown.insert(member.position, member.at(member.endpoint.ip));
@@ -176,6 +177,14 @@ impl Partition {
                 partition
                     .withhold("none of a pod's registrations counts any more; see `zoobridge explain`", &own);
                 continue;
+            }
+            for instance in pod.bare_instances().filter(|instance| member.in_family([instance.ip]).is_some())
+            {
+                let Some(port) = member.service_port(service, instance.port) else { continue };
+                let export = Arc::new(Export::of_application(&instance.application, instance.port));
+                let cohort = cohorts.entry(Overlay::Instance(ServiceExport { export, port })).or_default();
+                cohort.insert(member.position, member.at(instance.ip));
+                partition.instances.entry(member.id()).or_default().push(instance.clone());
             }
             // The previous leader's record may be older than the pod's return.
             let absence = pod.absence.as_ref().filter(|_| tracker.registrations.is_complete());
@@ -205,7 +214,6 @@ impl Partition {
                 .2
                 .extend(own);
         }
-        let mut cohorts = BTreeMap::<_, CohortMembers>::new();
         let mut unpublished = BTreeMap::<_, (&str, CohortMembers)>::new();
         for (first, pod, group) in groups.values() {
             let wanted: Vec<_> =

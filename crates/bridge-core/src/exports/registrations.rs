@@ -43,8 +43,8 @@ pub(super) enum WhyUnusable {
     #[error("it is persistent, so it may be older than the pod; for Dubbo, set dubbo.provider.dynamic=true")]
     Persistent,
     #[error(
-        "it is an instance of a Dubbo application at port {port}, and names no interfaces; it is copied only if it has \
-         at most {} KiB, the pod is strict and also registers its interfaces there, the Service requests dubbo3, and a \
+        "it is an instance of a Dubbo application at port {port}, and names no interfaces, which need register-mode=all; it is copied only if it has \
+         at most {} KiB, the pod is strict, the Service requests dubbo3, and a \
          rule has dubbo3Instance in its parameters", MAX_INSTANCE_BYTES >> 10, port = .0
     )]
     Application(u16),

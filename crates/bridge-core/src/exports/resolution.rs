@@ -103,6 +103,11 @@ impl Resolution {
                     )
                 });
             }
+            if matches!(overlay, Overlay::Instance(_)) {
+                requested
+                    .wanted
+                    .retain(|publication| publication.wishes.selection.address == AddressKind::Pod);
+            }
             requested.refusals = requested
                 .refusals
                 .into_iter()

@@ -17,7 +17,7 @@ use zk_wire::ids::SessionId;
 use super::partition::{MAX_PROBLEMS, Member, PodSlice, members};
 use super::registrations::Registrations;
 use super::{Grants, PodOptions};
-use crate::format::Export;
+use crate::format::{Export, Format};
 use crate::model::{PodId, ServiceKey};
 use crate::publish::ExportProblem;
 use absence::{Absence, withdraw_absent};
@@ -350,6 +350,11 @@ impl Tracker {
             pod.absence = None;
         } else if pod.absence.is_none() && (pod.has_exports() || pod.options.is_strict()) {
             pod.absence = Some(Absence::new(pod.has_exports(), self.wall_ms(now)));
+        }
+        pod.bare_instances.clear();
+        if pod.options.is_strict() && stored.iter().all(|one| one.export.format != Format::Dubbo) {
+            pod.bare_instances
+                .extend(addresses.iter().flat_map(|address| self.instances_at(address, grants)));
         }
         let before: Vec<_> = pod.exports().take_while(|_| !pod.instances.is_empty()).cloned().collect();
         wake.extend(pod.update(stored, serves, grants, now));

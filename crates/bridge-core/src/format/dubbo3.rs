@@ -147,6 +147,11 @@ impl Definition for Format {
         request: &FormatRequest<'_>,
         registered: &[ServiceExport],
     ) -> Vec<Result<Box<dyn Target>, BadAnnotation>> {
+        if let [ServiceExport { export, .. }] = registered
+            && let Some(application) = export.setting("application").filter(|_| export.name.is_empty())
+        {
+            return Vec::from_iter(Dubbo3::without_interfaces(application, request).map(Ok));
+        }
         let mut bad = Vec::new();
         let protocol = protocol(request, PROTOCOL).map_err(|error| bad.push(error)).unwrap_or("dubbo");
         let parameters = request.option(PARAMETERS).unwrap_or_default();
@@ -325,7 +330,7 @@ impl Target for Dubbo3 {
             shared_znodes.push(SharedZnode { path: mapping.child(interface)?, holds });
         }
         let metadata = metadata.child(&self.application)?;
-        for &port in ports {
+        for &port in ports.iter().filter(|_| !self.providers.is_empty()) {
             let revision = self.revision(port);
             let data = self.metadata(port, &revision).into();
             let holds = RequiredContent::Content { data, needed_below: directory.clone() };
@@ -350,6 +355,21 @@ impl Target for Dubbo3 {
 }
 
 impl Dubbo3 {
+    /// The place for copies of an application's own instances; `None` if the Service renames it.
+    fn without_interfaces(application: &str, request: &FormatRequest<'_>) -> Option<Box<dyn Target>> {
+        check_application(application, true).ok()?;
+        if request.option(APPLICATION).is_some_and(|name| !name.is_empty() && name != application) {
+            return None;
+        }
+        let application = application.to_owned();
+        Some(Box::new(Dubbo3 {
+            application,
+            port: None,
+            providers: BTreeMap::new(),
+            revisions: Mutex::default(),
+        }))
+    }
+
     /// `None` without providers.
     fn target(application: &str, providers: BTreeMap<String, Provider>) -> Option<Box<dyn Target>> {
         let port = providers.values().next()?.location.port.clone();

@@ -158,6 +158,12 @@ impl Export {
         }
     }
 
+    /// A Dubbo 3 application without any interface. Its name is empty.
+    pub(crate) fn of_application(application: &str, port: u16) -> Self {
+        let settings = [("application".to_owned(), application.to_owned())];
+        Export::new(Format::Dubbo3, String::new(), port).with(settings.into())
+    }
+
     pub(crate) fn with(self, settings: BTreeMap<String, String>) -> Self {
         Export {
             settings: settings.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),

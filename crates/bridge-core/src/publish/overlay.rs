@@ -19,6 +19,8 @@ pub enum Overlay {
     Pod(Arc<Annotations>),
     /// Registrations in this format, and the annotations of the unnamed view that request them.
     Registered(Format, Annotations, Vec<ServiceExport>),
+    /// A Dubbo 3 instance whose interfaces are not known; see [`Export::of_application`]. It can only be copied.
+    Instance(ServiceExport),
     /// Nothing, and only the formats that no registration can fill are published.
     OtherFormats,
 }
@@ -64,14 +66,8 @@ impl Overlay {
             overlays.extend(set.map(|(format, set)| Overlay::Registered(format, set, vec![instance])));
         }
         if let Some(first) = interfaces.first() {
-            // The empty values replace those of a rule, which would grant any name.
-            let set = [
-                ("dubbo", String::new()),
-                ("dubbo-application", String::new()),
-                ("dubbo-port", first.port.to_string()),
-            ];
-            let set = set.map(|(name, value)| (name.to_owned(), value));
-            overlays.push(Overlay::Registered(Format::Dubbo, set.into(), interfaces));
+            let set = dubbo_annotations(first.port);
+            overlays.push(Overlay::Registered(Format::Dubbo, set, interfaces));
         }
         overlays
     }
@@ -80,6 +76,7 @@ impl Overlay {
     pub(crate) fn registered(&self, format: Format) -> &[ServiceExport] {
         match self {
             Overlay::Registered(_, _, exports) if self.covers(format) => exports,
+            Overlay::Instance(export) if self.covers(format) => std::slice::from_ref(export),
             _ => &[],
         }
     }
@@ -88,7 +85,9 @@ impl Overlay {
         match self {
             Overlay::None => ExportSource::Service,
             Overlay::Pod(_) => ExportSource::Pod,
-            Overlay::Registered(..) | Overlay::OtherFormats => ExportSource::Registration,
+            Overlay::Registered(..) | Overlay::Instance(_) | Overlay::OtherFormats => {
+                ExportSource::Registration
+            }
         }
     }
 
@@ -97,6 +96,7 @@ impl Overlay {
         match self {
             Overlay::None | Overlay::Pod(_) => true,
             Overlay::Registered(registered, ..) => registered_as(format) == Some(*registered),
+            Overlay::Instance(_) => format == Format::Dubbo3,
             Overlay::OtherFormats => registered_as(format).is_none(),
         }
     }
@@ -106,6 +106,11 @@ impl Overlay {
         let added = match self {
             Overlay::None | Overlay::OtherFormats => return Cow::Borrowed(service),
             Overlay::Pod(annotations) => Annotations::clone(annotations),
+            Overlay::Instance(export) => in_each_view(
+                Format::Dubbo,
+                &dubbo_annotations(export.port),
+                &rules.complete(service).annotations,
+            ),
             Overlay::Registered(format, annotations, _) => {
                 in_each_view(*format, annotations, &rules.complete(service).annotations)
             }
@@ -118,6 +123,13 @@ impl Overlay {
         }
         Cow::Owned(service)
     }
+}
+
+/// The annotations of Dubbo registrations. The empty values replace those of a rule, which would grant any name.
+fn dubbo_annotations(port: u16) -> Annotations {
+    let set =
+        [("dubbo", String::new()), ("dubbo-application", String::new()), ("dubbo-port", port.to_string())];
+    set.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
 /// Repeats the annotations of a registration for each requested format and view. Only the pod knows its interfaces

@@ -58,6 +58,8 @@ pub(super) struct Pod {
     pub(super) since: Duration,
     /// The times without a registration. The current one ends at `Duration::MAX`.
     pub(super) absences: Vec<Range<Duration>>,
+    /// Whether it registers only its instance from now on, as Dubbo 3.3 does after a wipe.
+    pub(super) is_bare: bool,
     /// When it registers again.
     pub(super) returns: Duration,
 }
@@ -105,6 +107,7 @@ impl Pod {
             phase: Phase::Gated,
             since: cluster.now,
             absences: Vec::new(),
+            is_bare: false,
             returns: Duration::MAX,
         }
     }
@@ -196,8 +199,10 @@ impl Pod {
     fn staged(&self) -> Vec<(String, String)> {
         let address = &self.address;
         let application = self.application.name();
-        let interfaces =
-            self.exports().filter(|_| self.application != Application::Annotated).map(|interface| {
+        let interfaces = self
+            .exports()
+            .filter(|_| self.application != Application::Annotated && !self.is_bare)
+            .map(|interface| {
                 let url = format!(
                     "dubbo://{address}:8080/{interface}?application={application}&interface={interface}"
                 );

@@ -195,13 +195,8 @@ fn each_ignored_registration_has_a_reason() {
         Some((1, instance.to_string())),
     );
     shop.plan();
-    let expected = [
-        "no rule grants",
-        "also registers its interfaces",
-        "has disabled it",
-        "no targetPort 1",
-        "persistent",
-    ];
+    let expected =
+        ["no rule grants", "register-mode=all", "has disabled it", "no targetPort 1", "persistent"];
     assert_eq!(shop.ignored.len(), expected.len(), "{:?}", shop.ignored);
     assert!(
         shop.ignored.iter().zip(expected).all(|(reason, part)| reason.contains(part)),

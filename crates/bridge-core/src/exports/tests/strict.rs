@@ -215,3 +215,27 @@ fn a_copy_outlasts_a_failover_and_goes_with_the_exports() {
     assert_eq!(shop.record(INSTANCE), own_instance());
     assert_eq!(shop.listed_after(GRACE), "");
 }
+
+#[test]
+fn an_instance_is_copied_without_interfaces_and_opens_no_gate() {
+    for (parameter, option, is_copied) in [
+        (DUBBO3_INSTANCE, ("dubbo", ""), true),
+        ("'*'", ("dubbo", ""), false),
+        (DUBBO3_INSTANCE, ("address", "cluster-ip"), false),
+        (DUBBO3_INSTANCE, ("dubbo3-application", "shop.renamed"), false),
+    ] {
+        let mut shop = with_instance(parameter);
+        shop.edit(&[STAGED[0], ("dubbo3", ""), option]);
+        shop.expire(&[1]);
+        shop.now += GRACE;
+        let expected = Vec::from_iter(is_copied.then(|| Bytes::from(own_instance().to_string())));
+        assert_eq!(Vec::from_iter(shop.plan().leaves.into_values()), expected, "{option:?}");
+        assert!(shop.obstacles().contains("lost their registrations"));
+        shop.records.clear();
+        shop.fail_over();
+        assert_eq!(Vec::from_iter(shop.plan().leaves.into_values()), expected, "{option:?}");
+        assert!(shop.exports[&PodId::of("a")].is_unknown);
+        shop.pods.insert(1, ("a", false));
+        assert!(shop.published().is_empty());
+    }
+}

@@ -60,7 +60,7 @@ impl PodAddress<'_> {
         self.renamed.contains(&export.format) || self.grants.has_name(export, self.is_of_node())
     }
 
-    fn has_port(&self, export: &Export) -> bool {
+    pub(super) fn has_port(&self, export: &Export) -> bool {
         self.member.service_port(self.grants.service, export.port).is_some()
     }
 }
@@ -233,7 +233,8 @@ impl Tracker {
                 let stored = self.registrations.at(address.ip).iter();
                 let stored =
                     stored.filter_map(|one| Some((&*one.export.name, self.why_ignored(pod, &address, one)?)));
-                let copied = || pod.instances.iter().filter(|_| pod.options.is_strict());
+                let copied =
+                    || pod.instances.iter().filter(|_| pod.options.is_strict()).chain(pod.bare_instances());
                 let unusable = self
                     .registrations
                     .unusable_at(address.ip)

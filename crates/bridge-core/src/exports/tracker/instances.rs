@@ -3,12 +3,34 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::attribution::PodAddress;
 use super::{TrackedPod, Tracker};
 use crate::exports::Grants;
 use crate::exports::own_instance::OwnInstance;
 use crate::exports::partition::Member;
+use crate::exports::registrations::WhyUnusable;
+use crate::format::{Export, Format};
 
 impl Tracker {
+    /// The instances that can be copied for a pod without interfaces. After a wipe of ZooKeeper, Dubbo 3.3 registers only
+    /// its instance again.
+    pub(super) fn instances_at(&self, address: &PodAddress<'_>, grants: &Grants<'_>) -> Vec<OwnInstance> {
+        let instances = self.registrations.unusable_at(address.ip).filter_map(|one| {
+            let WhyUnusable::Application(port) = one.reason else { return None };
+            let application = one.name.clone();
+            let export = Export::new(Format::Dubbo3, application.clone(), port);
+            // Without ports, only the name tells the pods in the network of a node apart.
+            let is_own = address.has_port(&export)
+                && (!grants.service.ports.is_empty() || application == grants.application());
+            let data = one
+                .instance
+                .clone()
+                .filter(|_| is_own && grants.copies(&application) && address.counts(&export))?;
+            Some(OwnInstance { application, ip: address.ip, port, data: Some(data) })
+        });
+        instances.collect()
+    }
+
     /// The instances that rules allow to be copied. One whose znode is gone stays if `keeps_absent`.
     pub(super) fn instances_of(
         &self,

@@ -17,7 +17,7 @@ use super::absence::{Absence, GRACE};
 use crate::exports::own_instance::OwnInstance;
 use crate::exports::registrations::{MAX_EXPORTS, StoredRegistration};
 use crate::exports::{Grants, PodOptions};
-use crate::format::Export;
+use crate::format::{Export, Format};
 use crate::guard::fingerprint;
 use crate::publish::Refusal;
 
@@ -43,6 +43,8 @@ pub(in crate::exports) struct TrackedPod {
     pub(super) unpublished: BTreeSet<Arc<Export>>,
     /// The Dubbo 3 instances that are copied if it is strict.
     pub(in crate::exports) instances: Vec<OwnInstance>,
+    /// Those of a strict pod that has no registered interface.
+    pub(super) bare_instances: Vec<OwnInstance>,
     /// The name of the record of `exports`; empty if it is not computed yet.
     pub(super) set: String,
     /// Since when these exports have had no znode.
@@ -60,6 +62,13 @@ impl TrackedPod {
 
     pub(in crate::exports) fn exports(&self) -> impl Iterator<Item = &Arc<Export>> {
         self.exports.iter().map(|(export, _)| export)
+    }
+
+    /// The instances to copy without any interface, once the pod has no Dubbo exports.
+    pub(in crate::exports) fn bare_instances(&self) -> impl Iterator<Item = &OwnInstance> {
+        self.bare_instances
+            .iter()
+            .filter(move |_| self.exports().all(|export| export.format != Format::Dubbo))
     }
 
     pub(super) fn has_exports(&self) -> bool {
