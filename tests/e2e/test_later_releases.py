@@ -91,18 +91,21 @@ class Runs(Installation):
         disconnect(client)
         return [unquote(name) for name in names]
 
-    def settle(self, *labels):
+    def settle(self, *labels, unlisted=()):
         """Waits until the registry has as many pods as have these labels, and each consumer calls exactly them."""
         expected = [(provider, provider.addresses(*labels)) for provider in self.all]
-        counts = {provider.name: len(addresses) for provider, addresses in expected}
-        poll(f"the registry has {counts}", lambda: all(len(self.listed(one)) == counts[one.name] for one in self.all))
+        counts = {provider.name: len(addresses) for provider, addresses in expected if provider not in unlisted}
+        poll(f"the registry has {counts}", lambda: all(len(self.listed(one)) == counts[one.name] for one in self.all if one not in unlisted))
         now = time.time()
         for provider, addresses in expected:
             for consumer in self.consumers[provider.module]:
                 consumer.wait_for_answers(provider.provides, addresses, now)
 
-    def compare(self, event, skew=lambda _own, _moved: 0, must_fail=False):
-        """Compares the failures since the last event. `skew` is how much later this one may have struck the moved run."""
+    def compare(self, event, skew=lambda _own, _moved: 0, must_fail=False, lasted_until=0):
+        """Compares the failures since the last event. `skew` is how much later this one may have struck the moved run.
+
+        Before `lasted_until`, calls of either run fail by chance.
+        """
         since, self.since = self.since, time.time()
         for own, moved in self.pairs:
             for consumer in self.consumers[own.module]:
@@ -112,8 +115,9 @@ class Runs(Installation):
                 summary += f", {len(actual)} until {ends[1]:.0f} s moved"
                 print(summary, flush=True)
                 assert (reference and actual) or not must_fail, summary
-                allowed = GRACE_SECONDS + NOTICE_SECONDS[own.module] + max(skew(own, moved), 0) if reference else 0
-                assert ends[1] <= ends[0] + allowed, f"{summary}: {actual[-1][1]}"
+                end = max(ends[0], lasted_until - since)
+                allowed = GRACE_SECONDS + NOTICE_SECONDS[own.module] + max(skew(own, moved), 0) if end else 0
+                assert ends[1] <= end + allowed, f"{summary}: {actual[-1][1]}"
 
     def wait_for_closed_gate(self, provider, label, reason):
         def is_stopped(pod):
@@ -267,10 +271,12 @@ def wipe_zookeeper(runs):
     shutil.rmtree(runs.server.data)
     runs.server.data.mkdir()
     runs.server.start()
-    runs.settle()
+    # Dubbo registers only its instances again, in both runs. Consumers by interface keep calling their last providers.
+    poll("the self-registered instances return", lambda: all(map(runs.listed, runs.own[1:])))
+    returned = time.time()
     time.sleep(max(NOTICE_SECONDS.values()))
-    runs.settle()
-    runs.compare("a wipe of ZooKeeper")
+    runs.settle(unlisted=runs.pairs[0])
+    runs.compare("a wipe of ZooKeeper", lasted_until=returned)
 
 
 STEPS = [
