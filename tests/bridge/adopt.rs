@@ -390,6 +390,22 @@ async fn no_pattern_covers_a_name_of_another_team() {
 }
 
 #[tokio::test]
+async fn the_instance_is_staged_if_the_release_can_do_that() {
+    let shop = Shop::new(json!({})).await;
+    let (_, ip) = shop.run("orders", "orders", 1).await.remove(0);
+    for (release, is_staged) in [("3.0.15", false), ("3.3.6", true), ("dubbo-golang-3.2.0", true)] {
+        let pod = session(shop.sides.zookeeper()).await;
+        let url = format!("dubbo://{ip}:20880/shop.A?application=orders&release={release}");
+        provider(&pod, "/dubbo", "shop.A", &url).await;
+        application(&pod, "orders", &ip, None).await;
+        let (_, report) = shop.files(&format!("{MOVING}rules: []")).json(&["adopt"]).await;
+        assert_eq!(report["config"].to_string().contains("dubbo3Instance"), is_staged, "{report}");
+        assert_eq!(report["services"].to_string().contains("register-mode=all"), is_staged, "{report}");
+        pod.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn a_second_wave_loses_no_grant() {
     let shop = Shop::new(json!({})).await;
     let (_, orders) = shop.run("orders", "orders", 1).await.remove(0);

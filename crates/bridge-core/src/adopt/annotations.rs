@@ -15,7 +15,8 @@ const MAX_BYTES: usize = 120 << 10;
 /// From this release on, the group of a registry is also the root of its instances.
 const STAGES_INSTANCES: [u32; 2] = [3, 2];
 /// Who cannot use a Dubbo 3 instance that the bridge builds.
-pub const MISSING_CONSUMERS: &str = "consumers that discover by application will miss its pods, unless their metadata center is this registry";
+pub const MISSING_CONSUMERS: &str = "consumers that discover by application will miss its pods, unless they run \
+     Java and their metadata center is this registry";
 
 /// Everything about the Service of these providers, except its name and selector.
 pub(super) fn describe(providers: &[&ProviderPod<'_>], source: ExportSource) -> Adopted {
@@ -126,7 +127,8 @@ fn common_annotations(
 }
 
 fn release(export: &Export) -> Option<[u32; 2]> {
-    let mut numbers = export.setting("release")?.split('.').map(|number| number.parse().ok());
+    let release = export.setting("release")?.trim_start_matches("dubbo-golang-");
+    let mut numbers = release.split('.').map(|number| number.parse().ok());
     Some([numbers.next()??, numbers.next()??])
 }
 
