@@ -14,7 +14,8 @@ use zk_client::Session;
 use zk_wire::acl::Acl;
 use zk_wire::codes::CreateMode;
 use zk_wire::multi::WriteOp;
-use zk_wire::request::{CreateRequest, DeleteRequest};
+use zk_wire::request::Request;
+use zk_wire::request::{CreateRequest, DeleteRequest, SetAclRequest};
 use zoobridge::config::Config;
 use zoobridge::dev::local::{RunningBridge, client_of};
 use zoobridge_io::zookeeper::CredentialStore;
@@ -315,6 +316,25 @@ async fn a_strict_pod_is_ready_only_if_it_is_found_and_published_only_while_it_i
     assert_eq!(gate(&shop.pod(|_| true).await), Some("True"));
     let _session = shop.register("/staging/dubbo", &pod, "shop.A", "token=2").await;
     shop.until_provider(&pod, "token=2").await;
+}
+
+#[tokio::test]
+async fn a_strict_pod_stays_while_its_staging_directory_is_unreadable() {
+    let shop = Shop::new(json!({"zoobridge.io/exports": "registration"})).await;
+    let keys = format!("readinessGates: true\n{STAGING}\n{RULES}");
+    let bridge = shop.bridge(&keys).await;
+    shop.deploy(json!({"zoobridge.io/strict": "true"}), json!([])).await;
+    let pod = shop.pod(|_| true).await;
+    let _session = shop.register("/staging/dubbo", &pod, "shop.A", "token=1").await;
+    eventually(async || shop.records().await.len() == 2).await;
+    let path = "/staging/dubbo/shop.A/providers";
+    let set =
+        SetAclRequest { path: path.to_owned(), acl: vec!["world:anyone:cda".parse().unwrap()], version: -1 };
+    shop.reader.request(Request::SetAcl(set)).await.unwrap();
+    bridge.kill().await;
+    let _bridge = shop.bridge(&keys).await;
+    event(&shop.client(), "orders", "ExportsUnknown", &format!("may not read {path}")).await;
+    shop.until_provider(&pod, "token=1").await;
 }
 
 #[tokio::test]

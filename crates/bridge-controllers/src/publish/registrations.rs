@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
 use zoobridge_core::exports::RegistrationRoots;
+use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publisher::RegistrationEvent;
 use zoobridge_io::zookeeper::watcher::{TreeEvent, TreeWatch, TreeWatcher, WatchError, WatchOptions};
@@ -71,10 +72,15 @@ async fn follow(
             session.sync("/").await?;
             send(RegistrationEvent::Begin).await;
             for (format, root) in scope.roots.0.clone() {
-                let reads = children(&session, &root).await?.into_iter().map(|service| {
+                let Some(services) = children(&session, &root).await? else {
+                    send(RegistrationEvent::Unreadable(format, None, root)).await;
+                    continue;
+                };
+                let reads = services.into_iter().map(|service| {
+                    let name = format.service_of(service.name()).unwrap_or_default();
                     let directory =
                         format.between().and_then(|name| service.child(name).ok()).unwrap_or(service);
-                    read_directory(&session, scope, directory)
+                    read_directory(&session, scope, format, name, directory)
                 });
                 let mut reads = iter(reads).buffer_unordered(CONCURRENCY);
                 while let Some(found) = reads.try_next().await? {
@@ -90,9 +96,14 @@ async fn follow(
 async fn read_directory(
     session: &Session,
     scope: &Scope,
+    format: Format,
+    service: String,
     directory: ZnodePath,
 ) -> Result<RegistrationEvent, RequestError> {
-    read(session, scope, children(session, &directory).await?).await
+    match children(session, &directory).await? {
+        Some(paths) => read(session, scope, paths).await,
+        None => Ok(RegistrationEvent::Unreadable(format, Some(service), directory)),
+    }
 }
 
 async fn read(
@@ -117,9 +128,12 @@ async fn read(
     Ok(RegistrationEvent::Found(iter(reads).buffer_unordered(CONCURRENCY).try_collect().await?))
 }
 
-async fn children(session: &Session, path: &ZnodePath) -> Result<Vec<ZnodePath>, RequestError> {
-    let (names, _) = unless_hidden(session.children(path.as_str()).await, path)?.unwrap_or_default();
-    Ok(names.iter().filter_map(|name| path.child(name).ok()).collect())
+/// `None` if the bridge may not list them.
+async fn children(session: &Session, path: &ZnodePath) -> Result<Option<Vec<ZnodePath>>, RequestError> {
+    let listed = session.children(path.as_str()).await;
+    let is_readable = !matches!(listed, Err(RequestError::Refused(ErrorCode::NoAuth)));
+    let (names, _) = unless_hidden(listed, path)?.unwrap_or_default();
+    Ok(is_readable.then(|| names.iter().filter_map(|name| path.child(name).ok()).collect()))
 }
 
 /// A znode that the bridge may not read counts as absent.

@@ -195,6 +195,9 @@ impl Partition {
                 }
                 partition.withdrawn_pods.insert(member.id());
             }
+            if absence.is_some_and(|absence| absence.is_reported) && pod.options.is_strict() {
+                partition.withhold(ExportProblem::Held(member.endpoint.ip.to_string()), &own);
+            }
             for export in tracker.unpublished(pod, &member) {
                 let name = shortened(export.claim());
                 partition.withhold(ExportProblem::Required { format: export.format, name }, &own);

@@ -62,6 +62,8 @@ pub struct Registrations {
     unusable: BTreeMap<(IpAddr, u64), Unusable>,
     /// The address in each znode, and the number of the last full read that has seen it.
     by_path: HashMap<u64, (IpAddr, u8)>,
+    /// The directories that may not be listed, by format and service, each with the number of that read.
+    unreadable: BTreeMap<(Format, Option<String>), (ZnodePath, u8)>,
     hasher: RandomState,
     pub(super) exports: Interner<Export>,
     /// The number of the current full read.
@@ -213,6 +215,7 @@ impl Registrations {
             self.remove(path);
         }
         self.by_address.values_mut().for_each(Vec::shrink_to_fit);
+        self.unreadable.retain(|_, (_, read)| *read == self.read);
         self.is_complete = true;
         self.is_reading = false;
     }
@@ -220,6 +223,22 @@ impl Registrations {
     /// Whether the last full read is complete. During one, only a part of a pod's registrations may be known.
     pub(super) fn is_current(&self) -> bool {
         self.is_complete && !self.is_reading
+    }
+
+    /// The current read may not list the directory of this service, or without one, the root of this format.
+    pub fn set_unreadable(&mut self, format: Format, service: Option<String>, path: ZnodePath) {
+        self.unreadable.insert((format, service), (path, self.read));
+    }
+
+    /// The directory whose ACL hides whether this export is registered.
+    pub(super) fn hiding(&self, export: &Export) -> Option<&ZnodePath> {
+        if self.unreadable.is_empty() {
+            return None;
+        }
+        let mut services = [None, Some(export.claim().to_owned())].into_iter();
+        services
+            .find_map(|service| self.unreadable.get(&(export.format.structure(), service)))
+            .map(|(path, _)| path)
     }
 
     /// Whether a full read has ever been complete.

@@ -299,6 +299,9 @@ impl Tracker {
         }
         let ungranted = ungranted.into_iter().take(MAX_PROBLEMS);
         tracked.problems.extend(ungranted.map(|(format, name)| ExportProblem::NotGranted { format, name }));
+        let hidden = tracked.pods.values().flat_map(|pod| &pod.hidden);
+        let directory = hidden.filter_map(|export| self.registrations.hiding(export)).min();
+        tracked.problems.extend(directory.cloned().map(ExportProblem::Unreadable));
         if tracked.pods.values().any(|pod| !pod.instances.is_empty() && !pod.options.is_strict()) {
             tracked.problems.push(ExportProblem::NotCopied);
         }
@@ -346,7 +349,12 @@ impl Tracker {
         let mut conditions = members.iter().map(|member| member.endpoint.conditions);
         let serves = conditions.clone().any(|one| one.is_up() || one.serving && one.terminating);
         let stored: Vec<_> = stored.collect();
-        if !serves || !stored.is_empty() || pod.is_revoked {
+        let is_hidden =
+            |export: &&Arc<Export>| self.registrations.hiding(export).is_some() && pod.options.is_strict();
+        let hidden = pod.exports().filter(is_hidden).cloned().collect();
+        pod.hidden = hidden;
+        let is_unknown = pod.has_exports() && pod.exports().all(|export| pod.hidden.contains(export));
+        if !serves || !stored.is_empty() || pod.is_revoked || is_unknown {
             pod.absence = None;
         } else if pod.absence.is_none() && (pod.has_exports() || pod.options.is_strict()) {
             pod.absence = Some(Absence::new(pod.has_exports(), self.wall_ms(now)));

@@ -55,7 +55,7 @@ pub enum ExportProblem {
     },
     /// A strict pod exports a name that is not published.
     #[error(
-        "a pod exports {name:?}, which no Service publishes as {format}; grant the name in zoobridge.yaml and request \
+        "a pod exports {name:?}, which its Service does not publish as {format}; grant the name in zoobridge.yaml and request \
          the format, or list the name in the pod's annotation zoobridge.io/optional-names"
     )]
     Required {
@@ -64,6 +64,12 @@ pub enum ExportProblem {
         /// The service or interface.
         name: String,
     },
+    /// An ACL hides the registrations of strict pods.
+    #[error(
+        "the bridge may not read {0}, so known pods stay published even if they hang, and new ones are not; grant READ \
+         to an identity of the bridge, and restart it"
+    )]
+    Unreadable(ZnodePath),
     /// Strict pods have lost their registrations.
     #[error(
         "the ready pods at {0} have lost their registrations, and are withdrawn until they register again; unless they \
@@ -147,6 +153,7 @@ impl ExportProblem {
         match self {
             ExportProblem::Disabled { .. }
             | ExportProblem::UnknownPods(_)
+            | ExportProblem::Unreadable(_)
             | ExportProblem::SelfRegistered(_)
             | ExportProblem::Unregistered { .. } => Reason::ExportsUnknown,
             ExportProblem::NotGranted { .. } | ExportProblem::Required { .. } => Reason::NotGranted,

@@ -4,6 +4,7 @@ use zk_wire::ids::SessionId;
 use zk_wire::reply::WatcherEvent;
 
 use crate::exports::Registration;
+use crate::format::Format;
 use crate::model::ZnodePath;
 
 /// An asynchronous event of the session pool.
@@ -24,6 +25,8 @@ pub enum PoolEvent {
 pub enum RegistrationEvent {
     /// A full read begins.
     Begin,
+    /// The full read may not list a directory: that of this service in this format, or else the format's root.
+    Unreadable(Format, Option<String>, ZnodePath),
     /// What is at these paths now.
     Found(Vec<(ZnodePath, Option<Registration>)>),
     /// The full read is complete.

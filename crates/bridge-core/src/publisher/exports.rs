@@ -79,6 +79,10 @@ impl Exports {
                 self.tracker.registrations.begin();
                 Vec::new()
             }
+            RegistrationEvent::Unreadable(format, service, path) => {
+                self.tracker.registrations.set_unreadable(format, service, path);
+                Vec::new()
+            }
             RegistrationEvent::Found(found) => {
                 let addresses = found
                     .into_iter()

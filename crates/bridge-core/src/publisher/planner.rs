@@ -248,6 +248,7 @@ impl Planner {
     pub fn self_registered(&mut self, event: RegistrationEvent) {
         let services = match event {
             RegistrationEvent::Begin => return self.comparison.registrations.begin(),
+            RegistrationEvent::Unreadable(..) => return,
             RegistrationEvent::Found(found) => self.comparison.found(found),
             RegistrationEvent::Complete => self.comparison.complete(),
         };

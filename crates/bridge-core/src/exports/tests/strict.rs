@@ -77,6 +77,7 @@ fn a_majority_is_held_and_a_failover_does_not_extend_the_hold() {
     shop.expire(&[1, 2]);
     assert_eq!(shop.listed_after(DEFAULT_HOLD / 2), "123");
     shop.assert_refused(&["those at 10.0.0.1, 10.0.0.2 stay"]);
+    assert!(shop.obstacles().contains("most pods"));
     shop.fail_over();
     shop.tracker.began_ms = std::mem::take(&mut shop.now).as_millis().try_into().unwrap();
     assert_eq!(shop.listed_after(DEFAULT_HOLD / 2 - SECOND), "123");
@@ -114,6 +115,27 @@ fn pods_that_have_never_registered_hold_no_other_and_lose_old_znodes() {
 }
 
 #[test]
+fn an_unreadable_directory_withdraws_nothing() {
+    for (service, has_other) in [(None, false), (Some("shop.A"), false), (Some("shop.A"), true)] {
+        let mut shop = Shop::with_strict_pods(1);
+        if has_other {
+            shop.register(1, 1, "20880/shop.B");
+        }
+        let before = shop.published();
+        let path = ZnodePath::new("/hidden").unwrap();
+        shop.tracker.registrations.set_unreadable(Format::Dubbo, service.map(str::to_owned), path);
+        shop.expire(&[1]);
+        shop.now += 2 * DEFAULT_HOLD;
+        assert_eq!(shop.published(), before);
+        shop.assert_refused(&["may not read /hidden"]);
+        shop.tracker.registrations.begin();
+        shop.tracker.complete();
+        shop.plan();
+        assert_eq!(shop.listed_after(GRACE), "");
+    }
+}
+
+#[test]
 fn one_of_two_sessions_withdraws_only_its_own_exports() {
     let mut shop = Shop::with_strict_pods(1);
     shop.register(1, 9, "20880/shop.B?application=other");
@@ -142,7 +164,7 @@ fn a_name_of_the_pods_own_session_must_be_published_or_optional() {
     assert_eq!(shop.published(), ["1:20880/shop.A?"]);
     shop.edit(&[STAGED[0], ("dubbo", "")]);
     shop.register_instance("shop.c", &json!({"address": "10.0.0.1", "port": 8080}));
-    assert!(shop.obstacles().contains("no Service publishes as curator"));
+    assert!(shop.obstacles().contains("does not publish as curator"));
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub(in crate::exports) struct Absence {
     /// Whether the pod had exports. Otherwise it may still have znodes from another source.
     pub(in crate::exports) is_loss: bool,
     /// Whether it is a loss that has outlasted the grace period while the pod was ready.
-    is_reported: bool,
+    pub(in crate::exports) is_reported: bool,
     pub(in crate::exports) is_withdrawn: bool,
 }
 

@@ -45,6 +45,8 @@ pub(in crate::exports) struct TrackedPod {
     pub(in crate::exports) instances: Vec<OwnInstance>,
     /// Those of a strict pod that has no registered interface.
     pub(super) bare_instances: Vec<OwnInstance>,
+    /// The exports of a strict pod that stay because their directories may not be read.
+    pub(super) hidden: BTreeSet<Arc<Export>>,
     /// The name of the record of `exports`; empty if it is not computed yet.
     pub(super) set: String,
     /// Since when these exports have had no znode.
@@ -144,7 +146,9 @@ impl TrackedPod {
             stored.iter().map(|one| (one.export.format, one.export.setting("application"))).collect();
         let mut deadlines = BTreeMap::new();
         for (export, session) in &self.exports {
-            let Some(since) = self.absent.get(export) else { continue };
+            let Some(since) = self.absent.get(export).filter(|_| !self.hidden.contains(export)) else {
+                continue;
+            };
             if sessions.contains(session) {
                 deadlines.insert(Arc::clone(export), *since + REREGISTRATION);
             } else if self.options.is_strict() && !stored.is_empty() {
