@@ -29,8 +29,9 @@ def test_defaults_hold_300_applications_without_a_warning():
         ({"server": {"config": {"maxClientCnxns": 0}}}, 300),
         ({"server": {"config": {"maxClientCnxns": "100"}}}, None),
         ({"server": {"enabled": False}, "config": {"cluster": "eu", "zookeeper": {"connect": "zookeeper:2181"}}}, None),
+        ({"config": {"zookeeper": {"connect": "zookeeper.zoobridge.svc.cluster.local:2181/root"}}}, 300),
     ],
-    ids=["own-limit", "unlimited-servers", "limited-servers", "other-servers"],
+    ids=["own-limit", "unlimited-servers", "limited-servers", "other-servers", "full-name"],
 )
 def test_limit_is_raised_only_if_the_servers_allow_it(values, limit):
     assert session_limit(values) == limit

@@ -5,11 +5,12 @@
 
 {{- /* The defaults of `sessions`, as JSON. The limit is raised only if the servers are known to allow it. */}}
 {{- define "zoobridge.capacity" -}}
-{{- $own := printf "%s:2181" (include "zoobridge.serverName" .) }}
-{{- $connect := (.Values.config.zookeeper).connect | default $own }}
+{{- $server := include "zoobridge.serverName" . }}
+{{- $own := printf `^%s(\.%s(\.svc[^:,/]*)?)?(:2181|:2281)?(/|$)` $server .Release.Namespace }}
+{{- $connect := (.Values.config.zookeeper).connect | default $server }}
 {{- $needed := include "zoobridge.maxClientCnxns" . | int }}
 {{- $allowed := dig "maxClientCnxns" $needed (.Values.server.config | default dict) | int }}
-{{- if and .Values.server.enabled (hasPrefix $own $connect) (or (eq $allowed 0) (ge $allowed $needed)) -}}
+{{- if and .Values.server.enabled (regexMatch $own $connect) (or (eq $allowed 0) (ge $allowed $needed)) -}}
 {"sessions": {"limit": 300}}
 {{- else -}}
 {}
