@@ -420,8 +420,9 @@ fn expiry(SessionFacts { expired, .. }: &SessionFacts) -> Check {
             let found =
                 format!("ZooKeeper expired a session {ago} s ago, and its endpoints were written again");
             Check::new(check, Verdict::Warning, found).remedy(
-                "if no replica was running, enable the keeper. Otherwise the bridge or a server is stalling: check for \
-                 CPU limits, node pauses, or a full disk. A longer zookeeper.sessionTimeout tolerates longer pauses",
+                "this is expected after a restore of ZooKeeper or a stop of the bridge. If all replicas had failed, enable \
+                 the keeper. Otherwise check the bridge and the servers for CPU limits, node pauses, or a full disk. A \
+                 longer zookeeper.sessionTimeout tolerates longer pauses",
             )
         }
     }
