@@ -42,6 +42,7 @@ check_simulated-ensembles() { # server: 5,000 fresh seeds, more than ten million
   cargo build --workspace --locked --profile checked --example sim || exit
   for start in $(seq "$from" 250 $((from + 4999))); do echo "$start..$((start + 250))"; done \
     | xargs -n 1 -P "$(nproc)" target/checked/examples/sim --seeds
+  target/checked/examples/sim --scenario mixed-modes --seeds "$from..$((from + 500))"
   optimized --test voters_model -- --ignored
 }
 

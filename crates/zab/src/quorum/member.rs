@@ -230,6 +230,13 @@ impl LocalMember {
 
     /// Stores the id of the ensemble.
     pub(super) fn adopt(&mut self, identity: Identity, commands: &mut Vec<Command>) {
+        let is_newly_restored = self.origin.is_some() && self.record.ensemble == Identity::Unknown;
+        if is_newly_restored && identity.established().is_some() {
+            tracing::warn!(
+                "this restored or forked member has joined a running ensemble that began with the same data, and now \
+                 has that ensemble's later writes"
+            );
+        }
         if std::mem::replace(&mut self.record.ensemble, identity) == identity {
             return;
         }

@@ -162,7 +162,7 @@ impl Sender {
             None => tracing::error!(
                 member = %from, restored = %if ours.is_some() { from } else { member.me },
                 "ignoring a member whose data belong to another ensemble, because only one of the two was restored or \
-                 forked. On each member whose data you do not want, {RESET}"
+                 forked, or their backups or options differ. On each member whose data you do not want, {RESET}"
             ),
         }
     }
