@@ -95,7 +95,7 @@ def test_tools_find_and_use_the_installation(installed, tmp_path):
     tool("history", "shop/orders", says=ORDERS)
     tool("zk", "create", "/note", says="using the installation zoobridge/zoobridge in the context ")
     assert installed.exists("/note")
-    tool("uninstall", "--yes", code=1, says="create job uninstall")
+    tool("uninstall", "--yes", code=1, says='--context "controlplane" -n zoobridge create job uninstall')
     tool("status", "--config=/etc/zoobridge/zoobridge.yaml", code=1, says="cannot read /etc/zoobridge")
 
     def preview(values, **expected):

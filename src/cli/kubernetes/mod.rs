@@ -100,6 +100,14 @@ pub(super) fn context_name() -> String {
     CONTEXT.get().map_or("the cluster of this pod".to_owned(), |name| format!("the context {name}"))
 }
 
+/// The options with which kubectl reaches the same cluster, each after a space.
+pub(super) fn kubectl_options() -> String {
+    let file = TARGET.get().and_then(|target| target.kubeconfig.as_ref());
+    let file = file.map(|file| format!(" --kubeconfig {file:?}"));
+    let context = CONTEXT.get().map(|name| format!(" --context {name:?}"));
+    file.into_iter().chain(context).collect()
+}
+
 /// Whether the client's user has a permission.
 pub(super) async fn is_allowed(client: &Client, attributes: ResourceAttributes) -> kube::Result<bool> {
     let spec = SelfSubjectAccessReviewSpec { resource_attributes: Some(attributes), ..Default::default() };

@@ -32,7 +32,7 @@ pub(super) const CONTAINER: &str = "zoobridge";
 
 impl InstalledBridge {
     /// The only installation that matches the options.
-    pub(super) async fn find() -> anyhow::Result<InstalledBridge> {
+    pub(crate) async fn find() -> anyhow::Result<InstalledBridge> {
         let (client, assumed) = kubernetes().await?;
         let named = named_installation();
         let mut namespace = match named {

@@ -31,7 +31,7 @@ use zoobridge_core::model::HostName;
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::remote::RemotePod;
 
-use self::discovery::InstalledBridge;
+pub(super) use self::discovery::InstalledBridge;
 use self::exec::RunningRelay;
 use self::protocol::{Addresses, Description, Files, Request};
 use super::kubernetes;

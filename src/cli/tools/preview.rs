@@ -2,7 +2,7 @@
 
 mod values;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -84,7 +84,8 @@ async fn compare(running: &Config, candidate: &Config) -> anyhow::Result<Preview
         let observed =
             observed.with_context(|| format!("cannot compare with ensemble {}", config.ensemble))?;
         preview.gains.extend(added(config, &observed)?.into_iter().map(|row| change(config, row)));
-        let losses = withdrawn(config, &client, &observed).await?;
+        let mut losses = withdrawn(config, &client, &observed).await?;
+        add_partial_losses(&mut losses, &observed);
         preview.losses.extend(losses.into_iter().map(|row| change(config, row)));
     }
     for config in &running.each() {
@@ -115,6 +116,19 @@ fn added(config: &Config, observed: &ObservedState) -> anyhow::Result<Vec<Row>> 
         }
     }
     Ok(counts.into_iter().map(|((service, name), count)| [service, name, count.to_string()]).collect())
+}
+
+/// Adds the imported Services that would lose only some of their providers.
+fn add_partial_losses(losses: &mut Vec<Row>, observed: &ObservedState) {
+    let of_imports = losses.iter().filter(|row| row[1] == "Kubernetes");
+    let listed: BTreeSet<String> = of_imports.map(|row| row[0].clone()).collect();
+    for (service, planned) in observed.imports.iter() {
+        let service = service.to_string();
+        let lost = planned.there.keys().filter(|address| !planned.wanted.contains_key(address)).count();
+        if lost > 0 && !listed.contains(&service) {
+            losses.push([service, "Kubernetes".to_owned(), lost.to_string()]);
+        }
+    }
 }
 
 fn human(Preview { gains, losses }: &Preview, names_ensembles: bool) -> std::io::Result<()> {

@@ -19,6 +19,7 @@ use super::observed::{attached, leader_name, refused, session};
 use super::removed::Removed;
 use super::{ToolOptions, ToolResult};
 use crate::cli::kubernetes;
+use crate::cli::remote::InstalledBridge;
 use crate::config::Config;
 
 // The command line of `uninstall`.
@@ -33,12 +34,12 @@ pub(in crate::cli) struct Args {
 
 /// Removes nothing while a replica leads. If it fails half-way, run it again to remove the rest.
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
-    if args.yes && args.common.file.is_absent() {
-        bail!(
-            "the removal needs a stopped bridge, so it cannot pass through a replica. In the bridge's namespace, run \
-             `kubectl scale deployment zoobridge --replicas 0` and \
-             `kubectl create job uninstall --from cronjob/zoobridge-uninstall`; see docs/operations/uninstall.md"
-        );
+    if args.common.file.is_absent() {
+        let steps = job_steps(&InstalledBridge::find().await?);
+        if args.yes {
+            bail!("{steps}");
+        }
+        steps.lines().try_for_each(super::error_line)?;
     }
     let meant = args.common.load()?;
     crate::cli::remote::announce()?;
@@ -64,6 +65,15 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         }
     };
     args.common.each(&meant, of, Removed::human).await
+}
+
+fn job_steps(InstalledBridge { namespace, name, .. }: &InstalledBridge) -> String {
+    let kubectl = format!("kubectl{} -n {namespace}", kubernetes::kubectl_options());
+    format!(
+        "--yes needs a stopped bridge, so it runs as a Job; see docs/operations/uninstall.md:\n  \
+         `{kubectl} scale deployment {name} --replicas 0`\n  \
+         `{kubectl} create job uninstall --from cronjob/{name}-uninstall`"
+    )
 }
 
 /// Nothing is removed from another namespace than the command line names.

@@ -449,7 +449,7 @@ fn failing_writes(answers: &[String]) -> Option<Check> {
 /// Changing the ACL is no remedy, since that needs the missing identity.
 const OTHER_IDENTITY: &str = "another identity has created the bridge's own znodes, such as the generated password of an \
     earlier installation. If you passed --config, first run doctor without it, to use the bridge's identity. Otherwise:\n\
-    - Restore the Secret with that identity (zoobridge-passwords, with the chart), and restart the bridge.\n\
+    - Restore the Secret with that identity (by default, zoobridge-passwords), and restart the bridge.\n\
     - If it is lost, or another cluster uses this name, choose another `cluster`. Imported Services of the old name keep \
     their last endpoints until you hand them over with the command in their Event OtherBridge. The old persistent \
     znodes stay, also the providers of rules with `mode: static`, until an administrator of ZooKeeper deletes them";

@@ -9,6 +9,7 @@ use crate::config::{Config, ConfigError, read_file};
 
 /// The chart's default rule is in this file.
 const DEFAULTS: &str = include_str!("../../../../deploy/chart/values.yaml");
+const SCHEMA: &str = include_str!("../../../../deploy/chart/values.schema.json");
 
 /// The chart's values after all files are applied.
 pub(super) fn read(files: &[PathBuf], subchart: Option<&str>) -> anyhow::Result<Value> {
@@ -39,10 +40,13 @@ fn with_defaults(mut values: Value, subchart: Option<&str>) -> anyhow::Result<Va
         values.get("rules").is_none(),
         "Helm values have `rules` below `config`; for a zoobridge.yaml, run `zoobridge config check --live FILE`"
     );
-    ensure!(
-        values.get("zoobridge").is_none(),
-        "these are the values of a parent chart; add --subchart zoobridge"
-    );
+    let schema: Value = serde_json::from_str(SCHEMA)?;
+    for key in values.as_object().into_iter().flat_map(|map| map.keys()) {
+        ensure!(
+            schema["properties"].get(key.as_str()).is_some(),
+            "the chart has no value {key}; correct it, or for a parent chart add its key, as in --subchart zoobridge"
+        );
+    }
     let mut defaults = parse(DEFAULTS)?;
     merge(&mut defaults, values);
     Ok(defaults)
@@ -62,7 +66,9 @@ fn merge(earlier: &mut Value, later: Value) {
 
 /// The configuration in the values, with the connections of the running one: new credentials are not mounted yet.
 pub(super) fn candidate(values: &Value, running: &Config) -> anyhow::Result<Config> {
-    let mut config = json!({"zookeeper": {"connect": running.zookeeper.connect.to_string()}});
+    let servers = values["server"]["fullnameOverride"].as_str().filter(|name| !name.is_empty());
+    let connect = format!("{}:2181", servers.unwrap_or("zookeeper"));
+    let mut config = json!({"zookeeper": {"connect": connect}});
     // ACLs and bindings of Secrets are valid only with an identity.
     if values["passwords"]["enabled"] == true || running.zookeeper.has_identity() {
         config["zookeeper"]["digestFile"] = json!("/etc/secrets/passwords/digest");
@@ -159,6 +165,8 @@ mod tests {
             ("config: {cluster: other}", "uninstall the bridge first"),
             ("config: {zookeeper: {connect: 'other:2181'}}", "cannot be previewed"),
             ("config: {zookeeper: {connect: 'zookeeper:2281/a'}}", "cannot be previewed"),
+            ("server: {fullnameOverride: other}", "cannot be previewed"),
+            ("confg: {}", "no value confg"),
             ("config: 5", "config"),
             ("rules: []", "config check --live"),
             ("zoobridge: {}", "--subchart zoobridge"),
