@@ -412,7 +412,7 @@ async fn a_second_wave_loses_no_grant() {
     let (_, stock) = shop.run("stock", "stock", 1).await.remove(0);
     interface(&shop.reader, "/staging/dubbo", &orders, "com.orders.Orders").await;
     interface(&shop.reader, "/dubbo", &stock, "com.stock.Stock").await;
-    assert_eq!(shop.rules(json!([])).await.0[0]["names"], json!(["com.orders.*", "com.stock.*"]));
+    assert_eq!(shop.rules(json!([])).await.0[0]["names"], json!(["com.orders.Orders", "com.stock.*"]));
 
     let first = json!({"namespaces": ["default"], "formats": ["dubbo"], "names": ["com.orders.*", "com.stopped.*"], "mode": "static"});
     let (rules, _) = shop.rules(json!([first])).await;

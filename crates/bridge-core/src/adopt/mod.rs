@@ -13,12 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use self::providers::{Origin, ProviderPod};
-use crate::exports::ExportSources;
+use crate::exports::{ExportSources, PodOptions};
 use crate::format::Format;
 use crate::model::{ServiceKey, ZnodePath};
 use crate::publish::source::ANNOTATION;
 use crate::publish::{Annotations, ExportSource, Roots};
-use crate::rules::{Pattern, Rules};
+use crate::rules::Rules;
 
 pub use self::annotations::MISSING_CONSUMERS;
 pub use self::rules::{NamespaceRule, only_namespace};
@@ -52,8 +52,8 @@ pub struct Pod {
     pub workload: ServiceKey,
     /// Whether that kind of workload can get a patch.
     pub is_patchable: bool,
-    /// The names that it registers, and that are left out on purpose.
-    pub optional_names: Vec<Pattern>,
+    /// The options in its annotations.
+    pub options: PodOptions,
     /// Its host name.
     pub hostname: String,
     /// Its addresses.

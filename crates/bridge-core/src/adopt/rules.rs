@@ -93,9 +93,11 @@ pub(super) fn rules(
             rule.allow_parameters(&grants.parameters);
         }
     }
-    for origin in [Origin::Bridged, Origin::Staged] {
-        add_moved(live, origin, &mut users, &mut rules, notes);
-    }
+    add_moved(live, Origin::Bridged, &mut users, &mut rules, notes);
+    // Any pod can stage any name, so a name that is only staged gives no right to its package.
+    let mut provided: BTreeMap<_, _> =
+        rules.iter().map(|(namespace, rule)| (namespace.clone(), rule.names.clone())).collect();
+    add_moved(live, Origin::Staged, &mut users, &mut rules, notes);
     for (namespace, rule) in &mut rules {
         if rule.parameters.iter().any(|pattern| pattern == DUBBO3_INSTANCE) {
             notes.insert(format!(
@@ -111,9 +113,10 @@ pub(super) fn rules(
                 "{namespace} provides {name}, which {pattern:?} also grants to another namespace"
             ));
         }
+        let provided = provided.remove(namespace).unwrap_or_default();
         let patterns = rule.names.iter().map(|name| {
             let package =
-                package(name).filter(|prefix| is_exclusive(live, &users, namespace, &rule.names, prefix));
+                package(name).filter(|prefix| is_exclusive(live, &users, namespace, &provided, prefix));
             package.map_or_else(|| glob::Pattern::escape(name), |prefix| glob::Pattern::escape(prefix) + "*")
         });
         rule.names = patterns.collect();
@@ -133,6 +136,7 @@ fn add_moved(
     let providers = providers::read(live, origin, users, &mut BTreeSet::new());
     for provider in &providers {
         let pod = provider.pod;
+        let is_optional = pod.options.optional_names();
         let namespace = &*pod.workload.namespace;
         let earlier = service::earlier(live, &[provider]);
         let service = match earlier {
@@ -150,7 +154,7 @@ fn add_moved(
                 let formats = if name == export.claim() { formats.clone() } else { vec![export.format] };
                 let is_granted =
                     formats.iter().all(|format| live.rules.naming(&service, *format, &name).next().is_some());
-                if is_granted || origin == Origin::Staged && matches(&pod.optional_names, &name) {
+                if is_granted || origin == Origin::Staged && is_optional(&name) {
                     continue;
                 }
                 if is_foreign(live, users, namespace, &name) {
@@ -171,7 +175,8 @@ fn add_moved(
                 }
                 if rule.names.insert(name.clone()) && origin == Origin::Staged {
                     notes.insert(format!(
-                        "check the new grant of {}: it is staged at an address of {}",
+                        "check the new grant of {}: it is staged at an address of {}, and may belong to a \
+                         stopped application of another team",
                         shortened(&name),
                         pod.workload
                     ));

@@ -10,9 +10,9 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use zoobridge_core::adopt::{self, ExistingService};
-use zoobridge_core::exports::OPTIONAL_NAMES;
+use zoobridge_core::exports::PodOptions;
 use zoobridge_core::model::{ANNOTATION_PREFIX, ServiceKey};
-use zoobridge_core::rules::Pattern;
+use zoobridge_core::publish::Annotations;
 
 use super::patch::Workload;
 use super::{CREATED_BY, CREATOR};
@@ -83,9 +83,6 @@ impl ClusterObjects {
         }
         let (workload, kind) = workload_of(key, pod);
         let owner = self.spec(kind, &workload).ok();
-        let optional_names = pod.annotations().get(&format!("{ANNOTATION_PREFIX}{OPTIONAL_NAMES}"));
-        let optional_names =
-            optional_names.into_iter().flat_map(|names| names.split(',')).flat_map(str::split_whitespace);
         let addresses = status.pod_ips.iter().flatten().map(|pod_ip| &pod_ip.ip).chain(&status.pod_ip);
         let addresses: BTreeSet<_> = addresses.filter_map(|ip| ip.parse().ok()).collect();
         let ports = spec.containers.iter().flat_map(|container| container.ports.iter().flatten());
@@ -99,7 +96,7 @@ impl ClusterObjects {
         Some(adopt::Pod {
             workload,
             is_patchable: owner.is_some(),
-            optional_names: optional_names.flat_map(|name| Pattern::try_from(name.to_owned())).collect(),
+            options: PodOptions::new(annotations(pod).into()),
             hostname: spec.hostname.clone().unwrap_or_else(|| key.name.to_string()),
             addresses: addresses.into_iter().collect(),
             node_address: status.host_ip.as_ref().and_then(|ip| ip.parse().ok()),
@@ -115,15 +112,12 @@ impl ClusterObjects {
 
     pub(super) fn services(&self) -> Vec<ExistingService> {
         let existing = |(key, service): (&ServiceKey, &Service)| {
-            let annotations = service.annotations().iter().filter_map(|(name, value)| {
-                Some((name.strip_prefix(ANNOTATION_PREFIX)?.to_owned(), value.clone()))
-            });
             let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
             ExistingService {
                 key: key.clone(),
                 selector: service.spec.as_ref().and_then(|spec| spec.selector.clone()).unwrap_or_default(),
                 is_adopted: service.labels().get(CREATED_BY).is_some_and(|creator| creator == CREATOR),
-                annotations: annotations.collect(),
+                annotations: annotations(service),
                 ports: ports.flat_map(|port| u16::try_from(port.port)).collect(),
             }
         };
@@ -143,6 +137,13 @@ impl ClusterObjects {
         }
         Ok(Workload { template: &self.spec(kind, &key)?["template"], key, kind })
     }
+}
+
+/// The bridge's annotations on an object, without their prefix.
+fn annotations(object: &impl ResourceExt) -> Annotations {
+    let all = object.annotations().iter();
+    all.filter_map(|(name, value)| Some((name.strip_prefix(ANNOTATION_PREFIX)?.to_owned(), value.clone())))
+        .collect()
 }
 
 /// The workload of a pod, and its kind.

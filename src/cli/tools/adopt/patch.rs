@@ -54,7 +54,7 @@ pub(super) const ENSEMBLE_ADDRESS: &str = "the pod template does not show the re
      that of zoobridge.yaml; if the application's has other hosts, credentials, parameters or a second registry, use \
      --address or --no-properties; use --registry for a named registry or for Spring XML with Dubbo 2.7";
 pub(super) const WITHOUT_GATES: &str = "set readinessGates: true in zoobridge.yaml first; without it, a rollout \
-     continues although its pods are not published, and a JVM that hangs may stay published";
+     continues although its pods are not published, and a pod that hangs or goes offline may stay published";
 /// Dubbo 3 consumers apply address changes at least 5 s apart.
 const DUBBO_DRAIN_SECONDS: i64 = 10;
 /// Spring Cloud LoadBalancer caches instances for 35 s.
@@ -159,7 +159,8 @@ impl PatchSettings<'_> {
         let mut found = properties.find(|name| {
             name == DUBBO_ADDRESS || name.starts_with("dubbo.registries.") && name.ends_with(".address")
         });
-        let ensemble = self.ensemble.as_deref().filter(|_| found.is_empty() && self.address.is_none());
+        let is_hidden = found.is_empty() && !properties.mention("zookeeper://");
+        let ensemble = self.ensemble.as_deref().filter(|_| is_hidden && self.address.is_none());
         notes.extend(ensemble.map(|_| ENSEMBLE_ADDRESS.to_owned()));
         found
             .retain(|property| selected.as_ref().is_none_or(|name| property.name.eq_ignore_ascii_case(name)));

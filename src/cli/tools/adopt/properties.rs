@@ -74,21 +74,45 @@ impl<'a> Properties<'a> {
         self.variables().iter().rfind(|variable| variable.name == name)?.value.as_deref()
     }
 
+    fn command_line(&self) -> impl Iterator<Item = &'a String> {
+        self.original.command.iter().chain(&self.original.args).flatten()
+    }
+
+    /// Whether a variable or the command line contains this text.
+    pub(super) fn mention(&self, part: &str) -> bool {
+        let values = self.variables().iter().flat_map(|variable| &variable.value);
+        values.chain(self.command_line()).any(|text| text.contains(part))
+    }
+
+    /// Fails if Kubernetes expands this variable into a shell script, also through later variables.
+    fn check_references(&self, index: usize) -> Result<(), String> {
+        let mut references = Vec::<String>::new();
+        for EnvVar { name, value, .. } in &self.variables()[index..] {
+            let value = value.as_deref().unwrap_or_default();
+            if references.is_empty() || references.iter().any(|reference| value.contains(reference.as_str()))
+            {
+                let reference = format!("$({name})");
+                let is_bare = |text: &String| {
+                    text.match_indices(&reference).any(|(start, _)| is_bare_in_script(text, start))
+                };
+                if self.command_line().any(is_bare) {
+                    return Err(format!(
+                        "a shell would interpret the & and | in {reference}; write ${name} instead"
+                    ));
+                }
+                references.push(reference);
+            }
+        }
+        Ok(())
+    }
+
     /// Changes a value. Returns what the owner must check; the error says why it cannot be changed.
     pub(super) fn replace(&mut self, property: &Property<'_>, value: &str) -> Result<Option<String>, String> {
         let needs_quotes = value.contains(['&', '|']);
         let mut note = None;
         if let (Place::Variable(index), true) = (property.place, needs_quotes) {
             let name = &self.variables()[index].name;
-            let reference = format!("$({name})");
-            let mut words = self.original.command.iter().chain(&self.original.args).flatten();
-            if words
-                .any(|text| text.match_indices(&reference).any(|(start, _)| is_bare_in_script(text, start)))
-            {
-                return Err(format!(
-                    "a shell would interpret the & and | in {reference}; write ${name} instead"
-                ));
-            }
+            self.check_references(index)?;
             if property.range.start > 0 && !OF_JVM.contains(&name.as_str()) {
                 note = Some(format!(
                     "if a script passes {name} to eval, as Tomcat's does, put the address in quotes"

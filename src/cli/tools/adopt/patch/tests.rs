@@ -22,7 +22,7 @@ fn patch(format: Format, mut container: Value, address: Option<&str>) -> Result<
         staging: Staging { root: "/staging".to_owned(), dubbo_root: "/dubbo".to_owned() },
         registry: None,
         address,
-        ensemble: None,
+        ensemble: Some("zookeeper://ensemble".to_owned()),
         sets_properties: true,
         has_gates: true,
         rules: &Rules::default(),
@@ -80,12 +80,19 @@ fn an_unknown_address_is_refused_without_its_password() {
     let options = |address: &str| variable("JAVA_OPTS", &format!("{FLAG}{address}"));
     let mut in_script = options("zookeeper://a:secret@zk");
     in_script["command"] = json!(["sh", "-c", "java $(JAVA_OPTS) Main"]);
+    let mut indirect = variable("REGISTRY", &format!("{FLAG}zookeeper://zk"));
+    indirect["env"].as_array_mut().unwrap().push(json!({"name": "JAVA_OPTS", "value": "-Xmx1g $(REGISTRY)"}));
+    indirect["command"] = in_script["command"].clone();
     let mut with_query = variable("ZK", "a:2181?backup=b:2181");
     with_query["args"] = json!([format!("{FLAG}zookeeper://$(ZK)")]);
     let from_secret =
         json!({"name": "DUBBO_REGISTRY_ADDRESS", "valueFrom": {"secretKeyRef": {"name": "a", "key": "b"}}});
     for (container, address, expected) in [
-        (json!({}), None, "--address"),
+        (
+            variable("SPRING_APPLICATION_JSON", r#"{"dubbo.registry.address": "zookeeper://a"}"#),
+            None,
+            "--address",
+        ),
         (json!({}), Some("zookeeper://a:secret@zk"), "no credentials"),
         (json!({"env": [from_secret]}), None, "another object"),
         (options("a:secret@zk:2181"), None, "does not begin"),
@@ -97,6 +104,7 @@ fn an_unknown_address_is_refused_without_its_password() {
         (options("zookeeper://a;zookeeper://b"), Some("zookeeper://a"), "several registries"),
         (options("zookeeper://a -Ddubbo.registries.b.address=zookeeper://b"), None, "several registries"),
         (in_script, None, "write $JAVA_OPTS"),
+        (indirect, None, "write $JAVA_OPTS"),
         (with_query, None, "ZK has more"),
     ] {
         let why = patch(Format::Dubbo, container, address).unwrap_err();
@@ -108,6 +116,15 @@ fn an_unknown_address_is_refused_without_its_password() {
 fn the_address_from_the_command_line_joins_the_options() {
     let changed = properties(variable("_JAVA_OPTIONS", "-Xmx1g"), Some("zookeeper://zk:2181"));
     assert_eq!(changed, variable("_JAVA_OPTIONS", &format!("-Xmx1g {FLAG}{}", both("zk:2181", ""))));
+}
+
+#[test]
+fn without_any_address_that_of_the_ensemble_is_used_with_a_warning() {
+    assert_eq!(
+        properties(json!({}), None),
+        variable("_JAVA_OPTIONS", &format!("{FLAG}{}", both("ensemble", "")))
+    );
+    assert!(patch(Format::Dubbo, json!({}), None).unwrap().1.contains(ENSEMBLE_ADDRESS));
 }
 
 #[test]
