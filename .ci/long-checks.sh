@@ -103,6 +103,6 @@ check_old-kubernetes() { # installation: publishing, imports, bindings and insta
   tests/run -v tests/e2e/test_{publish,import,readiness_gates,groups,kustomize}.py
   tests/run -v -m '' tests/e2e/test_failures.py tests/e2e/test_apache_releases.py -k 'safeguards or (reconnect and 3.6.4)'
   export KUBERNETES_VERSION=1.23.6
-  tests/run -v -m '' tests/e2e/test_{failures,apache_releases,kustomize,chart}.py \
-    -k 'reads_no_pods or (old_members and 3.4.14) or components_install or install_upgrade_rollback'
+  tests/run -v -m '' tests/e2e/test_{failures,apache_releases,kustomize,backup}.py \
+    -k 'reads_no_pods or (old_members and 3.4.14) or components_install or installed_and_backed_up'
 }

@@ -217,6 +217,8 @@ def main() -> None:
     parser.add_argument("--instances", type=int, default=50_000, help="at least 30")
     parser.add_argument("--write", action="store_true", help="also rewrite the table on the benchmark page")
     options = parser.parse_args()
+    # Otherwise a full collection leaves some garbage in place, which would count as live.
+    os.environ["JAVA_TOOL_OPTIONS"] = "-XX:MarkSweepDeadRatio=0"
     columns = {}
     for direction in (Publishing, Import):
         for version in VERSIONS:

@@ -122,3 +122,15 @@ def test_backup_restore_and_volume_expansion(zoobridge, cluster, page):
     wait_for_doctor(NAMESPACE, r"warning +pods without a vote +zookeeper-3\n")
     kubectl("scale", "statefulset", "zookeeper", "--replicas=2", namespace=NAMESPACE)
     wait_for_doctor(NAMESPACE, r"PROBLEM +voters +2 of 3 are serving, so one more failure is an outage: zookeeper-2\.")
+
+
+@pytest.mark.long(name="restore")
+def test_one_server_is_installed_and_backed_up(zoobridge, cluster, page):
+    """Short enough to run on the oldest Kubernetes too, where a Job does not count its ready pods."""
+    image = chart_image(cluster, zoobridge, "0.5.0-dev")
+    create_restricted_namespace()
+    helm("install", RELEASE, CHART, "--wait", values={"image": image, "server": {"members": 1}})
+    wait_for_doctor(NAMESPACE, r"ok +Kubernetes")
+    manual = page(pages.BACKUP)
+    manual.run("Scheduled backups")
+    assert (manual.directory / "backup.tar").stat().st_size
