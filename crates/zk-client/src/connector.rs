@@ -200,17 +200,22 @@ impl Connector {
         self.tls = tls;
     }
 
-    /// The address of the last connection.
+    /// The address of the last connection; `None` with a tunnel.
     #[doc(hidden)]
     #[must_use]
     pub fn last_address(&self) -> Option<SocketAddr> {
         self.last[self.last_server()]
     }
 
-    /// Opens another connection to that address, without a timeout.
+    /// Opens another connection to the same server. The caller sets the timeout.
     #[doc(hidden)]
     pub async fn connect_again(&self) -> Option<Stream> {
-        open(self.last_address()?, &self.to.servers[self.last_server()].0, self.tls.as_ref()).await.ok()
+        let (host, port) = &self.to.servers[self.last_server()];
+        if let Some(connecting) = crate::tunnel::connect(host, *port) {
+            let end = Instant::now() + self.round;
+            return crate::tunnel::open(connecting, host, self.tls.as_ref(), end).await.ok();
+        }
+        open(self.last_address()?, host, self.tls.as_ref()).await.ok()
     }
 
     fn last_server(&self) -> usize {

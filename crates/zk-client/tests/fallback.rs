@@ -139,6 +139,20 @@ async fn removing_a_watch_does_not_affect_another_tree() {
 }
 
 #[tokio::test]
+async fn a_large_directory_is_listed_at_a_limited_rate() {
+    // 800 kB, which is a tenth of a second at that rate.
+    let names: Vec<_> = (0..250).map(|number| format!("/r/{number:03200}")).collect();
+    let existing: Vec<&str> = ["/r"].into_iter().chain(names.iter().map(String::as_str)).collect();
+    let mut watching = Watching::with(&existing).await;
+    let began = std::time::Instant::now();
+    for path in ["/r/a", "/r/b", "/r/c", "/r/d"] {
+        watching.other.multi(vec![create(path)]).await.unwrap();
+        watching.expect_events(EventType::NodeCreated, &[path]).await;
+    }
+    assert!(began.elapsed() >= Duration::from_millis(300));
+}
+
+#[tokio::test]
 async fn a_list_may_exceed_the_limit_of_requests() {
     let [first, second] = ["a", "b"].map(|letter| format!("/r/{}", letter.repeat(MAX_FRAME * 2 / 3)));
     let mut watching = Watching::with(&["/r", &first, &second]).await;

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use futures::future::try_join_all;
 use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep_until};
 use zk_wire::codes::ErrorCode;
 use zk_wire::ids::Zxid;
 use zk_wire::multi::MultiResult;
@@ -92,6 +93,7 @@ impl OneTimeWatches {
         mut notifications: Events,
         mut events: EventSender,
     ) {
+        let mut next_large_list = Instant::now();
         loop {
             let flushes = self.flushes.load(Ordering::Acquire);
             let reads = {
@@ -99,18 +101,27 @@ impl OneTimeWatches {
                 while let Ok(Event::Watch(event)) = notifications.try_recv() {
                     trees.notified(event);
                 }
+                if Instant::now() >= next_large_list {
+                    next_large_list = Instant::now() + trees.admit_large_list();
+                }
                 trees.take_events().into_iter().for_each(|event| events.send(event));
                 trees.has_reads().then(|| trees.take_reads())
             };
             let Some(reads) = reads else {
                 lock(&self.trees).complete([]);
-                self.progress.send_replace(flushes);
+                let has_large_lists = lock(&self.trees).has_large_lists();
+                self.progress.send_modify(|complete| {
+                    if !has_large_lists {
+                        *complete = flushes;
+                    }
+                });
                 tokio::select! {
                     notification = notifications.recv() => match notification {
                         Some(Event::Watch(event)) => lock(&self.trees).notified(event),
                         _ => return,
                     },
                     () = self.has_work.notified() => {}
+                    () = sleep_until(next_large_list), if has_large_lists => {}
                     () = events.report_overflow() => {}
                 }
                 continue;

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Bound;
+use std::time::Duration;
 
 use zk_wire::codes::{EventType, KeeperState};
 use zk_wire::ids::{SessionId, Zxid};
@@ -28,6 +29,10 @@ pub(super) struct WatchedTrees {
     unlisted: BTreeSet<String>,
     /// One for each [`Cause`], so that none delays another.
     queues: [Queue; 3],
+    /// The size of each large directory's last list, in bytes.
+    large: BTreeMap<String, u64>,
+    /// The large directories that have changed. Consumers do not watch all of them, so their lists can be a new load.
+    large_lists: Queue,
     events: Vec<WatcherEvent>,
     /// For how many rounds the oldest event has waited.
     waited: u32,
@@ -83,6 +88,10 @@ struct Queue {
 const READS: usize = 64;
 /// Events wait for the reads that other events have caused, but for no more rounds than this.
 const MAX_WAIT: u32 = 16;
+/// A directory is large from this many bytes of names on.
+const LARGE_BYTES: u64 = 128 * 1024;
+/// The rate of all repeated lists of large directories: 8 MB/s.
+const BYTES_PER_MICROSECOND: u64 = 8;
 /// Older than any mzxid.
 const OUTDATED: Zxid = Zxid(-1);
 
@@ -118,6 +127,17 @@ impl WatchedTrees {
         self.queues.iter().any(|queue| !queue.reads.is_empty())
     }
 
+    pub(super) fn has_large_lists(&self) -> bool {
+        !self.large_lists.reads.is_empty()
+    }
+
+    /// Queues the list of one large directory that has changed. Returns how long the next one must wait.
+    pub(super) fn admit_large_list(&mut self) -> Duration {
+        let Some(((path, _), _)) = self.large_lists.pop() else { return Duration::ZERO };
+        self.list(&path, Cause::Event);
+        Duration::from_micros(self.large.get(&path).copied().unwrap_or(0) / BYTES_PER_MICROSECOND)
+    }
+
     /// The owner has seen a znode with this mzxid; [`Zxid::MAX`] if it has seen only the name.
     pub(super) fn observed(&mut self, path: &str, mzxid: Zxid) {
         self.watch(path, Some(mzxid), Cause::Background);
@@ -142,6 +162,9 @@ impl WatchedTrees {
             _ if !self.covers(path) => {
                 self.forget(path);
                 self.events.push(event);
+            }
+            EventType::NodeChildrenChanged if self.large.contains_key(path) => {
+                self.large_lists.reads.insert((path.to_owned(), ReadKind::Children), None);
             }
             EventType::NodeChildrenChanged => self.list(path, Cause::Event),
             EventType::NodeDataChanged => self.watch(path, Some(OUTDATED), Cause::Event),
@@ -219,7 +242,13 @@ impl WatchedTrees {
                 }
             }
             Found::Children(names) => {
-                names.iter().for_each(|name| self.watch(&child(&path, name), None, cause))
+                names.iter().for_each(|name| self.watch(&child(&path, name), None, cause));
+                let bytes: u64 = names.iter().map(|name| name.len() as u64).sum();
+                if bytes >= LARGE_BYTES {
+                    self.large.insert(path, bytes);
+                } else {
+                    self.large.remove(&path);
+                }
             }
             Found::Unreadable if kind == ReadKind::Children => drop(self.unlisted.insert(path)),
             // Its data watch reports the deletion.
@@ -249,6 +278,7 @@ impl WatchedTrees {
     fn forget(&mut self, path: &str) {
         self.watched.remove(&self.key(path));
         self.unlisted.remove(path);
+        self.large.remove(path);
     }
 
     fn report(&mut self, kind: EventType, path: &str) {

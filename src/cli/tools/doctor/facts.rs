@@ -118,7 +118,7 @@ pub(super) struct Server {
     pub(super) srvr: Known<String>,
     /// Its response to `conf`, which most servers refuse.
     pub(super) conf: Option<String>,
-    /// What it supports, if it was probed.
+    /// What it supports, if that is known.
     pub(super) support: Option<zk_client::Support>,
 }
 

@@ -196,7 +196,11 @@ async fn servers(config: &Config) -> anyhow::Result<Vec<Server>> {
     let queries = config.zookeeper.connect.servers().map(async |server| {
         let (srvr, conf) =
             tokio::join!(within(ensemble.word(&server, "srvr")), within(ensemble.word(&server, "conf")));
-        let support = if srvr.as_ref().is_ok_and(|answer| !answer.contains("-zoobridge-")) {
+        // These need no probe, which might time out.
+        let is_old = |answer: &String| answer.contains("version: 3.4.") || answer.contains("version: 3.5.");
+        let support = if srvr.as_ref().is_ok_and(is_old) {
+            Some(zk_client::Support::Basic)
+        } else if srvr.as_ref().is_ok_and(|answer| !answer.contains("-zoobridge-")) {
             tokio::time::timeout(REQUEST_TIMEOUT, ensemble.probe(&server)).await.ok().flatten()
         } else {
             None
