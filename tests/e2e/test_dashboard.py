@@ -274,6 +274,37 @@ def test_shows_no_credentials_and_never_takes_unreadable_for_absent(zoobridge, p
     assert tool("dashboard", "-o", "json").startswith("1 zoobridge: cannot read ZooKeeper")
 
 
+def test_roots_are_separate_and_an_empty_one_is_named(zoobridge, server):
+    registry = Registry(server.address)
+    registry.provide("api", "10.0.0.1", "a.Api", root="/test")
+    overview = (zoobridge, "dashboard", "-o", "human", "--server", server.address, "--root")
+    mistyped = attempt(*overview, "dubbo=/tes").stderr
+    assert "Nothing is registered below /tes." in mistyped and re.search("the roots are .*/dubbo.* --root", mistyped)
+    registry.consume("web", "10.0.0.9", "a.Api")
+    done = attempt(*overview, "dubbo=/test")
+    assert "no provider is registered in /dubbo/a.Api/providers" in done.stdout and "--root" not in done.stderr
+
+
+def test_weights_hidden_overrides_and_hosts_of_consumers(zoobridge, processes, server):
+    registry = Registry(server.address)
+    registry.provide("api", "10.0.0.1", "a.Zero", "&weight=0")
+    registry.provide("api", "10.0.0.1", "a.Disabled", "&weight=0&enabled=false")
+    registry.instance("modern", "10.0.0.3", payload={"metadata": {"dubbo.metadata.revision": "1f", "weight": "0"}})
+    for name, change in [("a.Drained", "weight=0"), ("a.Hidden", "disabled=true")]:
+        registry.provide("api", "10.0.0.1", name)
+        registry.url(name, "configurators", f"override://10.0.0.1:20880/{name}?version=1.0.0&{change}")
+    registry.client.set_acls("/dubbo/a.Hidden/configurators", PRIVATE)
+    for application, host in [("bare", "fd00:0:0:0:0:0:0:5"), ("bracketed", "[fd00::6]"), ("invalid", "!")]:
+        registry.consume(application, host, "a.Zero")
+    dashboard = Dashboard(zoobridge, processes, "--server", server.address)
+    dashboard.has_problems({"a.Disabled": "NoReadyProvider", "a.Hidden": "Unreadable"})
+    for name in ("a.Zero", "a.Drained", "modern"):
+        assert dashboard.name(name)["providers"][0]["reason"].startswith("it has weight 0")
+    calls = dashboard.name("a.Zero")["calls"]
+    assert [caller["name"] for caller in calls["callers"]] == ["bare", "bracketed"]
+    assert "no valid host" in calls["unknown"][0]
+
+
 def test_locations_beside_a_bridge(zoobridge, processes, api, server, monkeypatch):
     config = processes.directory / "zoobridge.yaml"
     rules = "[{formats: [dubbo], names: ['*'], shared: true}]"
@@ -326,6 +357,8 @@ def test_locations_beside_a_bridge(zoobridge, processes, api, server, monkeypatc
 
     api.request("DELETE", f"{pods}/own?gracePeriodSeconds=0")
     eventually("a dead pod is recognized", lambda: "its pod has stopped" in str(dashboard.name("a.Orders")))
+    locations |= {"own:20880": "unknown", f"{PODS[1]}:20880": "unknown"}
+    dashboard.has_providers("a.Orders", "location", locations)
     processes.end("api")
     dashboard.has_providers("a.Orders", "location", locations | {"10.0.9.9:20880": "unknown"})
 

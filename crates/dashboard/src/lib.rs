@@ -31,6 +31,8 @@ pub struct Sources {
     pub ensemble: Ensemble,
     /// The roots of the registries. Duplicates are read once.
     pub roots: Vec<(Format, ZnodePath)>,
+    /// The roots that the user has named. An empty one is probably mistyped.
+    pub named_roots: Vec<ZnodePath>,
     /// The znode below which bridges keep their state.
     pub own: ZnodePath,
     /// The bridge, if its configuration is known.

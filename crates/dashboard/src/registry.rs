@@ -65,8 +65,10 @@ pub(crate) struct Directory {
     /// Whether an ACL hides providers.
     pub(crate) hides_providers: bool,
     pub(crate) hides_consumers: bool,
+    pub(crate) hides_overrides: bool,
     /// The number of znodes among the providers that are not in the format.
     pub(crate) malformed: usize,
+    pub(crate) malformed_consumers: usize,
 }
 
 #[derive(Clone)]
@@ -106,9 +108,11 @@ pub(crate) struct Offer {
     pub(crate) version: String,
     pub(crate) group: String,
     pub(crate) parameters: String,
-    /// Why the provider accepts no calls.
-    pub(crate) disabled: Option<&'static str>,
+    pub(crate) readiness: Readiness,
 }
+
+/// Whether the registry offers a provider to consumers, and what restricts that.
+pub(crate) type Readiness = (bool, Option<&'static str>);
 
 /// A change of one provider in one directory.
 pub(crate) struct Change {
@@ -129,7 +133,9 @@ impl Directory {
             consumers: Vec::new(),
             hides_providers: false,
             hides_consumers: false,
+            hides_overrides: false,
             malformed: 0,
+            malformed_consumers: 0,
         }
     }
 }

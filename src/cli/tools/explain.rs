@@ -167,9 +167,13 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
             Some(source) => explain_members(&source, config, &observed),
             None => explain(key, &config.roots()?, &observed),
         };
+        let is_large = observed.is_partial;
         drop(observed);
         match result {
             Err(error) if args.is_bare && error.is::<NoService>() => {
+                if is_large {
+                    bail!("{error}; for an application, add --registered, outside the bridge's pod");
+                }
                 in_registry(config).await.context(error.to_string())
             }
             result => {

@@ -1,8 +1,8 @@
 //! The parts of a foreign registration that may be shown to people. A URL can contain a password or a token in its user
 //! information or in any parameter, so only listed parameters leave this module.
 
-use super::dubbo_url::{Url, decoded};
-use super::{Format, Registered, registered, shortened};
+use super::dubbo_url::{Url, decoded, is_ready};
+use super::{Format, Overrides, Registered, registered, shortened};
 use crate::model::Host;
 
 /// The parameters that are shown, besides the application, the version and the group.
@@ -34,13 +34,25 @@ pub fn describe_url(name: &str) -> Option<Description> {
     let allowed =
         ALLOWED.iter().filter_map(|name| Some(format!("{name}={}", shortened(url.parameter(name)?))));
     Some(Description {
-        host: registered::host(url.address().0).ok(),
+        host: url
+            .bare_ipv6()
+            .map(|ip| Host::Ip(ip.into()))
+            .or_else(|| registered::host(url.address().0).ok()),
         application: value("application"),
         version: value("version"),
         group: value("group"),
         parameters: Vec::from_iter(allowed).join(" "),
         writer: format!("{} {}", value("pid"), value("release")),
     })
+}
+
+/// Whether the Dubbo provider with this znode name is enabled, whatever its weight.
+#[must_use]
+pub fn is_enabled(overrides: &Overrides, provider: &Registered, name: &str) -> bool {
+    let Ok(url) = decoded(name) else { return false };
+    let Ok(url) = Url::of(&url) else { return false };
+    let as_registered = is_ready(|key| url.parameter(key).filter(|_| key != "weight"));
+    overrides.verdict(provider, name, Some("weight")).unwrap_or(as_registered)
 }
 
 /// The provider that a consumer finds in a znode. There is no error, since its text could quote a credential.

@@ -86,17 +86,22 @@ impl Overrides {
     /// Whether a provider accepts traffic after the overrides are applied to its URL. `name` is that of its znode.
     #[must_use]
     pub fn ready(&self, provider: &Registered, name: &str) -> bool {
-        let Some(by_host) = self.0.get(&provider.service) else { return provider.ready };
+        self.verdict(provider, name, None).unwrap_or(provider.ready)
+    }
+
+    /// The readiness of a provider, regardless of the parameter `ignored`. `None` if it has no overrides.
+    pub(super) fn verdict(&self, provider: &Registered, name: &str, ignored: Option<&str>) -> Option<bool> {
+        let by_host = self.0.get(&provider.service)?;
         let here =
             [None, Some(provider.host.clone())].into_iter().filter_map(|host| by_host.get(&host)).flatten();
         let mut here: Vec<_> = here.filter(|one| one.port.is_none_or(|port| port == provider.port)).collect();
         // The order in which consumers apply them.
         here.sort();
         if here.is_empty() {
-            return provider.ready;
+            return None;
         }
-        let Ok(url) = decoded(name) else { return provider.ready };
-        let Ok(url) = Url::of(&url) else { return provider.ready };
+        let url = decoded(name).ok()?;
+        let url = Url::of(&url).ok()?;
         let mut changed: BTreeMap<&str, &str> = BTreeMap::new();
         for one in here {
             let now = |name: &str| changed.get(name).copied().or_else(|| url.parameter(name));
@@ -107,7 +112,9 @@ impl Overrides {
             let new: Vec<_> = new.map(|(name, value)| (name.as_str(), value.as_str())).collect();
             changed.extend(new);
         }
-        is_ready(|name| changed.get(name).copied().or_else(|| url.parameter(name)))
+        Some(is_ready(|name| {
+            changed.get(name).copied().or_else(|| url.parameter(name)).filter(|_| Some(name) != ignored)
+        }))
     }
 }
 

@@ -80,6 +80,11 @@ impl<'u> Url<'u> {
         }
     }
 
+    /// The host of a URL that has an IPv6 address without a port, as that of a consumer can.
+    pub(super) fn bare_ipv6(&self) -> Option<std::net::Ipv6Addr> {
+        self.authority.trim_matches(['[', ']']).split('%').next()?.parse().ok()
+    }
+
     /// The interface's key with version and group.
     pub(super) fn service(&self, interface: &str) -> Result<String, Unreadable> {
         unambiguous_key(interface, self.parameter("version"), self.parameter("group"))

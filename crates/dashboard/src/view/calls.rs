@@ -112,6 +112,9 @@ impl<'m> View<'m> {
         if directories.iter().any(|directory| directory.format != Format::Dubbo) {
             unknown.push("Only consumers of Dubbo interfaces register, so callers that use another format are unknown.".to_owned());
         }
+        if directories.iter().any(|directory| directory.malformed_consumers > 0) {
+            unknown.push("Some consumers are not shown, because their URLs have no valid host.".to_owned());
+        }
         if is_imported {
             unknown.push("Pods that call the imported Service are unknown.".to_owned());
         }

@@ -108,6 +108,7 @@ impl<'m> View<'m> {
         let knows_owner = process.owner != Owner::Unknown && !self.registry.hides(Hidden::Owners);
         let is_node = || process.host.ip().is_some_and(|ip| self.pods().nodes.contains(&ip));
         match self.pod_at(&process.host, process.port) {
+            Some((PodState::Gone, _)) => (Location::Unknown, "another host may have this address now"),
             Some(_) if knows_owner => (Location::SelfRegistered, "it registers itself"),
             Some(_) => (Location::Unknown, "it is registered, by itself or by a bridge"),
             None if !self.cluster.pods.is_current() => (Location::Unknown, "it is registered"),

@@ -27,7 +27,7 @@ pub use self::services::RelatedService;
 use self::services::ServiceIndex;
 pub use self::status::Status;
 use crate::cluster::Cluster;
-use crate::registry::{Directory, Phase, Registration, Registry};
+use crate::registry::{Directory, Phase, Readiness, Registration, Registry};
 use crate::{Model, Sources};
 
 /// One state of the model.
@@ -91,8 +91,12 @@ impl<'m> View<'m> {
 
     /// The providers of a name. One that registers both its interface and its application appears once.
     fn providers(&self, name: &str) -> Vec<&'m Registration> {
-        let mut providers =
-            Vec::from_iter(self.registry.directories(name).iter().flat_map(|directory| &directory.providers));
+        self.providers_in(name, self.registry.directories(name))
+    }
+
+    /// The providers that consumers find in these directories of a name, or through its mapping.
+    fn providers_in(&self, name: &str, directories: &'m [Directory]) -> Vec<&'m Registration> {
+        let mut providers = Vec::from_iter(directories.iter().flat_map(|directory| &directory.providers));
         if self.registry.mappings.contains_key(name) {
             let hosts: HashSet<_> =
                 providers.iter().copied().map(|provider| &provider.process.host).collect();
@@ -109,23 +113,19 @@ impl<'m> View<'m> {
     }
 
     /// Whether the registry offers a provider to consumers, and what restricts that.
-    fn readiness(
-        &self,
-        name: &str,
-        Registration { process, offer, .. }: &Registration,
-    ) -> (bool, Option<&'static str>) {
-        let Some(rules) = self.registry.rules.as_ref().filter(|_| offer.disabled.is_none()) else {
-            return (offer.disabled.is_none(), offer.disabled);
+    fn readiness(&self, name: &str, Registration { process, offer, .. }: &Registration) -> Readiness {
+        let Some(rules) = self.registry.rules.as_ref().filter(|_| offer.readiness.0) else {
+            return offer.readiness;
         };
         let key = format!("{name}:{}:{}", offer.version, offer.group);
         let service = match offer.format {
             Format::Dubbo => Some(key.trim_end_matches(':')),
             Format::Dubbo3 => None,
-            _ => return (true, None),
+            _ => return offer.readiness,
         };
         let effect =
             rule_effect(rules, service, &process.application, &process.host, process.port.unwrap_or(0));
-        effect.map_or((true, None), |(is_ready, reason)| (is_ready, Some(reason)))
+        effect.map_or(offer.readiness, |(is_ready, reason)| (is_ready, Some(reason)))
     }
 }
 

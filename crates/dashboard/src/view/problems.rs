@@ -41,13 +41,15 @@ impl View<'_> {
         if !self.has_all_providers(name) || name.starts_with(METADATA_SERVICE) {
             return None;
         }
-        let ready = providers.iter().filter(|provider| self.readiness(name, provider).0);
-        let mut offers: Vec<&Offer> = ready.map(|provider| &*provider.offer).collect();
-        offers.dedup();
-        let unserved =
-            self.consumers(name).filter(|consumer| !offers.iter().any(|offer| offer.serves(&consumer.offer)));
-        let unserved = Vec::from_iter(unserved);
-        if let Some(first) = unserved.first() {
+        // A consumer finds no providers below another root.
+        for directory in self.registry.directories(name) {
+            let providers = self.providers_in(name, std::slice::from_ref(directory));
+            let ready = providers.iter().filter(|provider| self.readiness(name, provider).0);
+            let mut offers: Vec<&Offer> = ready.map(|provider| &*provider.offer).collect();
+            offers.dedup();
+            let mut unserved = Vec::from_iter(&directory.consumers);
+            unserved.retain(|consumer| !offers.iter().any(|offer| offer.serves(&consumer.offer)));
+            let Some(first) = unserved.first() else { continue };
             let alike = unserved.iter().filter(|consumer| consumer.offer == first.offer);
             let callers =
                 enumerate(BTreeSet::from_iter(alike.map(|consumer| consumer.process.application.as_str())));
@@ -59,9 +61,13 @@ impl View<'_> {
                 let Offer { version, group, .. } = &*first.offer;
                 ("NoProvider", format!("no provider has version {version:?} and group {group:?}"))
             };
-            return problem(reason, format!("Called by {callers}, but {fault}."), &unserved);
+            return problem(
+                reason,
+                format!("Called by {callers}, but {fault} in {}.", directory.path),
+                &unserved,
+            );
         }
-        if offers.is_empty() && !providers.is_empty() {
+        if !providers.is_empty() && !providers.iter().any(|provider| self.readiness(name, provider).0) {
             return problem("NoReadyProvider", "No provider accepts calls.".to_owned(), &[]);
         }
         let (reason, message) = self.unmet_request(name, providers)?;
@@ -69,11 +75,19 @@ impl View<'_> {
     }
 
     fn unreadable(&self, name: &str) -> Option<String> {
-        let directory =
-            self.directories(name).find(|directory| directory.hides_providers || directory.malformed > 0)?;
+        let directory = self.directories(name).find(|directory| {
+            directory.hides_providers
+                || directory.malformed > 0
+                || directory.hides_overrides && !directory.providers.is_empty()
+        })?;
         let path = &directory.path;
         Some(if directory.hides_providers {
             format!("No permission to read the providers in {path}. {}", self.access_remedy())
+        } else if directory.hides_overrides {
+            format!(
+                "No permission to read the configurators beside {path}, so readiness is unknown. {}",
+                self.access_remedy()
+            )
         } else {
             format!(
                 "Not all znodes in {path} are in the format {}. `zoobridge zk ls` shows them.",

@@ -1,5 +1,7 @@
 //! How far an answer can be trusted.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 
 use super::{View, enumerate};
@@ -11,6 +13,8 @@ use crate::registry::{Hidden, Phase};
 pub struct Status {
     /// The servers and the chroot.
     pub zookeeper: String,
+    /// The roots that are read.
+    pub roots: BTreeSet<String>,
     /// The bridge's name for the cluster; `None` without an installation.
     pub cluster: Option<String>,
     /// `connecting`, `reading`, `current` or `unavailable`.
@@ -37,12 +41,18 @@ impl View<'_> {
         };
         Status {
             zookeeper: self.sources.ensemble.connect.to_string(),
+            roots: self.sources.roots.iter().map(|(_, root)| root.to_string()).collect(),
             cluster: self.sources.installation.as_ref().map(|installation| installation.cluster.clone()),
             state,
             percent,
             error,
             has_all_names: self.is_current() && !self.registry.hides(Hidden::Names),
-            warnings: self.denials().into_iter().chain(self.cluster_warnings()).collect(),
+            warnings: self
+                .denials()
+                .into_iter()
+                .chain(self.empty_roots())
+                .chain(self.cluster_warnings())
+                .collect(),
         }
     }
 
@@ -69,6 +79,22 @@ impl View<'_> {
             format!("No permission to read {paths}, so {consequence}. {}", self.access_remedy())
         });
         sentences.collect()
+    }
+
+    fn empty_roots(&self) -> Vec<String> {
+        if !self.is_current() {
+            return Vec::new();
+        }
+        let mut warnings = Vec::new();
+        for root in &self.sources.named_roots {
+            let prefix = format!("{}/", root.as_str().trim_end_matches('/'));
+            let mut directories = self.registry.names.values().flatten();
+            let has_names = directories.any(|directory| directory.path.as_str().starts_with(prefix.as_str()));
+            if !has_names && !self.registry.denied.contains_key(root) {
+                warnings.push(format!("Nothing is registered below {root}. Check --root."));
+            }
+        }
+        warnings
     }
 
     fn cluster_warnings(&self) -> Vec<String> {

@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError};
 use futures::future::join_all;
 use zk_wire::ids::SessionId;
 use zk_wire::stat::Stat;
-use zoobridge_core::format::description::{Description, describe_url, read_provider};
+use zoobridge_core::format::description::{Description, describe_url, is_enabled, read_provider};
 use zoobridge_core::format::dubbo_routing::revision;
 use zoobridge_core::format::{Format, Overrides, Registered};
 use zoobridge_core::model::ZnodePath;
@@ -16,7 +16,7 @@ use zoobridge_io::zookeeper::own::created::CreationRecord;
 
 use super::job::{Finding, Job, Role, Round};
 use super::paced::Unread;
-use crate::registry::{Directory, Offer, Owner, Process, Registration};
+use crate::registry::{Directory, Offer, Owner, Process, Readiness, Registration};
 
 /// How many children of one directory are read together.
 const CHUNK: usize = 32;
@@ -24,6 +24,8 @@ const CHUNK: usize = 32;
 const MAX_DEPTH: usize = 8;
 const DISABLED: &str = "its registration is disabled, out of service, or has weight 0";
 const OVERRIDDEN: &str = "a Dubbo override disables it";
+const ZERO_WEIGHT: &str = "it has weight 0, so other providers are called first";
+const HIDDEN_OVERRIDES: &str = "it is registered, but an unreadable override may disable it";
 
 /// A znode in a directory of providers.
 enum Child {
@@ -37,6 +39,7 @@ struct Context<'c> {
     name: &'c str,
     format: Format,
     overrides: Overrides,
+    hides_overrides: bool,
     /// The providers from earlier rounds that have not changed.
     known: HashMap<u64, Registration>,
 }
@@ -56,7 +59,8 @@ impl Round<'_> {
     ) -> Result<(Finding, Vec<Job>), Unread> {
         let mut directory = Directory::new(format, job.directory(format));
         let known = self.unchanged_providers(name, &directory.path);
-        let mut context = Context { name, format, overrides: Overrides::default(), known };
+        let mut context =
+            Context { name, format, overrides: Overrides::default(), hides_overrides: false, known };
         let mut children = self.session.list(&job.path).await?;
         if format.between().is_some() {
             let of_consumers = (format == Format::Dubbo).then_some("consumers");
@@ -72,6 +76,10 @@ impl Round<'_> {
             directory.hides_providers = providers.is_none();
             directory.hides_consumers = consumers.is_none();
             directory.consumers = consumers.iter().flatten().filter_map(|url| consumer(url)).collect();
+            directory.malformed_consumers =
+                consumers.as_ref().map_or(0, Vec::len) - directory.consumers.len();
+            directory.hides_overrides = overrides.is_none();
+            context.hides_overrides = overrides.is_none();
             context.overrides = Overrides::read(name, overrides.iter().flatten().map(String::as_str));
             children = providers.unwrap_or_default();
         }
@@ -147,8 +155,14 @@ impl Round<'_> {
         };
         let owner = self.owner_of(path, &stat).await?;
         let description = Description { application: context.name.to_owned(), ..Description::default() };
-        let disabled = (!registered.ready).then_some(DISABLED);
-        Ok(provider(id, format, registered, description, owner, disabled))
+        let readiness = if registered.ready {
+            (true, None)
+        } else if is_dubbo3 && without_weight(context.name, path, &data).is_some_and(|other| other.ready) {
+            (true, Some(ZERO_WEIGHT))
+        } else {
+            (false, Some(DISABLED))
+        };
+        Ok(provider(id, format, registered, description, owner, readiness))
     }
 
     async fn read_url(&self, context: &Context<'_>, path: &ZnodePath, id: u64) -> Result<Child, Unread> {
@@ -168,9 +182,14 @@ impl Round<'_> {
         if description.application.is_empty() {
             context.name.clone_into(&mut description.application);
         }
-        let reason = if registered.ready { OVERRIDDEN } else { DISABLED };
-        let disabled = (!context.overrides.ready(&registered, path.name())).then_some(reason);
-        Ok(provider(id, Format::Dubbo, registered, description, owner, disabled))
+        let readiness = if context.overrides.ready(&registered, path.name()) {
+            (true, context.hides_overrides.then_some(HIDDEN_OVERRIDES))
+        } else if is_enabled(&context.overrides, &registered, path.name()) {
+            (true, Some(ZERO_WEIGHT))
+        } else {
+            (false, Some(if registered.ready { OVERRIDDEN } else { DISABLED }))
+        };
+        Ok(provider(id, Format::Dubbo, registered, description, owner, readiness))
     }
 
     async fn owner_of_process(&self, path: &ZnodePath, process: String) -> Result<Owner, Unread> {
@@ -206,16 +225,23 @@ impl Round<'_> {
     }
 }
 
+/// Reads a Dubbo 3 instance as if it had no weight.
+fn without_weight(name: &str, path: &ZnodePath, data: &[u8]) -> Option<Registered> {
+    let mut record: serde_json::Value = serde_json::from_slice(data).ok()?;
+    record.pointer_mut("/payload/metadata")?.as_object_mut()?.remove("weight");
+    read_provider(Format::Dubbo3, name, path.name(), record.to_string().as_bytes())
+}
+
 fn provider(
     id: u64,
     format: Format,
     Registered { host, port, .. }: Registered,
     Description { application, version, group, parameters, .. }: Description,
     owner: Owner,
-    disabled: Option<&'static str>,
+    readiness: Readiness,
 ) -> Child {
     let process = Process { application, address: host.with_port(port), host, port: Some(port), owner };
-    let offer = Offer { format, version, group, parameters, disabled };
+    let offer = Offer { format, version, group, parameters, readiness };
     Child::Provider(Registration { id, process: Arc::new(process), offer: Arc::new(offer) })
 }
 
@@ -224,6 +250,7 @@ fn consumer(url: &str) -> Option<Registration> {
     let host = host?;
     let application = if application.is_empty() { "(unnamed)".to_owned() } else { application };
     let process = Process { application, address: host.to_string(), host, port: None, owner: Owner::Nobody };
-    let offer = Offer { format: Format::Dubbo, version, group, parameters: String::new(), disabled: None };
+    let offer =
+        Offer { format: Format::Dubbo, version, group, parameters: String::new(), readiness: (true, None) };
     Some(Registration { id: 0, process: Arc::new(process), offer: Arc::new(offer) })
 }

@@ -142,7 +142,9 @@ impl Job {
 impl Finding {
     pub(super) fn is_denied(&self) -> bool {
         match self {
-            Finding::Directory(directory) => directory.hides_providers || directory.hides_consumers,
+            Finding::Directory(directory) => {
+                directory.hides_providers || directory.hides_consumers || directory.hides_overrides
+            }
             other => matches!(other, Finding::Denied(_)),
         }
     }

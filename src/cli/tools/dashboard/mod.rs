@@ -87,8 +87,8 @@ pub(super) async fn explain(dashboard: &Dashboard, text: &str) -> anyhow::Result
             bail!("{text} is not in the readable part of the registry; `zoobridge dashboard` shows what cannot be read");
         }
         let similar = Vec::from_iter(view.search(text).matches.into_iter().take(3).map(|found| found.name));
-        let hint = if similar.is_empty() { String::new() } else { format!("; similar: {}", similar.join(", ")) };
-        bail!("the registry has no interface, application or address {text}{hint}")
+        let hint = if similar.is_empty() { print::roots(&overview.status) } else { format!("similar: {}", similar.join(", ")) };
+        bail!("the registry has no interface, application or address {text}; {hint}")
     })
 }
 

@@ -27,7 +27,15 @@ pub(super) fn overview(overview: &Overview) -> io::Result<()> {
     table(["APPLICATION", "OUTSIDE", "SELF-REGISTERED", "PUBLISHED", "UNKNOWN"], &Vec::from_iter(rows))?;
     let is_complete = overview.status.has_all_names
         && overview.problems.iter().all(|problem| problem.reason != "Unreadable");
+    if overview.providers.total() == 0 {
+        error_line(&format!("note: {}", roots(&overview.status)))?;
+    }
     line(&progress(overview.providers, is_complete))
+}
+
+/// Where the command has looked, for when it has found nothing.
+pub(super) fn roots(status: &Status) -> String {
+    format!("the roots are {}; add others with --root FORMAT=PATH", join(status.roots.iter()))
 }
 
 pub(in crate::cli::tools) fn details(details: &Details) -> io::Result<()> {

@@ -78,6 +78,7 @@ impl RegistryOptions {
         Ok(Sources {
             ensemble,
             roots: paths.roots()?.0.into_iter().chain(self.roots.iter().cloned()).collect(),
+            named_roots: self.roots.iter().map(|(_, root)| root.clone()).collect(),
             own: paths.own()?,
             installation: None,
             kubernetes: client.map_err(|error| with_causes(error.as_ref())),
