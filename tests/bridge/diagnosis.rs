@@ -242,6 +242,7 @@ async fn a_large_installation_gets_the_same_answers_without_being_read() {
     eye.create("/services/private", "", unreadable, CreateMode::Persistent).await.unwrap();
     assert!(files.run(&["doctor", "--full"]).await.1.contains("/services/private"));
     assert!(!files.run(&["doctor"]).await.1.contains("/services/private"));
+    assert!(files.run(&["explain", "ordrs"]).await.1.contains("add --registered"));
     let (_, reported) = files.json(&["status"]).await;
     full["reportedByLeader"] = true.into();
     full["leader"]["renewed"] = reported["leader"]["renewed"].clone();
