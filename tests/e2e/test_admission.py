@@ -90,13 +90,20 @@ def check_policy_for_services():
     ):
         admitted(f"dubbo={entries}")
         denied("not granted: other.B", f"dubbo={entries} other.B")
-    for entries in ("claims.A?owner=x,other.B", "claims.A?methods=a,b\uff0cother.B", "claims.A?owner=a.B;other.B?weight=1", '"other.B"'):
+    for entries in (
+        "claims.A?owner=x,other.B",
+        "claims.A?methods=a,b\uff0cother.B",
+        "claims.A?owner=a.B;other.B?weight=1",
+        '"other.B"',
+    ):
         denied("not granted: other.B", f"dubbo={entries}")
     for separator in (", ", ",", "\n", "\uff06"):
         denied("not granted: mock", "dubbo=claims.A", f"dubbo-parameters=timeout=1{separator}mock=x")
         denied("not granted: mock", f"dubbo=claims.A?timeout=1{separator}mock=x")
     # The largest number of interfaces stays within the API server's cost limit.
-    admitted("dubbo=" + "\n".join(f"claims.orders.api.Service{n}:1.0.0?timeout=1000&retries=0&methods=get,put" for n in range(1000)))
+    admitted(
+        "dubbo=" + "\n".join(f"claims.orders.api.Service{n}:1.0.0?timeout=1000&retries=0&methods=get,put" for n in range(1000))
+    )
     admitted("dubbo=claims.A", "dubbo-protocol=tri", "exports=pod")
     for format, more in (("spring", 'spring-metadata={"zone":"east"}'), ("curator", 'curator-payload={"zone":"east"}')):
         admitted(f"{format}=claims.orders", f"{format}-ssl-port=https", f"{format}-uri-spec={{address}}", more)
