@@ -95,7 +95,10 @@ class Runs(Installation):
         """Waits until the registry has as many pods as have these labels, and each consumer calls exactly them."""
         expected = [(provider, provider.addresses(*labels)) for provider in self.all]
         counts = {provider.name: len(addresses) for provider, addresses in expected if provider not in unlisted}
-        poll(f"the registry has {counts}", lambda: all(len(self.listed(one)) == counts[one.name] for one in self.all if one not in unlisted))
+        poll(
+            f"the registry has {counts}",
+            lambda: all(len(self.listed(one)) == counts[one.name] for one in self.all if one not in unlisted),
+        )
         now = time.time()
         for provider, addresses in expected:
             for consumer in self.consumers[provider.module]:
