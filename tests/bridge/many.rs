@@ -33,7 +33,9 @@ impl World {
     /// Waits until there are this many providers. Returns the sessions that hold them.
     async fn owners(&self, count: usize) -> BTreeSet<SessionId> {
         let is_written = || self.local.bridge.status().pending == 0;
-        eventually(async || is_written() && self.leaves(PROVIDERS).await.len() == count).await;
+        // Polling the whole list would take the test's only thread from the bridge.
+        let children = async || self.eye.exists(PROVIDERS).await.unwrap().map_or(0, |stat| stat.num_children);
+        eventually(async || is_written() && children().await as usize == count).await;
         self.stats(PROVIDERS).await.values().map(|stat| stat.ephemeral_owner).collect()
     }
 }

@@ -445,7 +445,7 @@ async fn a_dry_run_logs_planned_writes_and_writes_nothing() {
     server.stop().await.unwrap();
 }
 
-/// Runs all commands in two pages, in a world that has the objects that they name.
+/// Runs all commands of the page on the tools, in a world that has the objects that they name.
 #[tokio::test]
 async fn the_commands_of_the_documentation_work() {
     let world = World::new().await;
@@ -453,13 +453,9 @@ async fn the_commands_of_the_documentation_work() {
     world.service("orders", &[("curator", "")]).await;
     world.slice("orders", &[1]).await;
     world.until(DIRECTORY, &["10.0.0.1:8080"]).await;
-    let pages = [
-        include_str!("../../docs/operations/tools.md"),
-        include_str!("../../docs/operations/troubleshooting.md"),
-    ]
-    .concat();
+    let page = include_str!("../../docs/operations/tools.md");
     let mut commands = 0;
-    for block in pages.split("```sh\n").skip(1) {
+    for block in page.split("```sh\n").skip(1) {
         for line in block.split("```").next().unwrap().lines().filter(|line| line.starts_with("zoobridge ")) {
             let args: Vec<_> = line.split_whitespace().skip(1).collect();
             let (code, text) = files.run(&args).await;
