@@ -19,7 +19,7 @@ pub enum Overlay {
     Pod(Arc<Annotations>),
     /// Registrations in this format, and the annotations of the unnamed view that request them.
     Registered(Format, Annotations, Vec<ServiceExport>),
-    /// A Dubbo 3 instance whose interfaces are not known; see [`Export::of_application`]. It can only be copied.
+    /// A Dubbo 3 instance whose interfaces are not known; see `Export::of_application`. It can only be copied.
     Instance(ServiceExport),
     /// Nothing, and only the formats that no registration can fill are published.
     OtherFormats,
