@@ -91,6 +91,7 @@ def installed(cluster, network, processes):
 def test_tools_find_and_use_the_installation(installed, tmp_path):
     tool("status", says="1 Service, 2 znodes")
     tool("verify", says=rf"{ORDERS} +2 +ok")
+    tool("dashboard", "--output=human", says="2 of 3 providers")
     # Only the bridge's identity may read this.
     tool("history", "shop/orders", says=ORDERS)
     tool("zk", "create", "/note", says="using the installation zoobridge/zoobridge in the context ")
