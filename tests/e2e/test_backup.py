@@ -33,9 +33,10 @@ def wait_for_doctor(namespace, expected):
     eventually(f"doctor says {expected!r} in {namespace}", lambda: re.search(expected, doctor(namespace)), seconds=180)
 
 
-def is_healthy(namespace):
+def is_healthy(namespace, is_restored=False):
     """These installations have no keeper, and the stand-in does not spread their pods. All other checks must pass."""
-    wait_for_doctor(namespace, r"(?s)^RESULT[^\n]*\n(warning +(keeper|placement)[^\n]*\n)*ok .*voters +3 of 3 are serving")
+    warnings = "keeper|placement|expired sessions" if is_restored else "keeper|placement"
+    wait_for_doctor(namespace, rf"(?s)^RESULT[^\n]*\n(warning +({warnings})[^\n]*\n)*ok .*voters +3 of 3 are serving")
 
 
 def client(namespace):
@@ -89,7 +90,7 @@ def test_backup_restore_and_volume_expansion(zoobridge, cluster, page):
     # The second bridge can use the znodes that the first one protected.
     kubectl("scale", "deployment", "orders", "--replicas=3", namespace="shop")
     grown = wait_for_ready("shop", "orders", "", 3)
-    is_healthy(DRILL)
+    is_healthy(DRILL, is_restored=True)
     eventually("both bridges publish", lambda: addresses(second, ORDERS) == addresses(first, ORDERS) == grown)
     second.create("/only-in-drill")
     helm("uninstall", DRILL, namespace=DRILL)
@@ -115,7 +116,7 @@ def test_backup_restore_and_volume_expansion(zoobridge, cluster, page):
         manual.run_block(language, directive, text.replace(DRILL, NAMESPACE))
     restored = client(NAMESPACE)
     assert restored.exists("/later") and not restored.exists("/after-the-backup")
-    is_healthy(NAMESPACE)
+    is_healthy(NAMESPACE, is_restored=True)
     assert addresses(restored, ORDERS) == grown
 
     kubectl("scale", "statefulset", "zookeeper", "--replicas=4", namespace=NAMESPACE)
