@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -49,7 +48,8 @@ func (r runtime) logFile(namespace, pod string) string {
 
 // runsOnce says whether the pod ends with its container: it belongs to a Job, or is a Helm test.
 func runsOnce(pod *core.Pod) bool {
-	return pod.Labels[batch.JobNameLabel] != "" || pod.Annotations["helm.sh/hook"] == "test"
+	// Kubernetes before 1.27 has only the label without a prefix.
+	return pod.Labels["job-name"] != "" || pod.Annotations["helm.sh/hook"] == "test"
 }
 
 // begin is run in the namespaces of a pod: it mounts /proc and each volume into the root, and becomes the program.
