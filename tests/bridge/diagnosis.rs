@@ -23,7 +23,7 @@ async fn create_namespace(client: &Client, name: &str) {
     Api::all(client.clone()).create(&PostParams::default(), &object).await.unwrap();
 }
 
-async fn create_slice(client: &Client, service: &str, number: usize, endpoints: Value) {
+pub(crate) async fn create_slice(client: &Client, service: &str, number: usize, endpoints: Value) {
     let metadata =
         json!({"name": format!("{service}-{number}"), "labels": {"kubernetes.io/service-name": service}});
     let object: EndpointSlice =
@@ -32,7 +32,7 @@ async fn create_slice(client: &Client, service: &str, number: usize, endpoints: 
 }
 
 /// The check of `doctor` with this name, or `null`.
-async fn check(files: &Files, name: &str) -> Value {
+pub(crate) async fn check(files: &Files, name: &str) -> Value {
     let (_, report) = files.json(&["doctor", "--log", "off"]).await;
     report["checks"]
         .as_array()

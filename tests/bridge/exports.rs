@@ -24,9 +24,9 @@ use crate::operators::Files;
 use crate::sides::Sides;
 use crate::world::{catch_up, event, eventually, leaves, session};
 
-const RULES: &str = "rules: [{formats: [dubbo], names: ['shop.*'], parameters: [token]}]";
-const STAGING: &str = "paths: {staging: /staging}";
-const GATE: &str = "zoobridge.io/registered";
+pub(crate) const RULES: &str = "rules: [{formats: [dubbo], names: ['shop.*'], parameters: [token]}]";
+pub(crate) const STAGING: &str = "paths: {staging: /staging}";
+pub(crate) const GATE: &str = "zoobridge.io/registered";
 
 /// A cluster whose pods run, with the Service and the Deployment `orders`.
 pub(crate) struct Shop {
@@ -263,7 +263,7 @@ async fn a_withheld_interface_closes_the_gate_and_fails_verify() {
 }
 
 impl Shop {
-    async fn edit_pod(&self, metadata: Value) {
+    pub(crate) async fn edit_pod(&self, metadata: Value) {
         let pod = self.pod(|_| true).await;
         let name = pod["metadata"]["name"].as_str().unwrap();
         let patch = Patch::Merge(json!({"metadata": metadata}));
@@ -280,7 +280,7 @@ impl Shop {
         services.patch("orders", &PatchParams::default(), &patch).await.unwrap();
     }
 
-    async fn until_gate(&self, status: &str, part: &str) -> Value {
+    pub(crate) async fn until_gate(&self, status: &str, part: &str) -> Value {
         self.pod(|pod| gate(pod) == Some(status) && pod["status"].to_string().contains(part)).await
     }
 }

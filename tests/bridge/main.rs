@@ -41,6 +41,7 @@ mod statics;
 mod status_page;
 mod takeover;
 mod tenants;
+mod unselected_pods;
 mod views;
 mod webhook;
 mod wire;

@@ -38,12 +38,13 @@ def test_alerts_on_a_recorded_incident(incident):
     [
         ({"session_used_bytes": 80, "session_capacity_bytes": 100}, ["ZoobridgeSessionsFilling"]),
         ({"session_used_bytes": 79, "session_capacity_bytes": 100}, []),
-        ({"session_used_bytes": 0, "session_capacity_bytes": 0, "revoked_services": 0}, []),
+        ({"session_used_bytes": 0, "session_capacity_bytes": 0, "revoked_services": 0, "unselected_pods": 0}, []),
         ({"revoked_services": 1}, ["ZoobridgeServicesRevoked"]),
+        ({"unselected_pods": 2}, ["ZoobridgePodsNotSelected"]),
     ],
-    ids=["filling", "enough-capacity", "standby", "revoked"],
+    ids=["filling", "enough-capacity", "standby", "revoked", "unselected"],
 )
-def test_alerts_on_capacity_and_revocations(tmp_path: Path, values: dict[str, int], alerts: list[str]) -> None:
+def test_alerts_on_capacity_and_unpublished_pods(tmp_path: Path, values: dict[str, int], alerts: list[str]) -> None:
     need("promtool", "prometheus")
     series = [{"series": f"zoobridge_{name}", "values": f"{value}x10"} for name, value in {"leading": 1, **values}.items()]
     samples = [{"labels": f'{{alertname="{alert}"}}', "value": 1} for alert in alerts]

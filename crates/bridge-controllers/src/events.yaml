@@ -40,6 +40,11 @@ services:
       [Strict pods](../guides/exports.md#strict-pods) are ready, and have had no registration for 10 s. The Event says
       whether they are withdrawn, or held because most pods are affected.
     remedy: Unless you took them offline, check whether they hang or cannot reach ZooKeeper. Delete a pod to withdraw it at once.
+  - reason: NotSelected
+    meaning: >-
+      As an Event on a pod: it is [strict](../guides/exports.md#strict-pods) and ready, but no published Service selects it
+      any more. One Event stands for all pods that lack the same Service.
+    remedy: Follow [ZoobridgePodsNotSelected](../runbook.md#zoobridgepodsnotselected).
   - reason: NotStrict
     meaning: >-
       A pod stays published without a registration, or its Dubbo 3 instance is not copied. As an Event on a pod: its

@@ -179,6 +179,15 @@ groups:
           description: 'To see which: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
           runbook: docs/runbook.md#zoobridgeservicesrevoked
           runbook_url: docs/runbook.md#zoobridgeservicesrevoked
+      - alert: ZoobridgePodsNotSelected
+        expr: zoobridge_unselected_pods > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumers cannot find {{ $value }} ready pods, because no published Service selects them."
+          description: 'To see which: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
+          runbook: docs/runbook.md#zoobridgepodsnotselected
+          runbook_url: docs/runbook.md#zoobridgepodsnotselected
       - alert: ZoobridgeSessionsFilling
         expr: zoobridge_session_used_bytes / zoobridge_session_capacity_bytes >= 0.8
         for: 5m

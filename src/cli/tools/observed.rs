@@ -249,21 +249,31 @@ async fn list<K>(
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {
-    let mut page = params.limit(PAGE);
     store.observe(seen(Event::Init));
-    loop {
-        let listed = api.list(&page).await.map_err(|error| refused(&error));
-        let listed = listed.with_context(|| format!("cannot list {}", K::plural(&())))?;
-        for object in listed.items {
-            store.observe(seen(Event::InitApply(object)));
-        }
-        match listed.metadata.continue_.filter(|token| !token.is_empty()) {
-            Some(token) => page = page.continue_token(&token),
-            None => break,
-        }
-    }
+    list_in_pages(api, params, |object| drop(store.observe(seen(Event::InitApply(object))))).await?;
     store.observe(seen(Event::InitDone));
     Ok(())
+}
+
+/// Passes each object of a list to `listed`, and keeps only one page in memory.
+pub(super) async fn list_in_pages<K>(
+    api: Api<K>,
+    params: ListParams,
+    mut listed: impl FnMut(K),
+) -> anyhow::Result<()>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    let mut params = params.limit(PAGE);
+    loop {
+        let page = api.list(&params).await.map_err(|error| refused(&error));
+        let page = page.with_context(|| format!("cannot list {}", K::plural(&())))?;
+        page.items.into_iter().for_each(&mut listed);
+        match page.metadata.continue_.filter(|token| !token.is_empty()) {
+            Some(token) => params = params.continue_token(&token),
+            None => return Ok(()),
+        }
+    }
 }
 
 /// The API server's own message, or that it is unavailable.

@@ -20,11 +20,12 @@ use zoobridge_core::model::{RequiredContent, ServiceKey, SharedZnode, ZnodePath}
 use zoobridge_core::publish::{Reason, Roots};
 
 use super::confirm::known_holds;
-use super::observed::{ObservedState, session};
+use super::observed::{LIST_TIMEOUT, ObservedState, session};
 use super::output::count;
 use super::relay::Relay;
 use super::selection::Selected;
 use super::table::table;
+use super::unselected::PatchedPods;
 use super::{SomeArgs, ToolResult, terminal};
 use crate::cli::kubernetes;
 use crate::config::Config;
@@ -134,10 +135,19 @@ async fn verify_within(
     let began = Instant::now();
     let mut previous: Option<Vec<Verified>> = None;
     let (observed, verified, refused) = loop {
+        let patched = PatchedPods::list(config, client, LIST_TIMEOUT).await.unwrap_or_else(|error| {
+            if previous.is_none() {
+                tracing::warn!(
+                    "pods without a readiness gate are not checked for a missing Service: {error:#}"
+                );
+            }
+            PatchedPods::default()
+        });
         let observed = ObservedState::read_without_holds(config, client, namespace).await?;
         let mut verified = verify(&args.some, config, &observed, &mut reader).await?;
         verified.extend(imports::verify(&args.some, config, client, &observed, &mut reader).await?);
-        let services::Problems { failed, refused } = services::problems(&args.some, &observed);
+        let unselected = patched.unselected(config, &observed.store);
+        let services::Problems { failed, refused } = services::problems(&args.some, &observed, &unselected);
         verified.extend(failed.into_iter().map(|(key, unpublished)| Verified {
             services: vec![key.to_string()],
             unpublished,

@@ -9,7 +9,7 @@ use futures::{Stream, StreamExt};
 use kube::Client;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use zoobridge_core::exports::RegistrationRoots;
+use zoobridge_core::exports::{RegistrationRoots, UnselectedPods};
 use zoobridge_core::groups::causes_of_members;
 use zoobridge_core::guard::{DeletionCounter, MassDeletion};
 use zoobridge_core::model::Origin;
@@ -84,8 +84,10 @@ struct Leader {
     is_settled: bool,
     /// `None` if they may be outdated. Counting is slow, so it is done only for the status.
     counts: Option<Counts>,
+    /// The result of the last search.
+    unselected: Vec<UnselectedPods>,
     next_status: Duration,
-    next_shares: Duration,
+    next_scan: Duration,
 }
 
 /// A leader's connections.
@@ -106,8 +108,9 @@ const MAX_WRITES: usize = 64;
 const MAX_READS: usize = 4;
 const MAX_POD_LISTS: usize = 8;
 const ZNODES_PER_READ: usize = 256;
-/// How often the shares of scarce capacity are stored. They include reservations, so a rollout hardly changes them.
-const SHARES_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the shares of scarce capacity are stored, and unselected pods are searched. Both read all Services. The
+/// shares include reservations, so a rollout hardly changes them.
+const SCAN_INTERVAL: Duration = Duration::from_secs(10);
 
 impl<'a, O: Fn() -> S, S: Stream<Item = Observation> + Send + 'a> Reconciler<'a> for WatchingLeader<O> {
     type Event = Event;
@@ -164,8 +167,9 @@ impl<O> WatchingLeader<O> {
             deletions: DeletionCounter::default(),
             is_settled: false,
             counts: None,
+            unselected: Vec::new(),
             next_status: Duration::ZERO,
-            next_shares: Duration::ZERO,
+            next_scan: Duration::ZERO,
         };
         WatchingLeader { leader, observe }
     }
@@ -473,9 +477,18 @@ impl Leader {
             planner: &self.planner,
             pool: &self.pool,
             self_registered: &self.self_registered,
+            unselected: &self.unselected,
             now,
             waiting,
         }
+    }
+
+    fn report_unselected_pods(&mut self) {
+        self.unselected =
+            UnselectedPods::among(&self.store, self.planner.rules(), self.store.ready_strict_pods());
+        let pods: usize = self.unselected.iter().map(|pods| pods.count).sum();
+        self.instruments.apply.unselected.set(pods as i64);
+        self.reporter.unselected_pods(&self.unselected);
     }
 
     /// Reports the status, holds and failing writes, and starts the writes of readiness gates.
@@ -486,10 +499,11 @@ impl Leader {
         self.reporter.holds(&mut self.planner, &self.store, now);
         self.instruments.apply.revoked.set(self.planner.revoked_services() as i64);
         self.pool.update_capacity();
-        if self.planner.is_synced() && now >= self.next_shares {
-            self.next_shares = now + SHARES_INTERVAL;
+        if self.planner.is_synced() && now >= self.next_scan {
+            self.next_scan = now + SCAN_INTERVAL;
             self.pool.store_shares();
             self.pool.state().set_directory(NAMESPACE_SHARES, self.planner.namespace_shares());
+            self.report_unselected_pods();
         }
         self.reporter.failing_writes(self.gates.failure());
         let (attached, sessions) = self.pool.attached();

@@ -58,6 +58,8 @@ pub(super) struct PublishMetrics {
     pub(super) repairs: IntCounter,
     /// Services that have lost a name to a recent rule change.
     pub(super) revoked: IntGauge,
+    /// Ready strict pods that no published Service selects.
+    pub(super) unselected: IntGauge,
 }
 
 /// The result of a read.
@@ -95,6 +97,7 @@ impl Default for PublishMetrics {
             reads: CounterBy::new("zoobridge_looks_total"),
             repairs: counter("zoobridge_repairs_total"),
             revoked: gauge("zoobridge_revoked_services"),
+            unselected: gauge("zoobridge_unselected_pods"),
         }
     }
 }
@@ -108,6 +111,7 @@ impl PublishMetrics {
             register(registry, histogram.clone());
         }
         register(registry, self.revoked.clone());
+        register(registry, self.unselected.clone());
         self.writes.register(registry);
         self.reads.register(registry);
     }
@@ -284,6 +288,7 @@ impl Instruments {
             self.refusal.send_if_modified(|refusal| refusal.take().is_some());
         } else {
             self.apply.revoked.set(0);
+            self.apply.unselected.set(0);
         }
         self.status.send_if_modified(|before| std::mem::replace(before, status) != status);
     }

@@ -42,4 +42,4 @@ pub use metrics::Instruments;
 pub use overview::{Lag, Overview, Publication, Published};
 pub use status::Status;
 #[doc(hidden)]
-pub use summary::{ImportCounts, Refusals, StoredRefusal, Summary, store_summaries};
+pub use summary::{ImportCounts, Refusals, StoredRefusal, Summary, Unselected, store_summaries};

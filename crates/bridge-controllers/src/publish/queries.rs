@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
+use zoobridge_core::exports::UnselectedPods;
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publisher::Planner;
 use zoobridge_io::kubernetes::Store;
@@ -21,6 +22,8 @@ pub(super) struct LeaderView<'a> {
     pub(super) pool: &'a Pool,
     /// How many znodes of each Service are omitted because the endpoints register themselves.
     pub(super) self_registered: &'a HashMap<Owner, usize>,
+    /// The ready strict pods that no published Service selects.
+    pub(super) unselected: &'a [UnselectedPods],
     /// The planner's time.
     pub(super) now: Duration,
     /// The age of the oldest change of an EndpointSlice that is not written yet.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use zoobridge_core::exports::UnselectedPods;
 use zoobridge_core::guard::HoldKind;
 use zoobridge_core::model::{GatedPod, Known, MemberSource, Members, Service, ServiceKey};
 use zoobridge_core::owner::Owner;
@@ -26,6 +27,8 @@ pub(super) struct Reporter {
     own_pod: ServiceKey,
     refused: Problems<Owner>,
     failing: Problems<FailedWrite>,
+    /// By [`UnselectedPods::service`].
+    unselected: Problems<ServiceKey>,
     /// The Leases of groups that were last seen missing.
     missing: BTreeSet<ServiceKey>,
 }
@@ -38,8 +41,9 @@ impl Reporter {
             [HoldKind::Rules, HoldKind::Endpoints].map(|kind| HoldReporter::new(kind, &pool, &events));
         let refused = Problems::new(&events);
         let failing = Problems::new(&events);
+        let unselected = Problems::new(&events);
         let own_pod = ServiceKey::new(namespace, &name);
-        Reporter { events, pool, holds, own_pod, refused, failing, missing: BTreeSet::new() }
+        Reporter { events, pool, holds, own_pod, refused, failing, unselected, missing: BTreeSet::new() }
     }
 
     /// Reports an owner that was planned. `is_written` is whether nothing of that plan remains to be written. Forgets an
@@ -148,6 +152,20 @@ impl Reporter {
         let subject = pod_reference(&pod.key, Some(&pod.uid));
         let problem = Problem { subject, related: None, reason: "NotStrict", message: message.to_owned() };
         self.events.warn(problem, || {});
+    }
+
+    /// Warns about ready pods that consumers cannot find, with one Event for each Service that they lack.
+    pub(super) fn unselected_pods(&mut self, all: &[UnselectedPods]) {
+        let current: BTreeSet<_> = all.iter().map(|pods| &pods.service).collect();
+        self.unselected.retain(|service| current.contains(service));
+        for pods in all {
+            let subject = pod_reference(&pods.first, Some(&pods.uid));
+            let message = format!("{pods}; {}", UnselectedPods::REMEDY);
+            let problem = Problem { subject, related: None, reason: "NotSelected", message };
+            let new = Vec::from_iter((!self.unselected.contains(&pods.service)).then(|| problem.clone()));
+            new.iter().for_each(Problem::log);
+            self.unselected.set(pods.service.clone(), new, vec![problem]);
+        }
     }
 
     /// Warns while writes of readiness gates, of the Secret or of the state fail.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use zoobridge_core::exports::UnselectedPods;
 use zoobridge_core::model::ServiceKey;
 use zoobridge_core::publish::{KeepReason, KeptStatus, Reason, Refusal, Refused};
 use zoobridge_io::zookeeper::{RecordKey, Records};
@@ -51,7 +52,28 @@ pub struct Summary {
     pub imports: ImportCounts,
     /// The imported Services whose warnings need attention.
     pub refused_imports: Refusals,
+    /// The ready strict pods that no published Service selects.
+    pub unselected: Unselected,
     kept: Vec<Kept>,
+}
+
+/// The number of [`UnselectedPods`], and descriptions of the first.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Unselected {
+    /// How many Services are lacking.
+    pub services: usize,
+    /// The pods of the first ones.
+    pub examples: Vec<String>,
+}
+
+impl From<&[UnselectedPods]> for Unselected {
+    fn from(all: &[UnselectedPods]) -> Self {
+        Unselected {
+            services: all.len(),
+            examples: all.iter().take(EXAMPLES).map(ToString::to_string).collect(),
+        }
+    }
 }
 
 /// The refusals of one kind of objects.
@@ -215,6 +237,7 @@ impl LeaderView<'_> {
             is_behind: self.waiting.is_some_and(|waiting| waiting > INTERVAL),
             sessions: self.pool.loads().into_iter().map(|load| (load.id, load.znodes)).collect(),
             self_registered: self.self_registered.values().sum(),
+            unselected: self.unselected.into(),
             kept: kept.collect(),
             ..counts
         };

@@ -87,6 +87,11 @@ impl<K: Ord> Problems<K> {
     pub(crate) fn remove(&mut self, key: &K) {
         self.subjects.remove(key);
     }
+
+    /// The problems of all other subjects have ended.
+    pub(crate) fn retain(&mut self, has_problem: impl Fn(&K) -> bool) {
+        self.subjects.retain(|key, _| has_problem(key));
+    }
 }
 
 async fn keep_alive(events: Events, all: watch::Receiver<Vec<Problem>>, failed: Arc<Notify>) {

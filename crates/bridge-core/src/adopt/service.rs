@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::providers::ProviderPod;
 use super::{Adopted, ExistingService, Labels, Live, Pod, are_patchable};
+use crate::exports::SERVICE_LABEL;
 use crate::model::ServiceKey;
 use crate::publish::source::ANNOTATION;
 
-/// The label that a patch sets. Pods without a patch need it only if no other labels tell them apart.
-const LABEL: &str = "zoobridge.io/service";
 /// A label whose name ends with one of these differs between the pods or the releases of a workload.
 const UNSTABLE: [&str; 7] = ["chart", "generation", "hash", "pod-index", "pod-name", "revision", "version"];
 /// Leaves room for a suffix in the 63 characters of a name.
@@ -54,7 +53,8 @@ pub(super) fn choose(
         let found = existing().find(|service| service.key == *key);
         !is_taken(key)
             && found.is_none_or(|service| {
-                service.is_adopted && (selects_any(&service.selector) || service.selector.contains_key(LABEL))
+                service.is_adopted
+                    && (selects_any(&service.selector) || service.selector.contains_key(SERVICE_LABEL))
             })
     };
     let has_patch = adopted.needs_patch() && are_patchable(providers);
@@ -75,11 +75,11 @@ pub(super) fn choose(
     adopted.selector = earlier
         .map(|service| service.selector.clone())
         .or_else(|| selector(live, providers).filter(|_| !has_patch))
-        .unwrap_or_else(|| [(LABEL.to_owned(), key.name.to_string())].into());
-    adopted.needs_label = adopted.selector.contains_key(LABEL);
+        .unwrap_or_else(|| [(SERVICE_LABEL.to_owned(), key.name.to_string())].into());
+    adopted.needs_label = adopted.selector.contains_key(SERVICE_LABEL);
     if adopted.needs_label && !has_patch {
         adopted.notes.insert(format!(
-            "no stable labels select only its pods, so they need the label {LABEL}={}",
+            "no stable labels select only its pods, so they need the label {SERVICE_LABEL}={}",
             key.name
         ));
     }
@@ -107,10 +107,10 @@ pub(super) fn warnings(live: &Live<'_>, printed: &BTreeMap<ServiceKey, Adopted>)
     }));
     let labelled = live.pods.iter().filter(|pod| pod.is_ready);
     let mut missing: BTreeSet<_> = labelled
-        .filter_map(|pod| Some(ServiceKey::new(&pod.workload.namespace, pod.labels.get(LABEL)?)))
+        .filter_map(|pod| Some(ServiceKey::new(&pod.workload.namespace, pod.labels.get(SERVICE_LABEL)?)))
         .collect();
     for service in &live.services {
-        if let Some(value) = service.selector.get(LABEL) {
+        if let Some(value) = service.selector.get(SERVICE_LABEL) {
             missing.remove(&ServiceKey::new(&service.key.namespace, value));
         }
     }

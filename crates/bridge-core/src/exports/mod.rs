@@ -19,6 +19,7 @@ mod resolution;
 #[cfg(test)]
 mod tests;
 mod tracker;
+mod unselected;
 mod within_budget;
 
 pub use comparison::Comparison;
@@ -31,6 +32,7 @@ pub use pod_options::{OPTIONAL_NAMES, PodOptions, STRICT, Strictness};
 pub use registrations::{Registration, RegistrationRoots, Registrations};
 pub use resolution::{PodExports, Resolution};
 pub use tracker::{IgnoredRegistration, RecordChange, Tracker};
+pub use unselected::{SERVICE_LABEL, UnselectedPods};
 
 use crate::model::ZnodePath;
 

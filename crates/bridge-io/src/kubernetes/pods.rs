@@ -40,6 +40,12 @@ impl PodStore {
         self.pods.values()
     }
 
+    /// The pods whose gate is open, and that are ready.
+    pub(super) fn ready(&self) -> impl Iterator<Item = (PodId, &GatedPod)> {
+        let ready = self.pods.iter().filter(|(_, pod)| pod.is_up && pod.is_registered == Some(true));
+        ready.map(|(id, pod)| (*id, pod))
+    }
+
     /// Whether this pod waits only for the bridge. It still does for a moment after it is registered, until Kubernetes
     /// marks its endpoints ready.
     pub(super) fn is_up(&self, pod: PodId) -> bool {

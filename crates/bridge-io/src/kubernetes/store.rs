@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use kube::runtime::watcher;
 use litemap::LiteMap;
-use zoobridge_core::exports::{ExportSources, PodOptions};
+use zoobridge_core::exports::{ExportSources, PodOptions, Strictness};
 use zoobridge_core::model::{
     GatedPod, Kind, Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice,
 };
@@ -237,6 +237,14 @@ impl Store {
     /// The pods with the bridge's readiness gate, in no particular order; none if the bridge does not watch them.
     pub fn pods(&self) -> impl Iterator<Item = &GatedPod> {
         self.pods.iter().flat_map(PodStore::all)
+    }
+
+    /// The ready ones of [`Store::pods`] that must be published, because they are strict and no preview.
+    #[doc(hidden)]
+    pub fn ready_strict_pods(&self) -> impl Iterator<Item = (PodId, &GatedPod)> {
+        let is_strict =
+            |id| self.pod_options(id).is_some_and(|options| options.strictness() == Strictness::On);
+        self.pods.iter().flat_map(PodStore::ready).filter(move |(id, _)| is_strict(*id))
     }
 
     /// A Service and its slices; unknown until all watches have completed a list.

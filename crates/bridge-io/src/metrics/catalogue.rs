@@ -322,6 +322,14 @@ pub const CATALOGUE: &[Row] = &[
         "follow [ZoobridgeServicesRevoked](../runbook.md#zoobridgeservicesrevoked)",
     ),
     row_of(
+        "zoobridge_unselected_pods",
+        Gauge,
+        "pods",
+        &[],
+        "Ready strict pods with a readiness gate that no published Service selects.",
+        "follow [ZoobridgePodsNotSelected](../runbook.md#zoobridgepodsnotselected)",
+    ),
+    row_of(
         "zoobridge_failing_writes",
         Gauge,
         "objects",

@@ -88,11 +88,6 @@ impl ClusterObjects {
         let ports = spec.containers.iter().flat_map(|container| container.ports.iter().flatten());
         let host_ports = ports.clone().filter_map(|port| port.host_port?.try_into().ok()).collect();
         let ports = ports.filter_map(|port| port.container_port.try_into().ok());
-        let is_ready = status
-            .conditions
-            .iter()
-            .flatten()
-            .any(|condition| condition.type_ == "Ready" && condition.status == "True");
         Some(adopt::Pod {
             workload,
             is_patchable: owner.is_some(),
@@ -102,7 +97,7 @@ impl ClusterObjects {
             node_address: status.host_ip.as_ref().and_then(|ip| ip.parse().ok()),
             host_ports,
             is_host_network: spec.host_network == Some(true),
-            is_ready: is_ready && pod.metadata.deletion_timestamp.is_none(),
+            is_ready: is_ready(pod),
             ports: ports.collect(),
             labels: pod.labels().clone(),
             selected_by: owner
@@ -139,8 +134,15 @@ impl ClusterObjects {
     }
 }
 
+/// Whether the pod is ready, and not terminating.
+pub(in crate::cli::tools) fn is_ready(pod: &Pod) -> bool {
+    let mut conditions = pod.status.iter().flat_map(|status| &status.conditions).flatten();
+    pod.metadata.deletion_timestamp.is_none()
+        && conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
+}
+
 /// The bridge's annotations on an object, without their prefix.
-fn annotations(object: &impl ResourceExt) -> Annotations {
+pub(in crate::cli::tools) fn annotations(object: &impl ResourceExt) -> Annotations {
     let all = object.annotations().iter();
     all.filter_map(|(name, value)| Some((name.strip_prefix(ANNOTATION_PREFIX)?.to_owned(), value.clone())))
         .collect()

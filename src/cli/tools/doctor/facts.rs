@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use zk_wire::acl::Acl;
-pub(super) use zoobridge_controllers::publish::Refusals;
+pub(super) use zoobridge_controllers::publish::{Refusals, Unselected};
 use zoobridge_core::guard::Hold;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publisher::Revocations;
@@ -192,6 +192,10 @@ pub(super) struct Published {
     pub(super) refused: Refusals,
     pub(super) refused_imports: Refusals,
     pub(super) refused_bindings: Refusals,
+    /// The ready strict pods that no published Service selects.
+    pub(super) unselected: Unselected,
+    /// Why pods without a readiness gate are missing from `unselected`.
+    pub(super) unlisted_pods: Option<String>,
     pub(super) source: Source,
     /// The imports whose root does not exist or may not be read.
     pub(super) rootless_imports: Vec<String>,

@@ -2,6 +2,7 @@
 
 mod capacity;
 mod revocations;
+mod unselected;
 mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -574,6 +575,8 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
         refused,
         refused_imports,
         refused_bindings,
+        unselected,
+        unlisted_pods,
         source,
         rootless_imports,
         dubbo_imports,
@@ -600,6 +603,7 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
         };
         Check::new(endpoints, Verdict::Problem, found).remedy(remedy)
     }];
+    checks.extend(unselected::check(unselected, unlisted_pods.as_deref()));
     checks.extend(refusals("refused Services", refused));
     checks.extend(refusals("refused imports", refused_imports));
     checks.extend(refusals("refused bindings", refused_bindings));

@@ -16,11 +16,14 @@ use super::super::diff::op_and_path;
 use super::super::members::missing_holder;
 use super::super::observed::{ObservedState, objects_of};
 use super::super::size::{current_summary, is_large_without_leader};
+use super::super::unselected::PatchedPods;
 use super::facts::{Published, Refusals, Source};
 use crate::config::Config;
 
 /// A write that is pending for longer than this is blocked.
 const PENDING_THRESHOLD: Duration = Duration::from_secs(1);
+/// In a large cluster, a slow list of pods must leave time for the endpoints.
+const PODS_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn published(
     config: &Config,
@@ -56,8 +59,18 @@ pub(super) async fn published(
 }
 
 async fn compared(config: &Config, client: &Client, namespace: &str) -> anyhow::Result<Published> {
-    // The first state is dropped before the second is read.
-    let mut published = observed(&ObservedState::read(config, client, namespace).await?);
+    let (state, patched) = tokio::join!(
+        ObservedState::read(config, client, namespace),
+        PatchedPods::list(config, client, PODS_TIMEOUT)
+    );
+    let state = state?;
+    let mut published = Published {
+        unlisted_pods: patched.as_ref().err().map(|error| format!("{error:#}")),
+        unselected: patched.unwrap_or_default().unselected(config, &state.store).as_slice().into(),
+        ..observed(&state)
+    };
+    // Two states would take twice the memory.
+    drop(state);
     if !published.waiting.is_empty() {
         tokio::time::sleep(PENDING_THRESHOLD).await;
         let still = BTreeSet::from_iter(waiting(&ObservedState::read(config, client, namespace).await?));
@@ -115,6 +128,7 @@ fn reported(summary: Summary) -> Published {
         waiting,
         refused: Refusals { objects: summary.refused, examples: summary.examples },
         refused_imports: summary.refused_imports,
+        unselected: summary.unselected,
         ..Published::default()
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zoobridge_core::exports::UnselectedPods;
 use zoobridge_core::model::ServiceKey;
 use zoobridge_core::publish::Reason;
 
@@ -11,13 +12,14 @@ use crate::cli::tools::observed::ObservedState;
 /// The selected Services with problems.
 #[derive(Default)]
 pub(super) struct Problems {
-    /// Those that are named and missing or refused, and those whose ready pods are not completely published.
+    /// Those that are named and missing or refused, and those whose ready pods are not completely published or
+    /// not selected.
     pub(super) failed: BTreeMap<ServiceKey, BTreeSet<String>>,
     /// The number of other Services with a refusal.
     pub(super) refused: usize,
 }
 
-pub(super) fn problems(args: &SomeArgs, observed: &ObservedState) -> Problems {
+pub(super) fn problems(args: &SomeArgs, observed: &ObservedState, unselected: &[UnselectedPods]) -> Problems {
     let mut problems = Problems::default();
     let existing = observed.store.keys().chain(observed.imports.keys().cloned());
     let existing: BTreeSet<_> = existing.filter(|key| args.is_about(key)).collect();
@@ -49,6 +51,10 @@ pub(super) fn problems(args: &SomeArgs, observed: &ObservedState) -> Problems {
         problems
             .failed
             .insert(ServiceKey::new(namespace, "*"), ["the namespace has no Services".to_owned()].into());
+    }
+    for pods in unselected.iter().filter(|pods| args.is_about(&pods.service)) {
+        let reasons = problems.failed.entry(pods.service.clone()).or_default();
+        reasons.insert(format!("{pods}; {}", UnselectedPods::REMEDY));
     }
     problems
 }
