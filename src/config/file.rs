@@ -88,12 +88,9 @@ pub(super) struct File {
 
 impl From<File> for Config {
     fn from(file: File) -> Self {
-        let budgets = file.budgets.with_sessions(file.sessions.limit);
-        let further_budgets = file
-            .ensembles
-            .iter()
-            .map(|further| (further.name.clone(), file.budgets.with_sessions(further.sessions.limit)))
-            .collect();
+        // All ensembles share the rules, so the most generous limit applies.
+        let further = file.ensembles.iter().map(|further| further.sessions.limit);
+        let sessions = further.fold(file.sessions.limit, usize::max);
         Config {
             cluster: file.cluster,
             ensemble: EnsembleName::default(),
@@ -110,8 +107,7 @@ impl From<File> for Config {
                 .with_bindings(file.bindings, file.bind_by_label)
                 .holding_for(file.deletion_guard.hold_for)
                 .coalescing_for(file.coalesce_for)
-                .with_budgets(budgets)
-                .with_further_budgets(further_budgets)
+                .with_budgets(file.budgets.with_sessions(sessions))
                 .with_pod_annotations(file.pod_annotations),
             groups: file.groups,
             imports: file.imports,

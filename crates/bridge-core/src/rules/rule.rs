@@ -34,8 +34,6 @@ pub struct Rules {
     coalesce_for: Duration,
     /// How much one Service and one namespace may publish.
     budgets: Budgets,
-    /// The same at further ensembles, whose sessions have another capacity.
-    further_budgets: BTreeMap<EnsembleName, Budgets>,
     /// Whether Services may take their exports from the annotations of pods.
     pod_annotations: bool,
     /// The custom formats that can be published.
@@ -152,7 +150,6 @@ impl From<Vec<Rule>> for Rules {
             hold_for: DEFAULT_HOLD,
             coalesce_for: DEFAULT_WINDOW,
             budgets: Budgets::default(),
-            further_budgets: BTreeMap::new(),
             pod_annotations: false,
             custom: Vec::new(),
             bindings: Configured::default(),
@@ -195,18 +192,12 @@ impl Rules {
 
     /// Sets how much one tenant may put into ZooKeeper.
     pub fn with_budgets(self, budgets: Budgets) -> Rules {
-        Rules { budgets, further_budgets: BTreeMap::new(), ..self }
-    }
-
-    /// Sets other budgets at some ensembles.
-    #[doc(hidden)]
-    pub fn with_further_budgets(self, further_budgets: BTreeMap<EnsembleName, Budgets>) -> Rules {
-        Rules { further_budgets, ..self }
+        Rules { budgets, ..self }
     }
 
     /// How much one tenant may put into ZooKeeper.
     pub fn budgets(&self) -> Budgets {
-        self.further_budgets.get(&self.ensemble).copied().unwrap_or(self.budgets)
+        self.budgets
     }
 
     /// Sets whether Services may take their exports from the annotations of pods.
