@@ -3,6 +3,8 @@
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/zoobridge
 export CARGO_BUILD_BUILD_DIR=$cache/cargo CARGO_TERM_PROGRESS_WHEN=never
+# The tests look for the programs there.
+export CARGO_TARGET_DIR=$PWD/target
 # With the commit in it, the release program would be compiled again after each commit.
 export ZOOBRIDGE_REVISION=checked
 [[ -z ${CI:-} ]] || export CARGO_INCREMENTAL=0

@@ -61,9 +61,13 @@ def test_only_changed_inputs_repeat_a_check(clone):
         "docs/prose.md": [],
         "docs/tested.md": ["one", "two"],
         "crates/bridge-core/lib.rs": ["one"],
+        "crates/bridge-core/src/model/path.rs": ["one", "two"],
+        "deploy/chart/monitoring/rules.yaml": ["one", "two"],
+        ".github/workflows/release.yaml": ["one", "two"],
         "untracked": ["one", "two"],
     }
     for name, checks in repeats.items():
+        (clone / name).parent.mkdir(parents=True, exist_ok=True)
         (clone / name).write_text("changed")
         assert long(clone, "all") == (0, checks), name
     (clone / "crates/zab/lib.rs").unlink()
@@ -72,6 +76,7 @@ def test_only_changed_inputs_repeat_a_check(clone):
 
 def test_a_pass_with_another_program_or_during_an_edit_is_not_recorded(clone):
     assert long(clone, "two", ZOOBRIDGE="/bin/true") == (0, ["two"])
+    assert long(clone, "two", OUTAGE_SECONDS="1") == (0, ["two"])
     (clone.parent / "editing").touch()
     assert long(clone, "two") == (0, ["two"])
     (clone / "crates/zab/lib.rs").write_text("")
