@@ -3,35 +3,19 @@
 import contextlib
 import json
 import urllib.request
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from framework import doctor
+from framework.certificates import NOW, issue
 from framework.network import free_port
 from framework.process import eventually
 from framework.zookeeper import Server
 
-NOW = datetime.now(UTC)
-KEYS = {name: ec.generate_private_key(ec.SECP256R1()) for name in ("ca", "retired-ca", "server", "client")}
-
-
-def certificate(name, days_left=300, lifetime=365):
-    """PEM. A CA signs itself."""
-    issuer = name if name.endswith("ca") else "ca"
-    end = NOW + timedelta(days_left)
-    names = [x509.Name.from_rfc4514_string(f"CN={common_name}") for common_name in (issuer, name)]
-    builder = x509.CertificateBuilder(*names, KEYS[name].public_key(), x509.random_serial_number(), end - timedelta(lifetime), end)
-    builder = builder.add_extension(x509.BasicConstraints(name == issuer, None), critical=True)
-    return builder.sign(KEYS[issuer], hashes.SHA256()).public_bytes(Encoding.PEM)
-
 
 class Secured:
-    """A server with TLS, and a bridge's configuration. `validity` has the arguments of `certificate` by name."""
+    """A server with TLS, and a bridge's configuration. `validity` has the arguments of `issue` by name."""
 
     def __init__(self, processes, **validity):
         self.directory, self.server_metrics, self.bridge_metrics, port = processes.directory, free_port(), free_port(), free_port()
@@ -46,10 +30,7 @@ class Secured:
         self.config.write_text(json.dumps({"zookeeper": {"connect": f"127.0.0.1:{port}", "tls": tls}, "http": http, "rules": []}))
 
     def issue(self, name, *validity):
-        key = KEYS[name].private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-        path = self.directory / f"{name}.pem"
-        path.write_bytes(certificate(name, *validity) + (certificate("retired-ca", -1) if name == "ca" else key))
-        return str(path)
+        return issue(self.directory, name, *validity)
 
 
 def metrics(port):

@@ -2,11 +2,13 @@
 
 import json
 import os
+import shutil
 
 import pytest
 
+from framework.certificates import issue
 from framework.name_server import NameServer
-from framework.network import ip
+from framework.network import free_port, ip
 from framework.process import eventually
 from framework.zookeeper import Server, children, connect
 
@@ -83,13 +85,13 @@ def test_a_moved_member_leads_while_dns_has_its_old_address(network, processes):
 class Bridges:
     """Replicas that know one server by name, and publish one Service."""
 
-    def __init__(self, zoobridge, network, processes, api):
+    def __init__(self, zoobridge, network, processes, api, *settings, **zookeeper):
         self.zoobridge, self.processes, self.api = zoobridge, processes, api
         self.dns = NameServer(network, "127.0.0.53", {"zk.example": "127.0.0.1"})
-        self.server = Server(processes, "ours", "maxSessionTimeout=60000").start()
+        self.server = Server(processes, "ours", "maxSessionTimeout=60000", *settings).start()
         self.client = connect(self.server.address, timeout=60)
         self.config = processes.directory / "zoobridge.yaml"
-        zookeeper = {"connect": f"zk.example:{self.server.port}", "sessionTimeout": "60s"}
+        zookeeper = {"connect": f"zk.example:{self.server.port}", "sessionTimeout": "60s", **zookeeper}
         rules = [{"namespaces": ["default"], "formats": ["curator"], "names": ["*"]}]
         self.config.write_text(
             json.dumps({"cluster": "a", "zookeeper": zookeeper, "http": {"address": "127.0.0.1:0"}, "rules": rules})
@@ -131,3 +133,27 @@ def test_the_bridge_does_not_connect_after_nxdomain(zoobridge, network, processe
     bridges.server.start()
     bridges.dns.names["zk.example"] = address
     assert bridges.publish(2) == created
+
+
+def test_tls_verifies_the_name_at_a_remembered_address(zoobridge, network, processes, api):
+    ca, own, other = (issue(processes.directory, name) for name in ("ca", "server", "client"))
+    port = free_port()
+    settings = [f"secureClientPort={port}", f"ssl.keyStore.location={own}", f"ssl.trustStore.location={ca}"]
+    tls = {"caFile": ca, "certFile": other, "keyFile": other}
+    bridges = Bridges(zoobridge, network, processes, api, *settings, connect=f"server:{port}", tls=tls)
+    bridges.dns.names["server"] = "127.0.0.1"
+    bridges.start("leader")
+    created = bridges.publish(1)
+    bridges.dns.state = "servfail"
+
+    # Another pod with a certificate of the same CA has got the address.
+    bridges.server.stop()
+    shutil.copy(other, own)
+    bridges.server.start()
+    processes.wait("leader", "the certificate is rejected", lambda: "not valid for name" in processes.log("leader"))
+
+    bridges.server.stop()
+    issue(processes.directory, "server")
+    bridges.server.start()
+    assert bridges.publish(2) == created
+    assert bridges.dns.faults
