@@ -49,7 +49,7 @@ async fn until_providers(shop: &Shop, count: usize) {
 async fn assert_reported(files: &Files, pod: &Value) {
     let name = pod["metadata"]["name"].as_str().unwrap();
     let found = format!(
-        "no published Service selects the ready pod default/{name}, whose label names the Service orders-zk"
+        "no published Service selects the pod default/{name}, whose label names the Service orders-zk"
     );
     for selection in [&[][..], &["-n", "default"], &["default/orders-zk"]] {
         let (code, report) = files.json(&[&["verify", "--within", "0s"], selection].concat()).await;
@@ -81,12 +81,14 @@ async fn the_loss_of_an_adopted_service_is_reported_until_a_remedy_is_applied() 
     services(&shop).delete("orders-zk", &DeleteParams::default()).await.unwrap();
     until_providers(&shop, 0).await;
     let name = pod["metadata"]["name"].as_str().unwrap();
-    event(&shop.sides.client, name, "NotSelected", "apply the manifest").await;
+    event(&shop.sides.client, name, "NotSelected", "whose label names the Service orders-zk; apply").await;
     assert_eq!(metric().await, 1.0);
     assert_reported(&files, &pod).await;
     assert_eq!(files.run(&["verify", "default/orders"]).await.0, 0);
 
-    for (annotations, label) in [(json!({}), "orders-zk"), (staged(), "ordrs-zk")] {
+    // Without `exports`, an empty list is invalid.
+    let invalid = json!({"zoobridge.io/dubbo": ""});
+    for (annotations, label) in [(json!({}), "orders-zk"), (invalid, "orders-zk"), (staged(), "ordrs-zk")] {
         apply(&shop, "orders-zk", annotations, label).await;
         assert_reported(&files, &pod).await;
     }
@@ -98,6 +100,8 @@ async fn the_loss_of_an_adopted_service_is_reported_until_a_remedy_is_applied() 
     services(&shop).delete("orders-zk", &DeleteParams::default()).await.unwrap();
     until_providers(&shop, 0).await;
     shop.edit_pod(json!({"annotations": {"zoobridge.io/strict": "preview"}})).await;
+    assert_reported(&files, &pod).await;
+    shop.edit_pod(json!({"annotations": {"zoobridge.io/strict": "false"}})).await;
     assert_healthy(&files).await;
     eventually(async || metric().await == 0.0).await;
 }
@@ -124,13 +128,54 @@ async fn the_summary_of_a_large_installation_has_the_unselected_pods() {
 }
 
 #[tokio::test]
-async fn a_service_that_serves_other_pods_may_leave_some_out() {
+async fn a_pod_that_starts_without_its_service_is_reported() {
+    let (shop, pod) = moved(json!([{"conditionType": GATE}])).await;
+    services(&shop).delete("orders-zk", &DeleteParams::default()).await.unwrap();
+    let keys = format!("readinessGates: true\n{STAGING}\n{RULES}");
+    let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), &keys);
+    let _bridge = shop.bridge(&keys).await;
+    shop.until_gate("False", "NotSelected").await;
+    assert_reported(&files, &pod).await;
+    event(&shop.sides.client, pod["metadata"]["name"].as_str().unwrap(), "NotSelected", "orders-zk").await;
+}
+
+#[tokio::test]
+async fn another_service_replaces_the_adopted_one_only_with_the_exports_of_its_pods() {
     let (shop, pod) = moved(json!([])).await;
     let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), &format!("{STAGING}\n{RULES}"));
-    apply(&shop, "orders-zk", staged(), "green").await;
+    services(&shop).delete("orders-zk", &DeleteParams::default()).await.unwrap();
+    apply(&shop, "admin", json!({"zoobridge.io/dubbo": "shop.Admin"}), "orders-zk").await;
     assert_reported(&files, &pod).await;
-    create_slice(&shop.sides.client, "orders-zk", 100, json!([{"addresses": ["10.9.0.1"]}])).await;
+    apply(&shop, "admin", staged(), "orders-zk").await;
     assert_eq!(check(&files, "unselected pods").await, Value::Null);
+}
+
+#[tokio::test]
+async fn a_service_may_switch_to_other_pods_of_its_application() {
+    let (shop, pod) = moved(json!([{"conditionType": GATE}])).await;
+    let keys = format!("readinessGates: true\n{STAGING}\n{RULES}");
+    let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), &keys);
+    let bridge = shop.bridge(&keys).await;
+    let scraper = Scraper::new(bridge.monitored()).await;
+    let until_metric = async |pods: f64| {
+        eventually(async || scraper.scrape().await.value("zoobridge_unselected_pods") == pods).await;
+    };
+    let select = async |selector: Value| {
+        let patch = Patch::Merge(json!({"spec": {"selector": selector}}));
+        services(&shop).patch("orders-zk", &PatchParams::default(), &patch).await.unwrap();
+    };
+    let _session = shop.register("/staging/dubbo", &pod, "shop.A", "").await;
+    shop.until_gate("True", "Registered").await;
+    create_slice(&shop.sides.client, "orders-zk", 100, json!([{"addresses": ["10.9.0.1"]}])).await;
+
+    select(json!({"zoobridge.io/service": "pay-zk"})).await;
+    until_metric(1.0).await;
+    assert_reported(&files, &pod).await;
+
+    select(json!({"zoobridge.io/service": "orders-zk", "color": "green"})).await;
+    until_metric(0.0).await;
+    assert_eq!(check(&files, "unselected pods").await, Value::Null);
+    assert_eq!(leaves(&shop.reader, PROVIDERS).await, [""; 0]);
 }
 
 #[tokio::test]

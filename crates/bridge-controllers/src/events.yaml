@@ -42,8 +42,8 @@ services:
     remedy: Unless you took them offline, check whether they hang or cannot reach ZooKeeper. Delete a pod to withdraw it at once.
   - reason: NotSelected
     meaning: >-
-      As an Event on a pod: it is [strict](../guides/exports.md#strict-pods) and ready, but no published Service selects it
-      any more. One Event stands for all pods that lack the same Service.
+      As an Event on a pod: it is [strict](../guides/exports.md#strict-pods) and its containers are ready, but no published
+      Service selects it. One Event stands for all pods that lack the same Service.
     remedy: Follow [ZoobridgePodsNotSelected](../runbook.md#zoobridgepodsnotselected).
   - reason: NotStrict
     meaning: >-

@@ -184,7 +184,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Consumers cannot find {{ $value }} ready pods, because no published Service selects them."
+          summary: "Consumers cannot find {{ $value }} running pods, because no published Service selects them."
           description: 'To see which: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
           runbook: docs/runbook.md#zoobridgepodsnotselected
           runbook_url: docs/runbook.md#zoobridgepodsnotselected

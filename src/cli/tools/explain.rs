@@ -368,7 +368,8 @@ fn human(
     } else if publications.is_empty() && refusals.is_empty() && kept.is_empty() && ignored.is_empty() {
         terminal::line(&format!(
             "{service} does not request publication, and no rule publishes it automatically. The annotations and \
-             registrations of pods count only with zoobridge.io/exports on the Service, and unless they are disabled"
+             registrations of pods count only with zoobridge.io/exports on the Service, and unless they are disabled. \
+             If it has that annotation, check that its selector matches ready pods"
         ))?;
     }
     for Publication { format, view, name, directory, rule, endpoints } in publications {

@@ -146,7 +146,7 @@ async fn verify_within(
         let observed = ObservedState::read_without_holds(config, client, namespace).await?;
         let mut verified = verify(&args.some, config, &observed, &mut reader).await?;
         verified.extend(imports::verify(&args.some, config, client, &observed, &mut reader).await?);
-        let unselected = patched.unselected(config, &observed.store);
+        let unselected = patched.unselected(&observed);
         let services::Problems { failed, refused } = services::problems(&args.some, &observed, &unselected);
         verified.extend(failed.into_iter().map(|(key, unpublished)| Verified {
             services: vec![key.to_string()],

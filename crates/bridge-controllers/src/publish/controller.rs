@@ -484,8 +484,10 @@ impl Leader {
     }
 
     fn report_unselected_pods(&mut self) {
-        self.unselected =
-            UnselectedPods::among(&self.store, self.planner.rules(), self.store.ready_strict_pods());
+        if !self.is_settled {
+            return;
+        }
+        self.unselected = UnselectedPods::among(self.store.running_pods(), &self.store, &self.planner);
         let pods: usize = self.unselected.iter().map(|pods| pods.count).sum();
         self.instruments.apply.unselected.set(pods as i64);
         self.reporter.unselected_pods(&self.unselected);

@@ -58,7 +58,7 @@ pub(super) struct PublishMetrics {
     pub(super) repairs: IntCounter,
     /// Services that have lost a name to a recent rule change.
     pub(super) revoked: IntGauge,
-    /// Ready strict pods that no published Service selects.
+    /// Strict pods that no published Service selects.
     pub(super) unselected: IntGauge,
 }
 

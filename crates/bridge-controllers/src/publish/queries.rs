@@ -22,7 +22,7 @@ pub(super) struct LeaderView<'a> {
     pub(super) pool: &'a Pool,
     /// How many znodes of each Service are omitted because the endpoints register themselves.
     pub(super) self_registered: &'a HashMap<Owner, usize>,
-    /// The ready strict pods that no published Service selects.
+    /// The strict pods that no published Service selects.
     pub(super) unselected: &'a [UnselectedPods],
     /// The planner's time.
     pub(super) now: Duration,

@@ -154,7 +154,7 @@ impl Reporter {
         self.events.warn(problem, || {});
     }
 
-    /// Warns about ready pods that consumers cannot find, with one Event for each Service that they lack.
+    /// Warns about strict pods that consumers cannot find, with one Event for each Service that they lack.
     pub(super) fn unselected_pods(&mut self, all: &[UnselectedPods]) {
         let current: BTreeSet<_> = all.iter().map(|pods| &pods.service).collect();
         self.unselected.retain(|service| current.contains(service));

@@ -52,7 +52,7 @@ pub struct Summary {
     pub imports: ImportCounts,
     /// The imported Services whose warnings need attention.
     pub refused_imports: Refusals,
-    /// The ready strict pods that no published Service selects.
+    /// The strict pods that no published Service selects.
     pub unselected: Unselected,
     kept: Vec<Kept>,
 }

@@ -1,19 +1,32 @@
-//! Finds the strict pods that are ready although no published Service selects them, as after the deletion of their
-//! Service. An open gate never closes, so nothing else shows that consumers have lost them.
+//! Finds the strict pods that no published Service selects, as after the deletion of their Service. An open gate never
+//! closes, so nothing else shows that consumers have lost them.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 
+use super::Strictness;
 use crate::model::{GatedPod, PodId, Service, ServiceKey};
 use crate::publish::{ExportSource, LastGood, publications};
-use crate::publisher::StoreView;
-use crate::rules::Rules;
+use crate::publisher::{Planner, StoreView};
 
 /// The pod label by which the Services of `adopt` select. Its value is the name of the Service.
 pub const SERVICE_LABEL: &str = "zoobridge.io/service";
 /// Stands for the Service of pods without [`SERVICE_LABEL`].
 const UNNAMED: &str = "*";
+
+/// A pod that is ready, apart from the bridge's gate.
+#[derive(Debug, Clone, Copy)]
+pub struct RunningPod<'p> {
+    /// Its ID.
+    pub id: PodId,
+    /// The pod. Once its gate is open, it has no labels, and only slices show which Services select it.
+    pub pod: &'p GatedPod,
+    /// The value of its [`SERVICE_LABEL`].
+    pub service: Option<&'p str>,
+    /// The value of its annotation.
+    pub strictness: Strictness,
+}
 
 /// The unselected pods of one namespace that have the same [`SERVICE_LABEL`], or none.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,46 +41,60 @@ pub struct UnselectedPods {
     pub uid: Arc<str>,
 }
 
+/// A Service that publishes the pods that it selects.
+struct Published<'s> {
+    service: &'s Service,
+    has_pod_exports: bool,
+}
+
+impl RunningPod<'_> {
+    /// A preview may be left out by its Service, which is known only if its label names it.
+    fn needs_service(&self) -> bool {
+        self.strictness == Strictness::On
+            || (self.strictness == Strictness::Preview && self.service.is_some())
+    }
+
+    /// Another Service's own list of exports does not replace that of the Service that the label names.
+    fn is_satisfied_by(&self, published: &Published<'_>) -> bool {
+        published.has_pod_exports || self.service.is_none_or(|name| name == &*published.service.key.name)
+    }
+}
+
 impl UnselectedPods {
     /// What to do about them.
     pub const REMEDY: &str = "apply the manifest of their Service again, or correct its selector and annotations; if \
-                              this is intended, annotate the pods with zoobridge.io/strict=preview";
+                              this is intended, change the pods' annotation zoobridge.io/strict to \"false\"";
 
-    /// Those among these pods, which must be ready and strict. A pod may occur twice.
+    /// Those among these pods, which may occur twice. The planner must have planned each Service once.
     pub fn among<'p>(
+        pods: impl Iterator<Item = RunningPod<'p>>,
         store: &impl StoreView,
-        rules: &Rules,
-        pods: impl Iterator<Item = (PodId, &'p GatedPod)>,
+        planner: &Planner,
     ) -> Vec<UnselectedPods> {
-        let mut pods: HashMap<PodId, &GatedPod> = pods.collect();
-        let namespaces: HashSet<_> = pods.values().map(|pod| &pod.key.namespace).collect();
-        let others = Vec::from_iter(rules.of_others());
-        let is_published = |service: &&Service| {
-            let mut of_ensembles = [rules].into_iter().chain(&others);
-            namespaces.contains(&service.key.namespace)
-                && of_ensembles.any(|rules| requests_publication(service, rules))
-        };
-        let mut published = BTreeMap::<_, Vec<_>>::new();
-        let mut serving = BTreeSet::new();
-        for service in store.services().filter(is_published) {
-            published.entry(&service.key.namespace).or_default().push(service);
+        let mut pods: HashMap<_, _> =
+            pods.filter(RunningPod::needs_service).map(|pod| (pod.id, pod)).collect();
+        let namespaces: HashSet<_> = pods.values().map(|running| &running.pod.key.namespace).collect();
+        let services = store.services().filter(|service| namespaces.contains(&service.key.namespace));
+        let mut by_namespace = HashMap::<_, Vec<_>>::new();
+        for published in published(services, planner) {
             // This leaves few pods to compare with each selector.
-            for pod in store.pods_of(&service.key).flatten().flatten() {
-                pods.remove(pod);
+            for id in store.pods_of(&published.service.key).flatten().flatten() {
+                if pods.get(id).is_some_and(|pod| pod.is_satisfied_by(&published)) {
+                    pods.remove(id);
+                }
             }
-            let mut endpoints = store.slices_of(&service.key).flat_map(|(slice, _)| &slice.endpoints);
-            if endpoints.any(|endpoint| endpoint.conditions.ready) {
-                serving.insert(&service.key);
-            }
+            by_namespace.entry(&published.service.key.namespace).or_default().push(published);
         }
         let mut groups = BTreeMap::<ServiceKey, Vec<&GatedPod>>::new();
-        for pod in pods.into_values() {
-            let name = pod.labels.get(SERVICE_LABEL).map_or(UNNAMED, String::as_str);
-            let named = ServiceKey::new(&pod.key.namespace, name);
-            let mut candidates = published.get(&pod.key.namespace).into_iter().flatten();
-            // If their own Service has other ready pods, its selector was narrowed, as in a blue-green release.
-            if !serving.contains(&named) && !candidates.any(|service| service.selects(pod)) {
-                groups.entry(named).or_default().push(pod);
+        for running in pods.into_values() {
+            let namespace = &running.pod.key.namespace;
+            let accounts_for_it = |published: &Published<'_>| {
+                (published.service.selects(running.pod) && running.is_satisfied_by(published))
+                    || omits_on_purpose(published.service, &running, store)
+            };
+            if !by_namespace.get(namespace).into_iter().flatten().any(accounts_for_it) {
+                let service = ServiceKey::new(namespace, running.service.unwrap_or(UNNAMED));
+                groups.entry(service).or_default().push(running.pod);
             }
         }
         let summarized = groups.into_iter().filter_map(|(service, pods)| {
@@ -85,7 +112,7 @@ impl UnselectedPods {
 
 impl fmt::Display for UnselectedPods {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "no published Service selects the ready pod {}", self.first)?;
+        write!(f, "no published Service selects the pod {}", self.first)?;
         if self.count > 1 {
             write!(f, " and {} more", self.count - 1)?;
         }
@@ -96,11 +123,34 @@ impl fmt::Display for UnselectedPods {
     }
 }
 
-/// A request that is invalid or not granted counts too, since the Service then has a refusal.
-fn requests_publication(service: &Service, rules: &Rules) -> bool {
-    if ExportSource::of(service, rules, &LastGood::default()) != ExportSource::Service {
-        return true;
+/// The Services that are published at any ensemble. One with an invalid request counts while it keeps its znodes, which
+/// are unknown at other ensembles.
+fn published<'s>(services: impl Iterator<Item = &'s Service>, planner: &Planner) -> Vec<Published<'s>> {
+    let rules = planner.rules();
+    let others = Vec::from_iter(rules.of_others());
+    let all = services.filter_map(|service| {
+        let mut sources = others.iter().map(|rules| ExportSource::of(service, rules, &LastGood::default()));
+        let has_pod_exports = planner.export_source(service) != ExportSource::Service
+            || sources.any(|source| source != ExportSource::Service);
+        let mut elsewhere = others.iter().map(|rules| publications(service, rules));
+        let is_published = has_pod_exports
+            || planner.service_state(&service.key).is_some_and(|state| state.has_leaves)
+            || !publications(service, rules).wanted.is_empty()
+            || elsewhere.any(|requested| !requested.wanted.is_empty() || !requested.unclear.is_empty());
+        is_published.then_some(Published { service, has_pod_exports })
+    });
+    all.collect()
+}
+
+/// Whether this is the pod's own Service, and selects only some of its pods, as in a blue-green release.
+fn omits_on_purpose(service: &Service, running: &RunningPod<'_>, store: &impl StoreView) -> bool {
+    let name = &*service.key.name;
+    if running.service != Some(name) {
+        return false;
     }
-    let requested = publications(service, rules);
-    !requested.wanted.is_empty() || !requested.refusals.is_empty()
+    let selects_other_application =
+        service.selector.iter().any(|(label, value)| &**label == SERVICE_LABEL && &**value != name);
+    let mut endpoints = store.slices_of(&service.key).flat_map(|(slice, _)| &slice.endpoints);
+    !selects_other_application
+        && (running.strictness == Strictness::Preview || endpoints.any(|endpoint| endpoint.conditions.ready))
 }

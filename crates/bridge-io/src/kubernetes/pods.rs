@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use kube::runtime::watcher::Event;
+use zoobridge_core::exports::SERVICE_LABEL;
 use zoobridge_core::model::{GatedPod, PodId};
 
 use super::decode::{self, Malformed};
@@ -12,12 +13,19 @@ use super::objects::PodObject;
 /// The pods. Like the other stores, it applies a list only when the list is complete.
 #[derive(Debug, Default)]
 pub(super) struct PodStore {
-    pods: HashMap<PodId, GatedPod>,
-    staged: Option<HashMap<PodId, GatedPod>>,
+    pods: HashMap<PodId, StoredPod>,
+    staged: Option<HashMap<PodId, StoredPod>>,
     /// Pods whose gate has opened and that the kubelet has not marked ready yet, with the time when
     /// [`PodStore::expire`] first saw them.
     opening: HashMap<PodId, Option<Duration>>,
     pub(super) complete_once: bool,
+}
+
+/// A pod, and the one label that is still needed after its gate has opened.
+#[derive(Debug, Clone)]
+struct StoredPod {
+    pod: GatedPod,
+    service: Option<Box<str>>,
 }
 
 /// How long a pod stays published between the opening of its gate and its readiness. Its node may have failed.
@@ -37,19 +45,19 @@ pub(super) fn matters(event: &Event<PodObject>) -> bool {
 impl PodStore {
     /// All pods, in no particular order.
     pub(super) fn all(&self) -> impl Iterator<Item = &GatedPod> {
-        self.pods.values()
+        self.pods.values().map(|stored| &stored.pod)
     }
 
-    /// The pods whose gate is open, and that are ready.
-    pub(super) fn ready(&self) -> impl Iterator<Item = (PodId, &GatedPod)> {
-        let ready = self.pods.iter().filter(|(_, pod)| pod.is_up && pod.is_registered == Some(true));
-        ready.map(|(id, pod)| (*id, pod))
+    /// The pods that are up, each with the value of its [`SERVICE_LABEL`].
+    pub(super) fn running(&self) -> impl Iterator<Item = (PodId, &GatedPod, Option<&str>)> {
+        let running = self.pods.iter().filter(|(_, stored)| stored.pod.is_up);
+        running.map(|(id, stored)| (*id, &stored.pod, stored.service.as_deref()))
     }
 
     /// Whether this pod waits only for the bridge. It still does for a moment after it is registered, until Kubernetes
     /// marks its endpoints ready.
     pub(super) fn is_up(&self, pod: PodId) -> bool {
-        self.pods.get(&pod).is_some_and(|pod| pod.is_up)
+        self.pods.get(&pod).is_some_and(|stored| stored.pod.is_up)
     }
 
     /// Once a pod's gate is open, its condition `Ready` applies. When a node fails, nothing else of its pods changes.
@@ -58,7 +66,7 @@ impl PodStore {
             self.opening.remove(&id);
             return pod;
         }
-        if self.pods.get(&id).is_some_and(|before| before.is_registered != Some(true)) {
+        if self.pods.get(&id).is_some_and(|before| before.pod.is_registered != Some(true)) {
             self.opening.entry(id).or_default();
         }
         GatedPod { is_up: pod.is_up && self.opening.contains_key(&id), ..pod }
@@ -70,7 +78,7 @@ impl PodStore {
         let expired: BTreeSet<_> = expired.map(|(id, _)| id).collect();
         for id in &expired {
             let staged = self.staged.as_mut().and_then(|staged| staged.get_mut(id));
-            staged.into_iter().chain(self.pods.get_mut(id)).for_each(|pod| pod.is_up = false);
+            staged.into_iter().chain(self.pods.get_mut(id)).for_each(|stored| stored.pod.is_up = false);
         }
         expired
     }
@@ -85,19 +93,22 @@ impl PodStore {
             Event::Init => self.staged = Some(HashMap::new()),
             Event::InitApply(object) | Event::Apply(object) => {
                 let id = id(&object);
-                let read = decode::pod(&object);
-                let (pod, error) = match read {
-                    Ok(pod) => (pod.map(|pod| self.follow_readiness(id, pod, &object)), Ok(())),
+                let labels = object.metadata.known.labels.as_ref();
+                let service = labels.and_then(|labels| Some(labels.get(SERVICE_LABEL)?.as_str().into()));
+                let (stored, error) = match decode::pod(&object) {
+                    Ok(pod) => {
+                        let pod = pod.map(|pod| self.follow_readiness(id, pod, &object));
+                        (pod.map(|pod| StoredPod { pod, service }), Ok(()))
+                    }
                     Err(malformed) => (self.pods.get(&id).cloned(), Err(malformed)),
                 };
-                if let Some(pod) = pod {
+                if let Some(stored) = stored {
                     match &mut self.staged {
-                        Some(staged) => drop(staged.insert(id, pod)),
+                        Some(staged) => drop(staged.insert(id, stored)),
                         None => {
-                            let is_up = pod.is_up;
-                            let before = self.pods.insert(id, pod);
-                            changed
-                                .extend((before.is_some_and(|before| before.is_up) != is_up).then_some(id));
+                            let is_up = stored.pod.is_up;
+                            let was_up = self.pods.insert(id, stored).is_some_and(|before| before.pod.is_up);
+                            changed.extend((was_up != is_up).then_some(id));
                         }
                     }
                 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use kube::runtime::watcher;
 use litemap::LiteMap;
-use zoobridge_core::exports::{ExportSources, PodOptions, Strictness};
+use zoobridge_core::exports::{ExportSources, PodOptions, RunningPod};
 use zoobridge_core::model::{
     GatedPod, Kind, Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice,
 };
@@ -239,12 +239,13 @@ impl Store {
         self.pods.iter().flat_map(PodStore::all)
     }
 
-    /// The ready ones of [`Store::pods`] that must be published, because they are strict and no preview.
+    /// Those of [`Store::pods`] that are ready, apart from the gate.
     #[doc(hidden)]
-    pub fn ready_strict_pods(&self) -> impl Iterator<Item = (PodId, &GatedPod)> {
-        let is_strict =
-            |id| self.pod_options(id).is_some_and(|options| options.strictness() == Strictness::On);
-        self.pods.iter().flat_map(PodStore::ready).filter(move |(id, _)| is_strict(*id))
+    pub fn running_pods(&self) -> impl Iterator<Item = RunningPod<'_>> {
+        self.pods.iter().flat_map(PodStore::running).map(|(id, pod, service)| {
+            let strictness = self.pod_options(id).unwrap_or_default().strictness();
+            RunningPod { id, pod, service, strictness }
+        })
     }
 
     /// A Service and its slices; unknown until all watches have completed a list.

@@ -326,7 +326,7 @@ pub const CATALOGUE: &[Row] = &[
         Gauge,
         "pods",
         &[],
-        "Ready strict pods with a readiness gate that no published Service selects.",
+        "Strict pods with a readiness gate whose containers are ready, and that no published Service selects.",
         "follow [ZoobridgePodsNotSelected](../runbook.md#zoobridgepodsnotselected)",
     ),
     row_of(

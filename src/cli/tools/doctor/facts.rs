@@ -192,7 +192,7 @@ pub(super) struct Published {
     pub(super) refused: Refusals,
     pub(super) refused_imports: Refusals,
     pub(super) refused_bindings: Refusals,
-    /// The ready strict pods that no published Service selects.
+    /// The strict pods that no published Service selects.
     pub(super) unselected: Unselected,
     /// Why pods without a readiness gate are missing from `unselected`.
     pub(super) unlisted_pods: Option<String>,

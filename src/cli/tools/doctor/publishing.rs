@@ -66,7 +66,7 @@ async fn compared(config: &Config, client: &Client, namespace: &str) -> anyhow::
     let state = state?;
     let mut published = Published {
         unlisted_pods: patched.as_ref().err().map(|error| format!("{error:#}")),
-        unselected: patched.unwrap_or_default().unselected(config, &state.store).as_slice().into(),
+        unselected: patched.unwrap_or_default().unselected(&state).as_slice().into(),
         ..observed(&state)
     };
     // Two states would take twice the memory.

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::Planner;
 use crate::guard::Hold;
-use crate::model::{Known, ServiceKey, ZnodePath};
+use crate::model::{Known, Service, ServiceKey, ZnodePath};
 use crate::owner::Owner;
-use crate::publish::{Desired, Explained, KeepReason, KeptStatus, Roots};
+use crate::publish::{Desired, Explained, ExportSource, KeepReason, KeptStatus, Roots};
 use crate::publisher::ledger::ServiceState;
 use crate::publisher::postponed::Postponed;
 use crate::publisher::store::StoreView;
@@ -27,6 +27,11 @@ impl Planner {
     /// The root of each format.
     pub fn roots(&self) -> &Roots {
         &self.roots
+    }
+
+    /// Where a Service takes its exports from. After a typo, it is the last known good source.
+    pub(crate) fn export_source(&self, service: &Service) -> ExportSource {
+        self.guard.source(service, &self.rules)
     }
 
     /// The duration of one round of the audit.

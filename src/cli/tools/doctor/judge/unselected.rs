@@ -1,4 +1,4 @@
-//! The check for ready strict pods that no published Service selects.
+//! The check for strict pods that no published Service selects.
 
 use zoobridge_core::exports::UnselectedPods;
 use zoobridge_core::format::printable;
