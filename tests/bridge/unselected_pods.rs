@@ -9,7 +9,7 @@ use crate::diagnosis::{check, create_slice};
 use crate::exports::{GATE, RULES, STAGING, Shop};
 use crate::operators::Files;
 use crate::scrape::Scraper;
-use crate::world::{event, eventually, leaves};
+use crate::world::{annotate, event, eventually, leaves};
 
 const PROVIDERS: &str = "/dubbo/shop.A/providers";
 
@@ -128,15 +128,21 @@ async fn the_summary_of_a_large_installation_has_the_unselected_pods() {
 }
 
 #[tokio::test]
-async fn a_pod_that_starts_without_its_service_is_reported() {
+async fn a_pod_that_starts_without_its_service_is_reported_and_stays_unready() {
     let (shop, pod) = moved(json!([{"conditionType": GATE}])).await;
     services(&shop).delete("orders-zk", &DeleteParams::default()).await.unwrap();
     let keys = format!("readinessGates: true\n{STAGING}\n{RULES}");
     let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), &keys);
     let _bridge = shop.bridge(&keys).await;
+    let name = pod["metadata"]["name"].as_str().unwrap();
     shop.until_gate("False", "NotSelected").await;
     assert_reported(&files, &pod).await;
-    event(&shop.sides.client, pod["metadata"]["name"].as_str().unwrap(), "NotSelected", "orders-zk").await;
+    event(&shop.sides.client, name, "NotSelected", "orders-zk").await;
+
+    annotate(&shop.sides.client, "orders", "dubbo", Some("shop.Admin")).await;
+    shop.until_gate("False", "remove the label").await;
+    shop.edit_pod(json!({"labels": {"zoobridge.io/service": null}})).await;
+    shop.until_gate("True", "Registered").await;
 }
 
 #[tokio::test]

@@ -306,7 +306,7 @@ conditions:
     remedy: Nothing, unless the pod should be published.
     type: "True"
   - reason: NotSelected
-    meaning: The pod is [strict](../guides/exports.md#strict-pods), and no Service that requests publication selects it.
+    meaning: The pod is [strict](../guides/exports.md#strict-pods), and no Service that requests publication selects it, or not the one that its label `zoobridge.io/service` names.
     remedy: Create the Service, or correct the pod's labels. A [preview](../guides/exports.md#blue-green-releases) needs neither.
     type: "False"
   - reason: Refused

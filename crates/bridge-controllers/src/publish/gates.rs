@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kube::Client;
-use zoobridge_core::exports::Strictness;
+use zoobridge_core::exports::{RunningPod, SERVICE_LABEL, Strictness, unselected};
 use zoobridge_core::model::{EnsembleName, GatedPod, PodId};
 use zoobridge_core::publish::{ExportSource, LastGood, publications};
 use zoobridge_core::publisher::{Planner, RegistrationState};
@@ -182,6 +182,7 @@ impl Gates {
                 elsewhere.entry(*id).or_default().extend(publishing.iter().copied().cloned());
             }
         }
+        let lacking = lacking_services(waiting, planner, store);
         let done = here
             .iter()
             .filter(|(_, registration)| **registration == RegistrationState::Registered)
@@ -201,6 +202,7 @@ impl Gates {
                 RegistrationState::NotPublished(reasons) if !is_elsewhere => {
                     GateCondition::without_publication(&reasons, strictness)
                 }
+                _ if let Some(service) = lacking.get(&pod) => GateCondition::without_own_service(service),
                 RegistrationState::Indirect(reasons) if !is_elsewhere => {
                     GateCondition::not_published(&reasons)
                 }
@@ -212,4 +214,19 @@ impl Gates {
         };
         here.into_iter().filter_map(condition).collect()
     }
+}
+
+/// The strict pods whose label names a Service that does not publish them, each with that name. Another Service may
+/// still publish its own list of exports for them.
+fn lacking_services<'p>(
+    waiting: &HashMap<PodId, &'p GatedPod>,
+    planner: &Planner,
+    store: &Store,
+) -> HashMap<PodId, &'p str> {
+    let labelled = waiting.iter().filter_map(|(&id, &pod)| {
+        let service = pod.labels.get(SERVICE_LABEL)?;
+        let strictness = store.pod_options(id)?.strictness();
+        (strictness == Strictness::On).then_some(RunningPod { id, pod, service: Some(service), strictness })
+    });
+    unselected(labelled, store, planner).into_iter().filter_map(|pod| Some((pod.id, pod.service?))).collect()
 }

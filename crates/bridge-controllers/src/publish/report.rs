@@ -1,6 +1,7 @@
 //! Reports refusals, holds and failing writes, in Events and in the state at ZooKeeper.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use zoobridge_core::exports::UnselectedPods;
@@ -27,8 +28,8 @@ pub(super) struct Reporter {
     own_pod: ServiceKey,
     refused: Problems<Owner>,
     failing: Problems<FailedWrite>,
-    /// By [`UnselectedPods::service`].
-    unselected: Problems<ServiceKey>,
+    /// By the uid of the pod that has the Event.
+    unselected: Problems<Arc<str>>,
     /// The Leases of groups that were last seen missing.
     missing: BTreeSet<ServiceKey>,
 }
@@ -156,15 +157,15 @@ impl Reporter {
 
     /// Warns about strict pods that consumers cannot find, with one Event for each Service that they lack.
     pub(super) fn unselected_pods(&mut self, all: &[UnselectedPods]) {
-        let current: BTreeSet<_> = all.iter().map(|pods| &pods.service).collect();
-        self.unselected.retain(|service| current.contains(service));
+        let current: BTreeSet<_> = all.iter().map(|pods| &pods.uid).collect();
+        self.unselected.retain(|uid| current.contains(uid));
         for pods in all {
             let subject = pod_reference(&pods.first, Some(&pods.uid));
             let message = format!("{pods}; {}", UnselectedPods::REMEDY);
             let problem = Problem { subject, related: None, reason: "NotSelected", message };
-            let new = Vec::from_iter((!self.unselected.contains(&pods.service)).then(|| problem.clone()));
+            let new = Vec::from_iter((!self.unselected.contains(&pods.uid)).then(|| problem.clone()));
             new.iter().for_each(Problem::log);
-            self.unselected.set(pods.service.clone(), new, vec![problem]);
+            self.unselected.set(Arc::clone(&pods.uid), new, vec![problem]);
         }
     }
 

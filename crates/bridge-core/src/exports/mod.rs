@@ -32,7 +32,7 @@ pub use pod_options::{OPTIONAL_NAMES, PodOptions, STRICT, Strictness};
 pub use registrations::{Registration, RegistrationRoots, Registrations};
 pub use resolution::{PodExports, Resolution};
 pub use tracker::{IgnoredRegistration, RecordChange, Tracker};
-pub use unselected::{RunningPod, SERVICE_LABEL, UnselectedPods};
+pub use unselected::{RunningPod, SERVICE_LABEL, UnselectedPods, unselected};
 
 use crate::model::ZnodePath;
 

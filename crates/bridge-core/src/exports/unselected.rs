@@ -65,37 +65,16 @@ impl UnselectedPods {
     pub const REMEDY: &str = "apply the manifest of their Service again, or correct its selector and annotations; if \
                               this is intended, change the pods' annotation zoobridge.io/strict to \"false\"";
 
-    /// Those among these pods, which may occur twice. The planner must have planned each Service once.
+    /// Groups the result of [`unselected`].
     pub fn among<'p>(
         pods: impl Iterator<Item = RunningPod<'p>>,
         store: &impl StoreView,
         planner: &Planner,
     ) -> Vec<UnselectedPods> {
-        let mut pods: HashMap<_, _> =
-            pods.filter(RunningPod::needs_service).map(|pod| (pod.id, pod)).collect();
-        let namespaces: HashSet<_> = pods.values().map(|running| &running.pod.key.namespace).collect();
-        let services = store.services().filter(|service| namespaces.contains(&service.key.namespace));
-        let mut by_namespace = HashMap::<_, Vec<_>>::new();
-        for published in published(services, planner) {
-            // This leaves few pods to compare with each selector.
-            for id in store.pods_of(&published.service.key).flatten().flatten() {
-                if pods.get(id).is_some_and(|pod| pod.is_satisfied_by(&published)) {
-                    pods.remove(id);
-                }
-            }
-            by_namespace.entry(&published.service.key.namespace).or_default().push(published);
-        }
         let mut groups = BTreeMap::<ServiceKey, Vec<&GatedPod>>::new();
-        for running in pods.into_values() {
-            let namespace = &running.pod.key.namespace;
-            let accounts_for_it = |published: &Published<'_>| {
-                (published.service.selects(running.pod) && running.is_satisfied_by(published))
-                    || omits_on_purpose(published.service, &running, store)
-            };
-            if !by_namespace.get(namespace).into_iter().flatten().any(accounts_for_it) {
-                let service = ServiceKey::new(namespace, running.service.unwrap_or(UNNAMED));
-                groups.entry(service).or_default().push(running.pod);
-            }
+        for RunningPod { pod, service, .. } in unselected(pods, store, planner) {
+            let service = ServiceKey::new(&pod.key.namespace, service.unwrap_or(UNNAMED));
+            groups.entry(service).or_default().push(pod);
         }
         let summarized = groups.into_iter().filter_map(|(service, pods)| {
             let first = pods.iter().min_by_key(|pod| &pod.key)?;
@@ -121,6 +100,37 @@ impl fmt::Display for UnselectedPods {
         }
         Ok(())
     }
+}
+
+/// The strict ones among these pods that lack a published Service. A pod may occur twice.
+pub fn unselected<'p>(
+    pods: impl Iterator<Item = RunningPod<'p>>,
+    store: &impl StoreView,
+    planner: &Planner,
+) -> Vec<RunningPod<'p>> {
+    let mut pods: HashMap<_, _> = pods.filter(RunningPod::needs_service).map(|pod| (pod.id, pod)).collect();
+    if pods.is_empty() {
+        return Vec::new();
+    }
+    let namespaces: HashSet<_> = pods.values().map(|running| &running.pod.key.namespace).collect();
+    let services = store.services().filter(|service| namespaces.contains(&service.key.namespace));
+    let mut by_namespace = HashMap::<_, Vec<_>>::new();
+    for published in published(services, planner) {
+        // This leaves few pods to compare with each selector.
+        for id in store.pods_of(&published.service.key).flatten().flatten() {
+            if pods.get(id).is_some_and(|pod| pod.is_satisfied_by(&published)) {
+                pods.remove(id);
+            }
+        }
+        by_namespace.entry(&published.service.key.namespace).or_default().push(published);
+    }
+    let is_accounted_for = |running: &RunningPod<'_>| {
+        by_namespace.get(&running.pod.key.namespace).into_iter().flatten().any(|published| {
+            (published.service.selects(running.pod) && running.is_satisfied_by(published))
+                || omits_on_purpose(published.service, running, store)
+        })
+    };
+    pods.into_values().filter(|running| !is_accounted_for(running)).collect()
 }
 
 /// The Services that are published at any ensemble. One with an invalid request counts while it keeps its znodes, which

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
-use zoobridge_core::exports::Strictness;
+use zoobridge_core::exports::{SERVICE_LABEL, Strictness};
 use zoobridge_core::model::{GATE, GatedPod};
 use zoobridge_io::kubernetes::PodObject;
 
@@ -61,6 +61,15 @@ impl GateCondition {
                 }
             }
         }
+    }
+
+    /// Only Services with their own list of exports publish the pod, and not the one that its label names.
+    pub(super) fn without_own_service(service: &str) -> Self {
+        let message = format!(
+            "the pod's label {SERVICE_LABEL} names the Service {service}, which does not publish it; apply that \
+             Service's manifest, or remove the label"
+        );
+        GateCondition { is_true: false, reason: "NotSelected", message, is_lenient: false }
     }
 
     pub(super) fn invalid_strictness() -> Self {
