@@ -150,7 +150,7 @@ def test_tls_verifies_the_name_at_a_remembered_address(zoobridge, network, proce
     bridges.server.stop()
     shutil.copy(other, own)
     bridges.server.start()
-    processes.wait("leader", "the certificate is rejected", lambda: "not valid for name" in processes.log("leader"))
+    processes.wait("leader", "the certificate is rejected", lambda: "NotValidForName" in processes.log("leader"))
 
     bridges.server.stop()
     issue(processes.directory, "server")
