@@ -106,7 +106,16 @@ class Server:
         return self
 
     def stop(self, how: int = signal.SIGTERM) -> int:
-        return self.processes.end(self.name, how)
+        status = self.processes.end(self.name, how)
+        if self.kind == "apache":
+            self.delete_empty_logs()
+        return status
+
+    def delete_empty_logs(self) -> None:
+        """Apache cannot start if it was stopped before it wrote the header of a new log (ZOOKEEPER-2332)."""
+        for log in self.data.glob("version-2/log.*"):
+            if log.stat().st_size == 0:
+                log.unlink()
 
     def signal(self, how: int) -> None:
         self.processes.running[self.name].send_signal(how)
