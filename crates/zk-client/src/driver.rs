@@ -341,7 +341,7 @@ impl<S: AsyncRead + AsyncWrite> Driver<S> {
             && Support::shown_by(err) != Support::Complete
             && self.in_flight.iter().any(|pending| pending.xid == xid && shows_support(pending.op))
         {
-            fallback.record(Support::shown_by(err));
+            fallback.refused(Support::shown_by(err));
             return Err(Lost::EndedBy(err));
         }
         let expected = self.in_flight.front().map(|first| first.xid);

@@ -17,6 +17,7 @@ mod writes;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use tokio::time::Instant;
 use zk_wire::codes::{ErrorCode, OpCode};
 use zk_wire::reply::Response;
 use zk_wire::request::Request;
@@ -46,6 +47,8 @@ pub struct Fallback {
     /// Whether a connection was lost during a request of 3.6. That is only a reason to probe.
     is_suspected: AtomicBool,
     probes: probe::RecentProbes,
+    /// When a session's request of 3.6 last failed although its server had been probed.
+    probe_contradicted: Mutex<Option<Instant>>,
     watches: Mutex<Vec<Weak<OneTimeWatches>>>,
 }
 
@@ -69,8 +72,22 @@ impl Fallback {
         }
     }
 
+    /// Records that a server has refused a session's request.
+    pub(crate) fn refused(&self, support: Support) {
+        self.contradict_probe();
+        self.record(support);
+    }
+
     pub(crate) fn suspect(&self) {
+        self.contradict_probe();
         self.is_suspected.store(true, Ordering::Relaxed);
+    }
+
+    /// Behind a load balancer, a probe can reach another server than the session.
+    fn contradict_probe(&self) {
+        if self.is_needed() {
+            *lock(&self.probe_contradicted) = Some(Instant::now());
+        }
     }
 
     pub(crate) fn register(&self, watches: &Arc<OneTimeWatches>) {

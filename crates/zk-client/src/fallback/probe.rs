@@ -23,6 +23,8 @@ pub(super) type RecentProbes = Mutex<BTreeMap<Option<SocketAddr>, (Instant, Arc<
 
 /// Sessions that reconnect together share a probe. A restart with another release takes longer than this.
 const VALIDITY: Duration = Duration::from_secs(1);
+/// After a probe was wrong, sessions use the fallback without one for this long. That includes their next attempt.
+const SUSPENSION: Duration = Duration::from_secs(10);
 /// After the server has closed the probe's connection, its empty session lasts this long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The path of the watch. It need not exist.
@@ -46,6 +48,9 @@ impl Fallback {
         if !self.is_needed() && !self.is_suspected.load(Ordering::Relaxed) {
             return Support::Complete;
         }
+        if lock(&self.probe_contradicted).is_some_and(|time| time.elapsed() < SUSPENSION) {
+            return self.least_support();
+        }
         let result = {
             let mut probes = lock(&self.probes);
             probes.retain(|_, (began, _)| began.elapsed() < VALIDITY);
@@ -58,10 +63,19 @@ impl Fallback {
                 self.record(support);
                 support
             }
-            // A failed probe must not keep a session from attaching. The fallback works on every server.
-            _ if self.has_basic_server() => Support::Basic,
-            _ if self.is_needed() => Support::NoPersistentWatches,
-            _ => Support::Complete,
+            // A failed probe must not keep a session from attaching.
+            _ => self.least_support(),
+        }
+    }
+
+    /// What all servers so far have supported.
+    fn least_support(&self) -> Support {
+        if self.has_basic_server() {
+            Support::Basic
+        } else if self.is_needed() {
+            Support::NoPersistentWatches
+        } else {
+            Support::Complete
         }
     }
 }
@@ -91,5 +105,34 @@ impl Support {
             return Some(support);
         }
         Some(Support::Basic)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpStream;
+    use zab::TestServer;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn sessions_use_the_fallback_for_a_while_after_a_probe_was_wrong() {
+        let upgraded = TestServer::start().await.unwrap();
+        let dial = || async { TcpStream::connect(upgraded.address()).await.ok() };
+        let options = Options { handshake: Duration::from_secs(120), ..Options::default() };
+        let failures: [fn(&Fallback); 2] = [|fallback| fallback.refused(Support::Basic), Fallback::suspect];
+        for fail in failures {
+            let fallback = Fallback::default();
+            fallback.refused(Support::Basic);
+            assert_eq!(fallback.support_of(None, dial, &options).await, Support::Complete);
+
+            fail(&fallback);
+            assert_eq!(fallback.support_of(None, dial, &options).await, Support::Basic);
+
+            tokio::time::pause();
+            tokio::time::advance(SUSPENSION).await;
+            tokio::time::resume();
+            assert_eq!(fallback.support_of(None, dial, &options).await, Support::Complete);
+        }
     }
 }
