@@ -1,5 +1,7 @@
 //! Bindings whose writes keep failing, and bindings at their limits.
 
+use std::sync::{Arc, Mutex};
+
 use zk_wire::request::{Request, SetAclRequest};
 
 use super::*;
@@ -63,6 +65,40 @@ async fn a_webhook_that_is_down_is_reported_and_does_not_block_the_other_directi
     bound.until(&[("a", "3")]).await;
     bound.until_metric("zoobridge_failing_writes{object=\"binding\"}", 0.0).await;
     assert_eq!(bound.events("Rejected").await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_znode_that_is_recreated_during_a_request_to_the_api_server_is_not_overwritten() {
+    let mut bound = Bound::new("direction: both, wins: zookeeper").await;
+    bound.create(json!({"a": "1", "b": "1"})).await;
+    bound.until(&[("a", "1"), ("b", "1")]).await;
+    bound.until_closed().await;
+    bound.kill().await;
+    bound.patch(json!({"a": "2"})).await;
+    bound.set("b", "2").await;
+
+    // The dry run of the change of `b` lies between the read of `a` and its write.
+    let editor = Arc::new(Mutex::new(Some(session(bound.sides.zookeeper()).await)));
+    let inner = bound.sides.client.clone();
+    let answer = move |request: axum::http::Request<kube::client::Body>| {
+        let is_dry_run = request.uri().query().is_some_and(|query| query.contains("dryRun"));
+        let editor = editor.lock().unwrap().take_if(|_| is_dry_run);
+        let inner = inner.clone();
+        async move {
+            if let Some(editor) = editor {
+                let path = format!("{ROOT}/a");
+                editor.delete(&path, 0).await.unwrap();
+                editor.create(&path, "re-created", Acl::open(), CreateMode::Persistent).await.unwrap();
+            }
+            inner.send(request).await
+        }
+    };
+    let client = kube::Client::new(tower::service_fn(answer), "default");
+    bound.bridge =
+        Some(RunningBridge::start(&bound.config, client, CredentialStore::memory()).await.unwrap());
+    eventually(async || bound.config_map().await["b"] == "2").await;
+    assert_eq!(bound.znodes().await["a"], "re-created");
+    bound.until(&[("a", "re-created"), ("b", "2")]).await;
 }
 
 #[tokio::test]

@@ -362,6 +362,12 @@ impl BindingState {
                 }
             }
         }
+        // Requests to the API server can have taken seconds since the znodes were read.
+        if let Some(read) = &sides.znodes
+            && let Err(why) = znodes::check_unchanged(session, &self.spec.binding, &writes, read).await
+        {
+            return Ok(RoundOutcome::Conflict(why));
+        }
         let acl = znodes::acl(&self.spec.binding, self.shared.pool.shared_acl());
         if sides.znodes.is_none()
             && !writes.is_empty()

@@ -8,7 +8,7 @@ use zk_wire::acl::Acl;
 use zk_wire::codes::ErrorCode;
 use zk_wire::multi::WriteOp;
 use zk_wire::request::{CheckVersionRequest, DeleteRequest, SetDataRequest};
-use zoobridge_core::bindings::{Binding, ROOT, ZnodeWrite};
+use zoobridge_core::bindings::{Binding, ROOT, ZnodeWrite, Znodes};
 use zoobridge_io::zookeeper::{create, only_the_bridge};
 
 /// How many writes are probed at the same time.
@@ -44,6 +44,32 @@ pub(super) fn absolute(binding: &Binding, path: &str) -> String {
         ROOT => binding.path.to_string(),
         below => format!("{}/{below}", binding.path),
     }
+}
+
+/// Checks that the znodes to overwrite or delete still have the data that was `read`, or returns why that is uncertain.
+///
+/// Their versions do not show that, because the version of a re-created znode starts at 0 again.
+pub(super) async fn check_unchanged(
+    session: &Session,
+    binding: &Binding,
+    writes: &[ZnodeWrite],
+    read: &Znodes,
+) -> Result<(), String> {
+    let expected: Vec<_> = writes
+        .iter()
+        .filter(|write| !matches!(write, ZnodeWrite::Create { .. }))
+        .filter_map(|write| Some((absolute(binding, write.path()), &read.get(write.path())?.data)))
+        .collect();
+    for chunk in expected.chunks(PROBES) {
+        let answers = join_all(chunk.iter().map(|(path, _)| session.get(path))).await;
+        for ((path, data), answer) in chunk.iter().zip(answers) {
+            let current = answer.map_err(|error| format!("cannot read {path} again: {error}"))?;
+            if current.is_none_or(|(current, _)| current != **data) {
+                return Err(format!("{path} has changed since it was read"));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Whether a write has failed because the znode has changed since it was read.
