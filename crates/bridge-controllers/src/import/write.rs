@@ -13,7 +13,7 @@ use zk_wire::ids::SessionId;
 use zoobridge_core::import::{ObjectChange, ServiceDetails, Version, WriteError};
 use zoobridge_core::model::ServiceKey;
 use zoobridge_io::kubernetes::api_error::said;
-use zoobridge_io::zookeeper::{Note, Pool, Sessions};
+use zoobridge_io::zookeeper::{Note, Pool, Sessions, confirm_fence};
 
 use super::details::{FIELD_MANAGER, without_foreign_ports};
 use super::objects::ImportOwner;
@@ -58,7 +58,10 @@ pub(super) async fn write(
     for change in &changes {
         // The fence does not protect Kubernetes, so first make sure that we lead. Each write also names the
         // version that it replaces.
-        pool.wait_for_fence().await;
+        if !confirm_fence(&pool).await {
+            failed = Some(WriteError::Unavailable("the connection to ZooKeeper was lost".to_owned()));
+            break;
+        }
         let executed = tokio::time::timeout(TIMEOUT, execute(&client, &owner, &key, change, &details));
         // The time may have been spent waiting for the client's rate limit, or for `Retry-After`.
         match executed.await.unwrap_or_else(|_| Err(WriteError::Unavailable("request timed out".to_owned())))

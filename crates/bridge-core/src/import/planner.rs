@@ -241,7 +241,9 @@ impl ImportPlanner {
     /// The next Service to write, with its changes. They must be applied in order, and then [`ImportPlanner::written`] must
     /// be called.
     pub fn next_write(&mut self) -> Option<(ServiceKey, Vec<ObjectChange>)> {
-        if self.is_ours.is_none() || !self.cluster.is_synced() {
+        // Without a connection, a difference from the registry may be the newer work of another leader.
+        let is_stale = self.is_stale && !failpoints::is_active("imports-without-fence");
+        if self.is_ours.is_none() || is_stale || !self.cluster.is_synced() {
             return None;
         }
         self.catch_up();

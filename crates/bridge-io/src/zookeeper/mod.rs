@@ -75,7 +75,7 @@ pub use metrics::SessionMetrics;
 pub use own::Own;
 pub use own::history::{Note, ServiceHash};
 pub use plain::create;
-pub use pool::{Ensured, Pool, PoolStart, SessionLoad, Sessions, Started};
+pub use pool::{Ensured, Pool, PoolStart, SessionLoad, Sessions, Started, confirm_fence};
 pub use reads::stat;
 pub use rotation::WrittenTree;
 pub use state::{read_state, record_key_at};

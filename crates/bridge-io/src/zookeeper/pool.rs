@@ -618,3 +618,13 @@ impl Pool {
         self.0.tasks.spawn(delete.in_current_span());
     }
 }
+
+/// Waits as [`Pool::wait_for_fence`] does. Returns false if that needed a new connection. A plan from before may then be
+/// outdated: another replica can have led meanwhile, and a restore of ZooKeeper brings the former fence back.
+pub async fn confirm_fence(pool: &Pool) -> bool {
+    let connection = || pool.0.election_session.borrow().as_ref().map(Arc::downgrade);
+    let before = connection();
+    pool.wait_for_fence().await;
+    before.zip(connection()).is_some_and(|(before, after)| before.ptr_eq(&after))
+        || failpoints::is_active("imports-without-fence")
+}

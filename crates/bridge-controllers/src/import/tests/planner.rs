@@ -474,6 +474,17 @@ impl World {
     }
 }
 
+#[test]
+fn a_disconnected_planner_writes_nothing_until_it_has_read_the_registry_again() {
+    let mut world = World::new(false);
+    world.step(&Step::Register { import: 0, name: 0, host: 1, port: 80, ready: true, is_ours: false });
+    world.notify(0);
+    world.planner.handle(RegistryEvent::Disconnected);
+    assert!(!world.write(Fault::None));
+    world.audit();
+    assert!(world.write(Fault::None));
+}
+
 fn step() -> impl Strategy<Value = Step> {
     let import = 0..2usize;
     let name = 0..NAMES.len();
