@@ -5,6 +5,7 @@ mod attribution;
 mod instances;
 pub(super) mod pod;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -37,6 +38,8 @@ pub struct Tracker {
     /// The Services that have an endpoint at each address.
     addresses: BTreeSet<(IpAddr, ServiceKey)>,
     owners: BTreeMap<(IpAddr, SessionId), Ownership>,
+    /// The Services whose records have the session of a deleted pod at each address.
+    with_deleted_pod: BTreeMap<IpAddr, BTreeSet<ServiceKey>>,
     /// The Services to update, because another one at their addresses has changed.
     due: BTreeSet<ServiceKey>,
 }
@@ -127,7 +130,8 @@ impl Tracker {
             };
             self.owners.extract_if(all, |&(_, session), _| is_gone(session)).for_each(drop);
         }
-        self.services_at(ip).cloned().collect()
+        let with_deleted_pod = self.with_deleted_pod.remove(&ip).unwrap_or_default();
+        self.services_at(ip).cloned().chain(with_deleted_pod).collect()
     }
 
     fn services_at(&self, ip: IpAddr) -> impl Iterator<Item = &ServiceKey> {
@@ -143,6 +147,7 @@ impl Tracker {
     /// A full read of the staging root is complete. All Services must be updated.
     pub fn complete(&mut self) {
         self.registrations.complete();
+        self.with_deleted_pod.clear();
         self.owners.retain(|&(ip, session), _| {
             self.registrations.at(ip).iter().any(|registration| registration.session == session)
         });
@@ -237,16 +242,7 @@ impl Tracker {
         // A part of a registration is worse than the record, or than the znodes that exist.
         if self.registrations.is_complete() {
             let mut index = self.update_pods(&mut tracked, &by_pod, grants, now, &mut wake);
-            // The next leader must not attribute the session of a deleted pod to a new pod at its address either.
-            for (&id, record) in &tracked.index {
-                let is_its = |(ip, session): &&(IpAddr, i64)| {
-                    self.owners
-                        .get(&(*ip, SessionId(*session)))
-                        .is_some_and(|owner| owner.pod.to_bits() == id)
-                };
-                let sessions = record.sessions.iter().filter(is_its).copied().collect();
-                index.entry(id).or_insert(PodRecord { sessions, ..PodRecord::default() });
-            }
+            self.keep_sessions_of_deleted_pods(key, &tracked.index, &mut index);
             index.retain(|_, record| {
                 !record.set.is_empty() || !record.sessions.is_empty() || record.lost_ms.is_some()
             });
@@ -254,6 +250,22 @@ impl Tracker {
         }
         self.services.insert(key.clone(), tracked);
         (changes, wake.into_iter().min())
+    }
+
+    /// Adds to `index` the sessions that have outlived their pods, so that the next leader does not attribute them to
+    /// new pods at their addresses either.
+    fn keep_sessions_of_deleted_pods(&mut self, key: &ServiceKey, stored: &Index, index: &mut Index) {
+        for (&id, record) in stored {
+            let Entry::Vacant(entry) = index.entry(id) else { continue };
+            let is_its = |&(ip, session): &(IpAddr, i64)| {
+                self.owner(ip, SessionId(session)) == Some(PodId::from_bits(id))
+            };
+            let sessions: Vec<_> = record.sessions.iter().copied().filter(is_its).collect();
+            for (ip, _) in &sessions {
+                self.with_deleted_pod.entry(*ip).or_default().insert(key.clone());
+            }
+            entry.insert(PodRecord { sessions, ..PodRecord::default() });
+        }
     }
 
     /// Follows a step of the wall clock, by which the next leader reads the records.

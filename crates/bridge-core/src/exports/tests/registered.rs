@@ -261,3 +261,40 @@ fn names_that_release_0_2_published_are_published() {
         shop.assert_refused(&[]);
     }
 }
+
+/// Deletes the pod of a Service while its session goes on. Returns its registration.
+fn delete_pod_before_its_session(shop: &mut Shop) -> ZnodePath {
+    let path = shop.register(1, 1, "20880/shop.A");
+    shop.plan();
+    shop.pods.clear();
+    shop.plan();
+    assert_eq!(Vec::from_iter(shop.records.keys()), [""]);
+    path
+}
+
+#[test]
+fn the_record_of_a_deleted_pod_goes_when_its_session_ends() {
+    let mut shop = shop(&STAGED, "'*'");
+    let path = delete_pod_before_its_session(&mut shop);
+    shop.fail_over();
+    shop.plan();
+    let addresses = shop.tracker.registrations.set(&path, None);
+    let due = Vec::from_iter(addresses.into_iter().flat_map(|ip| shop.tracker.changed(ip)));
+    assert_eq!(due, [shop.service.key.clone()]);
+    shop.plan();
+    assert!(shop.records.is_empty());
+}
+
+/// Otherwise the next leader would find two owners, and could withdraw the pod that runs.
+#[test]
+fn the_record_of_a_deleted_pod_goes_when_another_service_takes_its_session() {
+    let mut shop = shop(&STAGED, "'*'");
+    delete_pod_before_its_session(&mut shop);
+    let former = std::mem::replace(&mut shop.service.key, ServiceKey::new("shop", "successor"));
+    shop.pod(1, "b", &[]);
+    assert!(shop.published().is_empty());
+    assert!(shop.tracker.take_due().is_empty());
+    shop.now += SESSION_EXPIRY;
+    assert_eq!(shop.published(), ["1:20880/shop.A?"]);
+    assert_eq!(shop.tracker.take_due(), [former].into());
+}

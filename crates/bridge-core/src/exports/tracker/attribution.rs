@@ -190,6 +190,7 @@ impl Tracker {
                         continue;
                     }
                     *owner = Ownership { pod, contested: None };
+                    self.due.extend(self.with_deleted_pod.remove(&address.ip).unwrap_or_default());
                 }
                 sessions.own.insert(key);
             }
@@ -220,7 +221,7 @@ impl Tracker {
         }
     }
 
-    fn owner(&self, ip: IpAddr, session: SessionId) -> Option<PodId> {
+    pub(super) fn owner(&self, ip: IpAddr, session: SessionId) -> Option<PodId> {
         self.owners.get(&(ip, session)).map(|owner| owner.pod)
     }
 
