@@ -461,7 +461,6 @@ impl ImportPlanner {
         finding: Finding,
         event_time: Option<Duration>,
     ) -> BTreeSet<ZnodePath> {
-        self.is_stale = false;
         if matches!(finding, Finding::Everything { .. }) {
             self.guard_state.read(index);
         }

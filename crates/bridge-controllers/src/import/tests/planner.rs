@@ -481,6 +481,9 @@ fn a_disconnected_planner_writes_nothing_until_it_has_read_the_registry_again() 
     world.notify(0);
     world.planner.handle(RegistryEvent::Disconnected);
     assert!(!world.write(Fault::None));
+    let finding = Finding::Everything { directories: BTreeMap::new(), unreadable: BTreeSet::new() };
+    world.planner.handle(RegistryEvent::Found(1, finding, None));
+    assert!(!world.write(Fault::None), "only the other import has been read");
     world.audit();
     assert!(world.write(Fault::None));
 }
