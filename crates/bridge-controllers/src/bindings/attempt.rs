@@ -362,12 +362,6 @@ impl BindingState {
                 }
             }
         }
-        // Requests to the API server can have taken seconds since the znodes were read.
-        if let Some(read) = &sides.znodes
-            && let Err(why) = znodes::check_unchanged(session, &self.spec.binding, &writes, read).await
-        {
-            return Ok(RoundOutcome::Conflict(why));
-        }
         let acl = znodes::acl(&self.spec.binding, self.shared.pool.shared_acl());
         if sides.znodes.is_none()
             && !writes.is_empty()
@@ -383,6 +377,13 @@ impl BindingState {
         let (record, recorded) = history
             .prepare(session, &self.shared.pool, revision, texts, checkpoint, &mut self.growth)
             .await?;
+        // Requests to the API server, or a reconnect, can have taken seconds since the znodes were read.
+        if let Some(read) = &sides.znodes
+            && let Err(why) = znodes::check_unchanged(session, &self.spec.binding, &writes, read).await
+        {
+            self.prune_if_due(history, session).await;
+            return Ok(RoundOutcome::Conflict(why));
+        }
         let mut ops = znodes::ops(&self.spec.binding, &writes, &acl);
         ops.push(record);
         match self.shared.pool.commit(ops).await {

@@ -60,6 +60,9 @@ pub(super) async fn check_unchanged(
         .filter(|write| !matches!(write, ZnodeWrite::Create { .. }))
         .filter_map(|write| Some((absolute(binding, write.path()), &read.get(write.path())?.data)))
         .collect();
+    if !expected.is_empty() {
+        session.sync("/").await.map_err(|error| format!("cannot sync with the ensemble leader: {error}"))?;
+    }
     for chunk in expected.chunks(PROBES) {
         let answers = join_all(chunk.iter().map(|(path, _)| session.get(path))).await;
         for ((path, data), answer) in chunk.iter().zip(answers) {
