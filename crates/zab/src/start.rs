@@ -379,7 +379,8 @@ pub(crate) fn open(
             if let Some(resumed) = &resumed {
                 storage.save_members(resumed).map_err(failed)?;
             }
-            let record = if config.reconfig_enabled { stored.record } else { stored.static_record() };
+            let record =
+                if config.reconfig_enabled { stored.record } else { stored.static_record(logged.as_ref()) };
             let tally = members(config, ensemble, resumed.or(kept), logged);
             let empty_vote = match (storage.is_initializing(), config.storage.db_autocreate) {
                 (true, _) => EmptyVote::Always,

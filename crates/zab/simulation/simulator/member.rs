@@ -234,16 +234,16 @@ impl Member {
         let members = self.members(configuration);
         config.reconfig_enabled = self.is_dynamic;
         let stored = storage.stored()?;
+        let logged = tree.members().and_then(|text| text.parse().ok());
         let tally = if self.is_dynamic {
-            let logged = tree.members().and_then(|text| text.parse().ok());
             if let Some(resumed) = stored.resumed(logged.as_ref()) {
                 storage.save_members(&resumed)?;
             }
-            Tally::recovered(members.clone(), storage.members()?, logged)
+            Tally::recovered(members.clone(), storage.members()?, logged.clone())
         } else {
             Tally::fixed(members.clone())
         };
-        let record = if self.is_dynamic { stored.record } else { stored.static_record() };
+        let record = if self.is_dynamic { stored.record } else { stored.static_record(logged.as_ref()) };
         let quorum =
             Quorum::new(me, tally, configuration.timing(), epochs, History::recovered(last, KEPT, recent))
                 .with_record(record, members.clone(), self.unused_id);

@@ -29,7 +29,7 @@ pub(super) struct VoteOffer<'a> {
     pub(super) is_leader: bool,
     pub(super) epoch: u32,
     pub(super) configuration: Option<&'a Members>,
-    /// Present if it is static, and stores voters.
+    /// Present if it stores voters, and it or its leader is static.
     pub(super) voters: Option<&'a Voters>,
 }
 
@@ -68,7 +68,8 @@ pub(super) fn decide(member: &LocalMember, offer: Offer<'_>) -> Option<Adoption>
 
 fn voters_of_vote(member: &LocalMember, ours: &Voters, vote: VoteOffer<'_>) -> Option<Voters> {
     let Some(theirs) = vote.voters else {
-        let list = vote.configuration?;
+        // A vote does not show whether the sender has the reconfiguration too.
+        let list = vote.configuration.filter(|list| !ours.is_reconfiguration_of(list))?;
         // There may be no leader until this member counts by the reconfiguration that it has missed.
         let is_missed =
             vote.has_the_ensemble_of(member) && ours.is_from_a_leader() && list.version > ours.version();
@@ -83,10 +84,11 @@ fn voters_of_vote(member: &LocalMember, ours: &Voters, vote: VoteOffer<'_>) -> O
 }
 
 /// The list of a server that sends no voters decides, as far as this member knows no voters, has missed a
-/// reconfiguration, or has the same list in `zoo.cfg`.
+/// reconfiguration, has logged one that its leader lacks, or has the same list in `zoo.cfg`.
 fn voters_of_list(member: &LocalMember, ours: &Voters, list: &Members, epoch: u32) -> Option<Voters> {
     list.voters().next()?;
-    if ours.is_provisional() || (list.version > ours.version() && !ours.is_only(list)) {
+    let is_missed = list.version > ours.version() && !ours.is_only(list);
+    if ours.is_provisional() || is_missed || ours.is_reconfiguration_of(list) {
         return Some(Voters::of_dynamic(list.clone()));
     }
     let configured = member.tally.active();
@@ -98,7 +100,9 @@ fn voters_of_list(member: &LocalMember, ours: &Voters, list: &Members, epoch: u3
 fn configuration_of_vote(member: &LocalMember, vote: VoteOffer<'_>) -> Option<Members> {
     let ours = member.tally.active();
     let theirs = latest_configuration(member, &vote.voters?.to_dynamic(ours)?)?;
-    let is_later = ours.version > 0 && theirs.version > ours.version && !theirs.has_the_quorums_of(ours);
+    let replaces_pending = member.tally.pending().is_some_and(|pending| pending.version < theirs.version);
+    let differs = replaces_pending || !theirs.has_the_quorums_of(ours);
+    let is_later = ours.version > 0 && theirs.version > ours.version && differs;
     (vote.has_the_ensemble_of(member) && is_later && theirs.wildcard().is_none()).then_some(theirs)
 }
 
@@ -172,6 +176,22 @@ mod tests {
         let dynamic = dynamic_member(None);
         let with_later = dynamic_member(Some(&later));
         let with_joint = dynamic_member(Some(&joint));
+        let active = members(3, 0).with_version(Zxid::new(2, 0).0);
+        let logged = members(5, 0).with_version(Zxid::new(2, 1).0);
+        let mut turned_static = static_member(Zxid::new(2, 1));
+        turned_static.tally = Tally::fixed(members(3, 0));
+        turned_static.set_voters(Voters::of_reconfiguration(active.clone(), &logged));
+        let vote_of_leader = Offer::Vote(VoteOffer {
+            from: Sid(2),
+            ensemble: Some(ID),
+            is_leader: true,
+            epoch: 2,
+            configuration: Some(&active),
+            voters: None,
+        });
+        let mut with_pending = dynamic_member(None);
+        with_pending.tally.propose(logged.clone());
+        let reverted = Voters::of_epoch(members(3, 0), 4);
         let counts_by = |voters: &Voters| Some(Adoption::Voters(voters.clone()));
         let activates = |list: &Members| Some(Adoption::Configuration(list.clone()));
         let cases = [
@@ -188,6 +208,15 @@ mod tests {
             (&fixed, of_leader(&later_list), counts_by(&later)),
             (&fixed, of_leader(&earlier_list), None),
             (&fixed, of_leader(&file), counts_by(&earlier.replaced_by(&file, 9))),
+            (&turned_static, vote_of_leader, None),
+            (&turned_static, of_leader(&active), counts_by(&Voters::of_dynamic(active.clone()))),
+            (&turned_static, of_leader(&logged), counts_by(&Voters::of_dynamic(logged.clone()))),
+            (&dynamic, vote(Some(&reverted), &file, Some(ID)), None),
+            (
+                &with_pending,
+                vote(Some(&reverted), &file, Some(ID)),
+                activates(&members(3, 0).with_version(reverted.version())),
+            ),
             (&dynamic, vote(Some(&later), &file, Some(ID)), activates(&later_list)),
             (&dynamic, vote(Some(&later), &file, None), None),
             (&dynamic, vote(Some(&earlier), &file, Some(ID)), None),

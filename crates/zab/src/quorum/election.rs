@@ -479,13 +479,13 @@ impl Election {
     fn is_led(&self, ballots: &BTreeMap<Sid, Ballot>, by: &Ballot, tally: &Tally) -> bool {
         let leader = by.vote.leader;
         let abstains = self.abstains(tally);
-        let is_leading = if leader == self.me {
-            by.vote.round == self.vote.round && !abstains
-        } else {
-            ballots.get(&leader).is_some_and(|ballot| ballot.state == MemberState::Leading)
-        };
         let agrees = |sid| ballots.get(&sid).is_some_and(|ballot| ballot.agrees(by));
-        is_leading && tally.is_quorum(|sid| agrees(sid) && !(abstains && sid == self.me))
+        if leader == self.me {
+            return by.vote.round == self.vote.round && !abstains && tally.is_quorum(agrees);
+        }
+        let is_leading = ballots.get(&leader).is_some_and(|ballot| ballot.state == MemberState::Leading);
+        // The leader may lack this member's pending configuration, which was then never committed.
+        is_leading && tally.is_active_quorum(|sid| agrees(sid) && !(abstains && sid == self.me))
     }
 
     /// Checks whether this member's proposal has a quorum. If all voters agree, no better one can arrive.

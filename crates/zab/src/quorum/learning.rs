@@ -448,6 +448,11 @@ impl Learning {
         Ok(())
     }
 
+    /// Whether this member serves under a leader that counts by static voters.
+    pub(super) fn serves_a_static_leader(&self) -> bool {
+        self.is_serving() && self.voters.is_some()
+    }
+
     /// Handles the leader's voters. Before this member has accepted the epoch, they are only compared.
     fn receive_voters(
         &mut self,

@@ -182,12 +182,18 @@ impl Stored {
     }
 
     /// The record for a start with `reconfigEnabled=false`. If the last start had it enabled, `zoo.cfg` may be older
-    /// than any reconfiguration, so the last configuration stays in force until a leader replaces it.
+    /// than any reconfiguration, so the last configuration stays in force until a leader replaces it. `logged` is the
+    /// configuration in the tree.
     #[must_use]
-    pub fn static_record(&self) -> Option<Record> {
+    pub fn static_record(&self, logged: Option<&Members>) -> Option<Record> {
         let mut record = self.record.clone()?;
         if !record.is_static && self.static_voters().is_none() {
-            record.voters = self.members().cloned().map(Voters::of_dynamic);
+            record.voters = match self.configurations.last().zip(logged) {
+                Some((active, logged)) if logged.version > active.version => {
+                    Some(Voters::of_reconfiguration(active.clone(), logged))
+                }
+                _ => self.members().cloned().map(Voters::of_dynamic),
+            };
         }
         Some(record)
     }
@@ -374,10 +380,24 @@ mod tests {
     fn the_last_configuration_stays_in_force_when_reconfig_is_disabled() {
         let configurations = [members(3, 0), members(5, 0)];
         let voters = |is_static| {
-            stored(Some(record(1, is_static, members(3, 0))), &configurations).static_record().unwrap().voters
+            stored(Some(record(1, is_static, members(3, 0))), &configurations)
+                .static_record(None)
+                .unwrap()
+                .voters
         };
         assert!(voters(false).unwrap().is_only(&members(5, 0)));
         assert_eq!(voters(true), None);
+    }
+
+    #[test]
+    fn an_unfinished_reconfiguration_counts_too_when_reconfig_is_disabled() {
+        let directory = stored(Some(record(1, false, members(3, 0))), &[members(4, 0), members(3, 0)]);
+        let lists = |version| {
+            let logged = members(5, 0).with_version(version);
+            directory.static_record(Some(&logged)).unwrap().voters.unwrap().lists().to_vec()
+        };
+        assert_eq!(lists(3), [members(3, 0), members(5, 0)]);
+        assert_eq!(lists(1), [members(3, 0)]);
     }
 
     #[test]

@@ -29,7 +29,7 @@ struct Sender {
     state: Option<MemberState>,
     /// Its configuration. In a static ensemble it is that of its `zoo.cfg`.
     configuration: Option<Members>,
-    /// The voters that it counts by, if it stores them.
+    /// The voters that it or its leader counts by, if it stores them.
     voters: Option<Voters>,
     /// The last list that differed from ours, and whether it allows a disjoint quorum.
     differing: Option<(Members, bool)>,

@@ -160,6 +160,11 @@ impl Tally {
         self.counted().all(|list| list.is_quorum(&agrees))
     }
 
+    /// Whether the members that agree form a quorum, apart from a pending configuration.
+    pub(super) fn is_active_quorum(&self, agrees: impl Fn(Sid) -> bool) -> bool {
+        self.in_force().iter().all(|list| list.is_quorum(&agrees))
+    }
+
     /// Whether this member votes in any configuration.
     #[must_use]
     pub fn is_voter(&self, sid: Sid) -> bool {

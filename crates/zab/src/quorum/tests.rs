@@ -311,6 +311,45 @@ fn unconfigured_server_follows_and_then_becomes_a_voter() {
 }
 
 #[test]
+fn a_late_learner_activates_a_reconfiguration_only_when_it_is_committed() {
+    let mut world = World::of(1..=3);
+    let before = world.agreed();
+    let followers: Vec<i64> = (1..=3).filter(|sid| *sid != world.leader()).collect();
+    followers.iter().for_each(|sid| world.members.get_mut(sid).unwrap().hung = Some(Vec::new()));
+    world.reconfigure(None, Some(&followers[0].to_string())).unwrap();
+    world.start(4, Tally::new(members(3, 1)), Epochs::default());
+    world.run(1);
+    assert_eq!(world.members[&4].serves, Some(Serving::Follower));
+    assert_eq!(**world.quorum(4).tally().active(), before);
+    for sid in followers {
+        let done = world.members.get_mut(&sid).unwrap().hung.take().unwrap();
+        world.events.extend(done.into_iter().map(|done| (sid, Event::Done(done))));
+    }
+    world.run(1);
+    assert_eq!(world.agreed().voters().count(), 2);
+}
+
+/// It would acknowledge the change without counting by it.
+#[test]
+fn a_static_voter_joins_only_after_an_outstanding_reconfiguration() {
+    let mut world = World::of(1..=3);
+    let followers: Vec<i64> = (1..=3).filter(|sid| *sid != world.leader()).collect();
+    let [hung, late] = followers[..] else { unreachable!() };
+    let saved = world.shut_down(late);
+    world.run(1);
+    world.members.get_mut(&hung).unwrap().hung = Some(Vec::new());
+    world.reconfigure(Some("server.4=d:1:2:observer;3"), None).unwrap();
+    world.start_on(late, Tally::fixed(members(3, 0)), saved);
+    world.run(1);
+    assert_eq!(world.members[&late].serves, None);
+    assert!(world.quorum(world.leader()).tally().pending().is_some());
+    let done = world.members.get_mut(&hung).unwrap().hung.take().unwrap();
+    world.events.extend(done.into_iter().map(|done| (hung, Event::Done(done))));
+    world.run(5);
+    assert_eq!(world.serving(), [1, 2, 3]);
+}
+
+#[test]
 fn promoted_observer_reconnects_as_a_follower() {
     let mut world = World::of(1..=3);
     world.start(4, Tally::new(members(3, 1)), Epochs::default());

@@ -53,6 +53,18 @@ impl Voters {
         Voters::of(list, version)
     }
 
+    /// The same for a member that has logged a later configuration. That may be committed, so both need a quorum.
+    pub(super) fn of_reconfiguration(active: Members, logged: &Members) -> Self {
+        let mut voters = Voters::of_dynamic(active);
+        voters.lists.extend(Some(logged.clone().with_version(0)).filter(|list| !voters.includes(list)));
+        voters
+    }
+
+    /// Whether these are from [`Voters::of_reconfiguration`], with this active configuration.
+    pub(super) fn is_reconfiguration_of(&self, active: &Members) -> bool {
+        self.lists.len() > 1 && self.version == active.version
+    }
+
     /// The configuration for a member with `reconfigEnabled=true`; `None` during a change. A static member may list
     /// itself with a wildcard address, so such an address is taken from `known`.
     pub(super) fn to_dynamic(&self, known: &Members) -> Option<Members> {

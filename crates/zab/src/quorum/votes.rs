@@ -7,12 +7,23 @@ use zk_wire::election::{MemberState, Notification};
 use super::adoption::{self, Adoption};
 use super::command::{Command, Local};
 use super::identity::{EnsembleId, Identity, Replaces, add_comment, comments};
+use super::member::LocalMember;
 use super::members::Members;
 use super::voters::Voters;
 use super::{Left, Looking, Quorum, Role, Sid};
 
 /// How long a rescued member looks for another one that was rescued too, before it first leads.
 pub(super) const RIVAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Lets a dynamic member report its place among the voters of its static leader, which may have replaced its
+/// configuration. A restarted member joins only if a quorum of those voters reports that it follows.
+fn add_voters_of_leader(member: &LocalMember, notification: &mut Notification) {
+    let Some(voters) = member.former_static_voters().filter(|_| !member.tally.is_fixed()) else { return };
+    add_comment(notification, voters);
+    if !member.observes() && voters.ids().contains(&member.me) {
+        notification.state = MemberState::Following;
+    }
+}
 
 impl Quorum {
     /// Adds this member's ensemble and voters to a vote.
@@ -25,6 +36,9 @@ impl Quorum {
         }
         member.record.replaces.iter().for_each(|replaced| add_comment(notification, replaced));
         member.tally.static_voters().into_iter().for_each(|voters| add_comment(notification, voters));
+        if matches!(&self.role, Role::Learning(learning) if learning.serves_a_static_leader()) {
+            add_voters_of_leader(member, notification);
+        }
     }
 
     pub(super) fn notified(
@@ -163,5 +177,35 @@ impl Quorum {
         self.role = Role::Looking(Looking::default());
         commands.push(Command::Local(Local::Retire));
         self.member.raise_alarm();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::ids::Zxid;
+
+    use super::super::members::tests::members;
+    use super::super::tally::Tally;
+    use super::*;
+
+    #[test]
+    fn a_dynamic_member_reports_its_place_among_the_voters_of_a_static_leader() {
+        for (configuration, of_leader, expected) in [
+            (members(2, 0), members(3, 0), MemberState::Following),
+            (members(2, 0), members(2, 0), MemberState::Observing),
+            // It has connected as an observer, so the leader does not count it.
+            (members(2, 1), members(3, 0), MemberState::Observing),
+        ] {
+            let voters = Voters::of_epoch(of_leader, 3);
+            let mut member = Quorum::alone(Zxid::new(3, 1)).member;
+            member.me = Sid(3);
+            member.tally = Tally::new(configuration.with_version(Zxid::new(2, 0).0));
+            member.record.voters = Some(voters.clone());
+            let state = MemberState::Observing;
+            let config = Some(member.tally.active().to_string());
+            let mut vote = Notification { state, leader: 1, zxid: Zxid::ZERO, round: 1, epoch: 3, config };
+            add_voters_of_leader(&member, &mut vote);
+            assert_eq!((vote.state, comments(&vote).next()), (expected, Some(voters)));
+        }
     }
 }

@@ -172,7 +172,10 @@ impl World {
         let members = self.configuration.ids.iter().zip(&self.members);
         let holders: Vec<Sid> = members.filter(|(_, member)| has(member)).map(|(sid, _)| *sid).collect();
         let is_quorum = |members: &Members| members.is_quorum(|sid| holders.contains(&sid));
-        if self.oracle.configurations(zxid).all(is_quorum) || self.changed_lists.iter().any(is_quorum) {
+        if self.oracle.configurations(zxid).all(is_quorum)
+            || self.changed_lists.iter().any(is_quorum)
+            || self.is_quorum_of_changed_voters(zxid, &holders)
+        {
             return Ok(());
         }
         Err(format!("Durability: {zxid} is committed, and only the members {holders:?} have it on disk"))

@@ -2,9 +2,10 @@
 
 use std::rc::Rc;
 
-use zab::quorum::members::Members;
+use zab::quorum::members::{Members, Sid};
 use zab::quorum::record::StartRefusal;
 use zab::storage::StorageError;
+use zk_wire::ids::Zxid;
 
 use super::accidents::SLOW_PACE;
 use super::{Report, World};
@@ -41,6 +42,11 @@ impl World {
         let sid = self.configuration.ids[member];
         if self.members[member].is_dynamic {
             self.prepare_static_list(member);
+            // With such lines, a static server must assume that it has a copy of the data, and connects to no member.
+            if !self.lists_a_current_member(member) {
+                return Ok(());
+            }
+            self.changed_lists.push(self.members[member].members(&self.configuration).clone());
         }
         self.end(member);
         let place = &mut self.members[member];
@@ -70,6 +76,29 @@ impl World {
         Ok(())
     }
 
+    /// Whether the `zoo.cfg` of this server names a member of its active configuration.
+    fn lists_a_current_member(&self, member: usize) -> bool {
+        let place = &self.members[member];
+        place.life.as_ref().is_none_or(|life| {
+            let current = life.core.quorum().tally().active();
+            place.members(&self.configuration).iter().any(|(sid, _)| current.get(sid).is_some())
+        })
+    }
+
+    /// Whether these members are a quorum of the voters to which a static leader has changed in the epoch of `zxid`.
+    /// Its dynamic followers request their configuration, also if it is no longer the last one in the log.
+    pub(super) fn is_quorum_of_changed_voters(&self, zxid: Zxid, holders: &[Sid]) -> bool {
+        let running = self.members.iter().filter_map(|member| member.life.as_ref());
+        let mut leaders = running.map(|life| life.core.quorum()).filter(|quorum| quorum.is_leading());
+        // The first version of an epoch only renews the voters.
+        let changes = Zxid::new(zxid.epoch(), 2).0..Zxid::new(zxid.epoch() + 1, 0).0;
+        self.configuration.has_mixed_modes
+            && leaders.any(|leader| {
+                leader.tally().static_voters().is_some_and(|voters| changes.contains(&voters.version()))
+                    && leader.tally().is_quorum(|sid| holders.contains(&sid))
+            })
+    }
+
     /// The operator writes the current members into `zoo.cfg`, as the manual says, or forgets to.
     fn prepare_static_list(&mut self, member: usize) {
         let sid = self.configuration.ids[member];
@@ -80,7 +109,6 @@ impl World {
         {
             place.setup = Setup::Listing(current.with_version(0));
         }
-        self.changed_lists.push(place.members(&self.configuration).clone());
     }
 
     /// Turns the key off on all members, and on again. While it is off, the voters may change, so a member that turns it

@@ -406,6 +406,20 @@ fn the_later_epoch_wins_then_the_later_transaction_then_the_larger_id() {
 }
 
 #[test]
+fn a_reconfiguration_that_was_never_committed_keeps_no_member_from_joining() {
+    let (mut election, mut tally, _) = begun(1, 5);
+    tally.propose(members(4, 0).with_version(Zxid::new(4, 9).0));
+    let mut found = Vec::new();
+    for (from, state) in [(2, MemberState::Following), (5, MemberState::Leading), (4, MemberState::Following)]
+    {
+        assert_eq!(found, []);
+        let answer = Notification { state, ..looking(5, Zxid::new(4, 8), 8, 5) };
+        election.notified(Duration::ZERO, Sid(from), &answer, &tally, &mut found);
+    }
+    assert_eq!(found, [Outcome::Found(Sid(5))]);
+}
+
+#[test]
 fn replies_to_a_non_voting_member_are_rate_limited() {
     let (mut election, tally, _) = begun(1, 3);
     let mut count_replies = |at: u64| {

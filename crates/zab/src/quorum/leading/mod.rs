@@ -315,14 +315,24 @@ impl Leading {
         self.limit(member, sid, info.longest);
         let Some(learner) = self.learners.get_mut(&link) else { return Ok(()) };
         learner.introduce(&info);
+        let votes = learner.votes(&member.tally);
+        let is_static = learner.is_static;
         match self.phase {
             LeaderPhase::Gathering => self.gather(member, commands),
-            _ if learner.votes(&member.tally) && info.accepted_epoch > self.epoch() => {
+            _ if votes && info.accepted_epoch > self.epoch() => {
                 // It would reject this leader forever. The next epoch must be above the one that it has accepted.
                 commands.push(Command::Disk(DiskRequest::SetAcceptedEpoch(info.accepted_epoch)));
                 return Err("a voter has accepted a later epoch");
             }
             LeaderPhase::Promising(_) => {}
+            // It would acknowledge the reconfiguration without counting by it.
+            LeaderPhase::Serving(_) if is_static && votes && member.tally.pending().is_some() => {
+                tracing::info!(
+                    learner = %sid,
+                    "closing the connection of a voter with reconfigEnabled=false until a reconfiguration is committed"
+                );
+                self.drop_learner(link, commands);
+            }
             _ => self.send_epoch(member, link, commands),
         }
         Ok(())
@@ -529,6 +539,9 @@ impl Leading {
     /// Sends a learner everything after `from`. From then on it receives new proposals.
     fn follow(&mut self, member: &LocalMember, link: LinkId, mut from: Zxid, commands: &mut Vec<Command>) {
         let epoch = self.epoch();
+        // A learner activates the configuration of `NEWLEADER` with `UPTODATE`. By then, a reconfiguration that an
+        // earlier leader left is committed. One that this leader has proposed may never be.
+        let inherited = member.tally.pending().filter(|_| !self.is_serving());
         let Some(learner) = self.learners.get_mut(&link) else { return };
         learner.stage = JoinStage::Synchronising;
         let history = &member.history;
@@ -549,11 +562,11 @@ impl Leading {
         // (ZOOKEEPER-4394). So outstanding proposals are sent after it, unless its configuration is one that they
         // propose.
         let mut open = history.behind(from.max(delivered)).filter(|_| !learner.observes).map(proposal);
-        let goes_first = member.tally.pending().is_none() && !failpoints::is_active("zookeeper-4394");
+        let goes_first = inherited.is_none() && !failpoints::is_active("zookeeper-4394");
         if !goes_first {
             open.by_ref().for_each(&mut send);
         }
-        let config = member.tally.pending().unwrap_or(member.tally.active()).to_string();
+        let config = inherited.unwrap_or(member.tally.active()).to_string();
         send(Packet::NewLeader { zxid: Zxid::new(epoch, 0), config });
         open.for_each(send);
     }
