@@ -262,7 +262,7 @@ fn names_that_release_0_2_published_are_published() {
     }
 }
 
-/// Deletes the pod of a Service while its session goes on. Returns its registration.
+/// Deletes the pod of a Service before its session ends. Returns its registration.
 fn delete_pod_before_its_session(shop: &mut Shop) -> ZnodePath {
     let path = shop.register(1, 1, "20880/shop.A");
     shop.plan();
