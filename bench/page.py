@@ -118,8 +118,7 @@ def dashboard(program: str) -> str:
         ["Slowest overview", number(figures["overview_max_ms"], "ms")],
         ["Peak resident memory", number(figures["rss_mb"], "MB")],
     ]
-    version = output_of(program, "--version").strip()
-    return table([f"Measurement of {version}", "Result"], rows)
+    return captioned(program, table(["Measurement", "Result"], rows))
 
 
 def replace_section(page: str, name: str, text: str) -> str:
