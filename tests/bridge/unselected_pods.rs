@@ -38,7 +38,10 @@ async fn moved(gates: Value) -> (Shop, Value) {
     apply(&shop, "orders-zk", staged(), "orders-zk").await;
     shop.deploy(json!({"zoobridge.io/strict": "true"}), gates).await;
     shop.edit_pod(json!({"labels": {"zoobridge.io/service": "orders-zk"}})).await;
-    let pod = shop.pod(|_| true).await;
+    // A pod is reported only once it runs.
+    let is_up = |condition: &Value| condition["type"] == "ContainersReady" && condition["status"] == "True";
+    let pod =
+        shop.pod(|pod| pod["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(is_up))).await;
     (shop, pod)
 }
 
