@@ -158,6 +158,15 @@
   violation: loses its last endpoints
   scenario: {controllers: [imports], script: [[10, {accident: zookeeper-wiped}, 4]]}
 
+# A replica misses a wipe between its probe of an old server and its first election session.
+- name: forgets-probe
+  violation: loses its last endpoints
+  scenario:
+    controllers: [imports]
+    conditions: {release: old}
+    is-scripted: true
+    script: [[10, kill, 20], [29, kill, 60], [30.3, {accident: zookeeper-wiped}, 4]]
+
 # An import takes the many interfaces of one application for many hosts.
 - name: counts-endpoints-as-hosts
   violation: one application has 0 instances

@@ -81,7 +81,7 @@ pub(super) struct ElectionSession {
     failure: Option<String>,
     /// When such a failure was last logged.
     logged: Option<Instant>,
-    /// The last zxid of the previous connection.
+    /// The last zxid of the previous connection, which may be that of the probe.
     last_zxid: Zxid,
     started: Instant,
     /// Whether a keeper had recorded an outage at the last listing.
@@ -281,7 +281,8 @@ impl ElectionSession {
                 if failpoints::is_active("resumes-with-old-zxid") {
                     self.credentials = Some(session.credentials());
                 }
-                if self.detect_reset(&session).await.is_err() {
+                // The listing that follows reports any other error.
+                if self.detect_reset(&session).await.is_err_and(|error| is_transient(&error)) {
                     return Ok(None);
                 }
                 let session = Arc::new(session);
@@ -369,6 +370,12 @@ impl ElectionSession {
         self.record_timeout(probe.credentials().timeout);
         // The probe's own timers are those of a long session, and would delay a takeover.
         let read = timeout(self.ensemble.session_timeout * 2 / 3, last_restore(&probe)).await;
+        // The data may be lost before the election session is attached for the first time. Until the first transaction
+        // of an epoch, only the leader reports that epoch; a local session is no transaction.
+        let seen = probe.credentials().last_zxid;
+        if self.last_zxid == Zxid::ZERO && seen.counter() > 0 && !failpoints::is_active("forgets-probe") {
+            self.last_zxid = seen;
+        }
         let _ = timeout(CLOSE_TIMEOUT, probe.close()).await;
         let read = read.map_err(|_| Trouble::Passing("the server does not answer".to_owned()))?;
         self.metrics.last_restore.send_replace(read.map_err(|error| Trouble::Passing(error.to_string()))?);
