@@ -288,6 +288,19 @@
       - [13, {user: toggle-node}, 0]
       - [16, {user: toggle-node}, 0]
 
+# A node recovers during an outage of the API server and fails again before the relist, which counts towards `keepFor`.
+- name: counts-relist
+  violation: is removed too early
+  scenario:
+    controllers: [groups]
+    conditions: {latency-ms: 4000}
+    is-scripted: true
+    script:
+      - [10, {user: toggle-node}, 0]
+      - [12, {api-for-all: refused}, 15]
+      - [14, {user: toggle-node}, 0]
+      - [30, {user: toggle-node}, 0]
+
 # The new holder of a Lease is published before a restored ensemble is searched for an earlier one.
 - name: ignores-restored-holder
   violation: two holders

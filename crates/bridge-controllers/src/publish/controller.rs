@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use kube::Client;
+use kube::runtime::watcher::Event::InitDone;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use zoobridge_core::exports::{RegistrationRoots, UnselectedPods};
 use zoobridge_core::groups::causes_of_members;
 use zoobridge_core::guard::{DeletionCounter, MassDeletion};
-use zoobridge_core::model::Origin;
+use zoobridge_core::model::{MemberSource, Origin};
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::budget::NAMESPACE_SHARES;
 use zoobridge_core::publish::{Changes, Evidence, PodList, causes};
@@ -123,6 +124,7 @@ impl<'a, O: Fn() -> S, S: Stream<Item = Observation> + Send + 'a> Reconciler<'a>
     fn reconcile(&mut self, driver: &mut Driver<'a, Event>) {
         self.leader.reconcile(driver);
         if self.leader.take_relist() {
+            self.leader.planner.relist_started();
             relist(driver, &self.observe);
         }
     }
@@ -183,7 +185,7 @@ impl Leader {
         }
         match event {
             Event::Observed(observation) => {
-                self.observed(observation);
+                self.observed(observation, now);
                 self.sync(driver);
             }
             Event::Rules(rules) => self.apply_rules(&rules, now),
@@ -269,7 +271,14 @@ impl Leader {
         self.planner.set_rules(rules, &self.store, now);
     }
 
-    fn observed(&mut self, observation: Observation) {
+    fn observed(&mut self, observation: Observation, now: Duration) {
+        match &observation {
+            Observation::Node(InitDone) => self.planner.members_listed(&MemberSource::Nodes, now),
+            Observation::Lease(name, InitDone) => {
+                self.planner.members_listed(&MemberSource::Lease(name.clone()), now);
+            }
+            _ => {}
+        }
         let is_measured = self.planner.is_synced() && matches!(observation, Observation::Slice(_));
         let received =
             is_measured.then(|| Received { at: Instant::now(), began_ms: observation.change_began_ms() });

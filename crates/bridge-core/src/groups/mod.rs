@@ -57,6 +57,8 @@ pub struct Sign {
     mark: i64,
     /// When the bridge received it; `None` if it was already old then.
     last_seen: Option<Duration>,
+    /// The longest `keepFor` that has expired since. A later outage of the API server does not extend it.
+    expired: Option<Duration>,
 }
 
 /// The last heartbeats of members, by id. A ready node needs none.
@@ -178,13 +180,15 @@ impl Groups {
                 continue;
             };
             let exists = || leaves.iter().any(|(_, (path, _))| (context.is_there)(path));
-            let sign = uncertainty.sign(context.signs.get(&id), exists, context.now);
+            let mut sign = uncertainty.sign(context.signs.get(&id), exists, context.now);
             for (group, leaf) in leaves {
                 let keep_for =
                     if failpoints::is_active("no-keep-for") { Duration::ZERO } else { group.keep_for };
                 let ends =
                     |last_seen: Duration| last_seen.max(context.answers_since) + uncertainty.lasts + keep_for;
-                let Some(ends) = sign.last_seen.map(ends).filter(|ends| *ends > context.now) else {
+                let is_running = |ends: &Duration| *ends > context.now && sign.expired < Some(keep_for);
+                let Some(ends) = sign.last_seen.map(ends).filter(is_running) else {
+                    sign.expired = sign.expired.max(Some(keep_for));
                     continue;
                 };
                 desired.leaves.extend([leaf]);
@@ -201,8 +205,8 @@ impl Uncertainty {
         let mark = self.mark;
         match before {
             Some(before) if before.mark == mark => *before,
-            Some(_) => Sign { mark, last_seen: Some(now) },
-            None => Sign { mark, last_seen: (self.is_recent || exists()).then_some(now) },
+            Some(_) => Sign { mark, last_seen: Some(now), expired: None },
+            None => Sign { mark, last_seen: (self.is_recent || exists()).then_some(now), expired: None },
         }
     }
 }

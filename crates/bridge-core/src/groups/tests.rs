@@ -90,6 +90,28 @@ fn api_server_outages_do_not_count_towards_keep_for() {
 }
 
 #[test]
+fn an_outage_of_the_api_server_brings_back_no_former_member() {
+    let mut world = World::new(NODES);
+    let down = nodes(&[("n", false)]);
+    world.at(0, Members::Nodes(&nodes(&[("n", true)])));
+    world.at(10, Members::Nodes(&down));
+    let party = vec!["/b/__party__-n n".to_owned()];
+    assert_eq!(world.at(40, Members::Nodes(&down)), (party.clone(), Some(70)));
+    world.answers_since = 60;
+    assert_eq!(world.at(61, Members::Nodes(&down)), (party, Some(120)), "it has left only one group");
+    assert_eq!(world.at(120, Members::Nodes(&down)), (vec![], None));
+    world.answers_since = 500;
+    assert_eq!(world.at(501, Members::Nodes(&down)), (vec![], None));
+
+    let mut world = World::new(LEASE);
+    world.at(0, Members::Lease(Some(&lease("p", 0))));
+    assert_eq!(world.at(25, Members::Lease(Some(&lease("p", 0)))), (vec![], None));
+    world.answers_since = 500;
+    assert_eq!(world.at(501, Members::Lease(Some(&lease("p", 0)))), (vec![], None));
+    assert_eq!(world.at(502, Members::Lease(Some(&lease("p", 502)))).1, Some(527), "it has renewed");
+}
+
+#[test]
 fn the_holder_is_a_member_while_it_renews_the_lease() {
     let mut world = World::new(LEASE);
     let at =

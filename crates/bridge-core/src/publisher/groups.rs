@@ -3,7 +3,7 @@
 //! A znode has one owner, so groups share the work queue and the ledger with Services. Only their desired znodes are
 //! computed differently.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::store::StoreView;
@@ -19,6 +19,8 @@ pub(super) struct GroupPlanner {
     began_ms: i64,
     /// Since when the API server has been continuously available.
     available_since: Duration,
+    /// The sources whose members are from before the last outage of the API server.
+    relisting: BTreeSet<MemberSource>,
     heartbeats: BTreeMap<MemberSource, Signs>,
 }
 
@@ -35,6 +37,18 @@ impl GroupPlanner {
     /// The API server is unavailable at this time.
     pub(super) fn api_unavailable(&mut self, now: Duration) {
         self.available_since = now;
+    }
+
+    /// All sources are relisted after an outage. For each, the outage lasts until its list is complete.
+    pub(super) fn relist_started(&mut self) {
+        self.relisting = self.groups.sources();
+    }
+
+    /// A list of this source is complete.
+    pub(super) fn listed(&mut self, source: &MemberSource, now: Duration) {
+        if self.relisting.remove(source) {
+            self.available_since = now;
+        }
     }
 
     /// Forgets since when nodes have been unready, if they are ready again. A plan may come too late to see that.
@@ -72,7 +86,7 @@ impl GroupPlanner {
         let context = GroupsContext {
             signs: self.heartbeats.get(source).unwrap_or(&none),
             now,
-            answers_since: self.available_since,
+            answers_since: if self.relisting.contains(source) { now } else { self.available_since },
             now_ms: self.began_ms.saturating_add(i64::try_from(now.as_millis()).unwrap_or(i64::MAX)),
             is_there: exists,
         };

@@ -251,6 +251,18 @@ impl Planner {
         }
     }
 
+    /// The watches begin again after an outage of the API server. No member times out until its source is listed.
+    pub fn relist_started(&mut self) {
+        if !failpoints::is_active("counts-relist") {
+            self.groups.relist_started();
+        }
+    }
+
+    /// A list of a group's members is complete, whether or not they have changed.
+    pub fn members_listed(&mut self, source: &MemberSource, now: Duration) {
+        self.groups.listed(source, now);
+    }
+
     /// Processes an event of the staging root.
     pub fn staged(&mut self, event: RegistrationEvent) {
         let services = self.exports.staged(event).into_iter().filter(|_| self.is_synced);
