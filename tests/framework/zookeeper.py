@@ -102,7 +102,8 @@ class Server:
         if self.kind == "apache" and self.version >= "3.6":
             # Until then, a four-letter word causes a NullPointerException, and its connection stays open.
             self.processes.wait(self.name, "Apache loads its data", lambda: self.log().count("Snapshot loaded") >= self.starts)
-        self.processes.wait(self.name, f"{self.name} serves", self.mode)
+        # Release 3.5 has the same fault without that log line, so a probe must not use up the whole wait.
+        self.processes.wait(self.name, f"{self.name} serves", lambda: self.mode(timeout=5))
         return self
 
     def stop(self, how: int = signal.SIGTERM) -> int:
