@@ -301,6 +301,21 @@
       - [14, {user: toggle-node}, 0]
       - [30, {user: toggle-node}, 0]
 
+# A node recovers while its watch restarts. The leader is then paused, and that time counts towards `keepFor`.
+- name: counts-pause
+  violation: is removed too early
+  scenario:
+    controllers: [groups]
+    conditions: {latency-ms: 2000}
+    is-scripted: true
+    script:
+      - [10, {user: toggle-node}, 0]
+      - [11, {api: refused}, 0.5]
+      - [11.2, {user: toggle-node}, 0]
+      - [12, zookeeper-down, 25]
+      - [13, pause, 23]
+      - [16, {user: replace-leader}, 0]
+
 # The new holder of a Lease is published before a restored ensemble is searched for an earlier one.
 - name: ignores-restored-holder
   violation: two holders

@@ -112,6 +112,8 @@ const ZNODES_PER_READ: usize = 256;
 /// How often the shares of scarce capacity are stored, and unselected pods are searched. Both read all Services. The
 /// shares include reservations, so a rollout hardly changes them.
 const SCAN_INTERVAL: Duration = Duration::from_secs(10);
+/// A reconcile that is this late shows a pause of the process. The API server counts as unavailable after the same time.
+const MIN_PAUSE: Duration = Duration::from_secs(7);
 
 impl<'a, O: Fn() -> S, S: Stream<Item = Observation> + Send + 'a> Reconciler<'a> for WatchingLeader<O> {
     type Event = Event;
@@ -225,6 +227,11 @@ impl Leader {
         self.sync(driver);
         if self.planner.run_due(now) | self.gates.run_due(now) {
             self.counts = None;
+        }
+        // After a pause of the process, one watch may show that the API server is available while another is behind.
+        // Recording an outage restarts the members' `keepFor`; `work` resumes deletions.
+        if now > self.next_status + MIN_PAUSE && !failpoints::is_active("counts-pause") {
+            self.planner.set_deletions_suspended(true, now);
         }
         self.work(driver);
         if now >= self.next_status {
