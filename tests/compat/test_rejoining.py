@@ -98,8 +98,10 @@ def test_a_member_that_cannot_truncate_its_log_completes_the_quorum(processes):
     files = [*data[1].glob("log.*"), *data[2].glob("log.*"), *(directory / "zab.member" for directory in data.values())]
     earlier = {file: file.read_bytes() for file in files}
     committed = set(members.written)
-    before = len(list(data[3].glob("snapshot.*")))
-    eventually("member 3 has new snapshots", lambda: members.write(3) and len(list(data[3].glob("snapshot.*"))) > before + 6)
+    # This write follows all that the copies contain. Snapshots have a low priority, and can lag many transactions behind.
+    members.serve(3)
+    later = members[3].fields("srvr")["Zxid"].replace("0x", "snapshot.")
+    eventually("member 3 has a later snapshot", lambda: members.write(3) and max(data[3].glob("snapshot.*")).name > later)
     # No member may begin another epoch.
     for myid in data:
         members[myid].signal(signal.SIGSTOP)
