@@ -14,9 +14,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 /// always have one in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Priority {
-    /// The Lease and the probe of the API server. They never wait, and do not count against the limit.
-    Election,
-    /// Lists and watches, on which every published endpoint depends.
+    /// The Lease, the probe of the API server, and watches. They never wait, and do not count against the limit. A
+    /// watch delivers nothing until it is renewed; client-go does not limit watches either.
+    Immediate,
+    /// Lists, on which every published endpoint depends, and other reads.
     Read,
     Write,
     Event,

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::header::{CONNECTION, RETRY_AFTER};
-use axum::http::{HeaderValue, Method, Request, Response, StatusCode};
+use axum::http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use kube::Client;
@@ -71,7 +71,7 @@ impl Connection {
 
     /// A client whose requests never wait for others.
     pub(super) fn election_client(&self) -> Client {
-        self.client_with(|_| Priority::Election)
+        self.client_with(|_| Priority::Immediate)
     }
 
     pub(super) fn health(&self) -> &Health {
@@ -88,7 +88,7 @@ impl Connection {
         let (mut head, body) = request.into_parts();
         // An API server that has lost etcd still serves watches, without events. Only a new connection lets a load
         // balancer choose another one.
-        if head.uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "watch=true")) {
+        if is_watch(&head.uri) {
             head.headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         let body = body.collect_bytes().await?;
@@ -101,6 +101,7 @@ impl Connection {
             }
             retries -= 1;
             let delay = retry_after(&response).mul_f64(1.0 + fastrand::f64() / 4.0);
+            tracing::debug!(uri = %head.uri, ?delay, "the API server has throttled a request");
             // The connection can be reused only after the body has been read.
             let _ = response.into_body().collect().await;
             permit.back_off(delay).await;
@@ -132,13 +133,19 @@ impl Connection {
 }
 
 fn priority(request: &Request<Body>) -> Priority {
-    if request.method() == Method::GET {
+    if is_watch(request.uri()) && !failpoints::is_active("watches-wait") {
+        Priority::Immediate
+    } else if request.method() == Method::GET {
         Priority::Read
     } else if request.uri().path().starts_with("/apis/events.k8s.io/") {
         Priority::Event
     } else {
         Priority::Write
     }
+}
+
+fn is_watch(uri: &Uri) -> bool {
+    uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "watch=true"))
 }
 
 /// The delay that a response asks for. The API server always gives it in seconds.

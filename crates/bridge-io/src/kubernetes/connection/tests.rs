@@ -213,6 +213,22 @@ async fn a_throttled_watch_resumes_and_a_failed_one_relists() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_watch_does_not_wait_for_throttled_reads() {
+    const WATCH: &str = "GET /api/v1/services?watch=true";
+    for failpoint in [Some("watches-wait"), None] {
+        failpoints::activate(failpoint);
+        let server = Server::new(State { rejection: Some((READ, 429, 20)), ..State::default() });
+        let watch = async {
+            sleep(seconds(2)).await;
+            server.send_all(WATCH, 1).await
+        };
+        let (reading, watching) = tokio::join!(server.send_all(READ, 10), watch);
+        assert!(reading > seconds(3), "the reads were still throttled: {reading:?}");
+        assert_eq!(watching.is_zero(), failpoint.is_none(), "{watching:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_events_are_limited_on_an_idle_api_server() {
     let server = Server::new(State { latency: seconds(1), ..State::default() });
     assert_eq!(server.send_all(READ, 500).await, seconds(1));
@@ -243,7 +259,7 @@ async fn a_throttled_client_sends_fewer_requests_and_then_recovers() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_never_waits_for_a_less_urgent_one_and_no_class_starves() {
-    let classes = [Priority::Election, Priority::Read, Priority::Write, Priority::Event];
+    let classes = [Priority::Immediate, Priority::Read, Priority::Write, Priority::Event];
     for (index, busy) in classes.into_iter().enumerate().skip(1) {
         let limiter = Limiter::default();
         limiter.acquire(busy).await.back_off(Duration::ZERO).await;
