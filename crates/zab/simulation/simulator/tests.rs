@@ -167,7 +167,8 @@ fn old_bugs_of_this_server_are_found() {
 #[test]
 fn members_that_differ_in_reconfig_enabled_survive_reconfigurations() {
     let mut counts = Counts::default();
-    for seed in 0..12 {
+    // In the last run, a dynamic member loses power while its static leader changes the voters.
+    for seed in (0..12).chain([1_449_700_140]) {
         match World::run_with_mixed_modes(seed) {
             Ok(report) => counts.merge(&report.counts),
             Err(violation) => {

@@ -249,8 +249,11 @@ impl Stored {
         }
         let resumed = self.resumed(None);
         if let Some(voters) = self.static_voters().filter(|_| resumed.is_none()) {
-            let next = self.configurations.last().unwrap_or(configured);
-            if next.is_voter(me) && voters.allow_a_quorum_apart_from(next) {
+            let next = self.dynamic_list(configured);
+            if next.is_voter(me)
+                && voters.allow_a_quorum_apart_from(next)
+                && !self.keeps_its_dynamic_list(configured)
+            {
                 return Err(StartRefusal::PendingVoters {
                     in_force: voters.ids().iter().map(|sid| sid.0).collect(),
                 });
@@ -258,6 +261,13 @@ impl Stored {
         }
         let last = resumed.as_ref().or(self.configurations.last());
         match last.filter(|stored| stored.version > configured.version) {
+            // An ensemble of one may have no other address to recognize, and it connects to no original.
+            Some(stored)
+                if configured.iter().count() == 1
+                    && stored.iter().all(|(sid, member)| sid == me && member.is_wildcard()) =>
+            {
+                Ok(())
+            }
             Some(stored)
                 if !self.knows_an_address_of(configured) && !stored.shares_an_address(configured) =>
             {
@@ -270,6 +280,20 @@ impl Stored {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Whether the record is from a start that had `reconfigEnabled=true` too, and counted by the same list. Such a
+    /// member has only stored the voters of a static leader, so its restart allows no new quorum.
+    fn keeps_its_dynamic_list(&self, configured: &Members) -> bool {
+        self.record.as_ref().is_some_and(|record| {
+            !record.is_static
+                && self.dynamic_list(&record.configured).has_the_quorums_of(self.dynamic_list(configured))
+        })
+    }
+
+    /// The list by which a member with `reconfigEnabled=true` counts, if its `zoo.cfg` has these members.
+    fn dynamic_list<'a>(&'a self, configured: &'a Members) -> &'a Members {
+        self.configurations.last().filter(|last| last.version > configured.version).unwrap_or(configured)
     }
 
     /// Whether this directory has been used with one of these addresses. `zoo.cfg` may stay as it was at the first
@@ -417,6 +441,46 @@ mod tests {
         let changing = directory(Voters::of_epoch(members(3, 0), 3).joined_by(&members(7, 0), 3));
         let verdict = changing.admit_member(Sid(1), &members(7, 0), true);
         assert!(matches!(verdict, Err(StartRefusal::PendingVoters { .. })), "{verdict:?}");
+    }
+
+    #[test]
+    fn an_unchanged_dynamic_member_restarts_while_a_static_leader_changes_the_voters() {
+        let voters = Some(Voters::of_epoch(members(3, 0), 3).joined_by(&members(7, 0), 3));
+        let record = Record { voters, ..record(1, false, members(3, 0)) };
+        for (configurations, count, may_start) in [
+            (&[members(3, 0)][..], 3, true),
+            // The stored configuration overrides the edited lines.
+            (&[members(3, 0)], 7, true),
+            (&[], 3, true),
+            (&[], 7, false),
+        ] {
+            let directory = stored(Some(record.clone()), configurations);
+            let verdict = directory.admit_member(Sid(1), &members(count, 0), true);
+            assert_eq!(verdict.is_ok(), may_start, "{configurations:?}, {count} lines: {verdict:?}");
+        }
+
+        // These lines have overridden the stored configuration, and no longer do without their version.
+        let configured = members(7, 0).with_version(2);
+        let directory = stored(Some(Record { configured: configured.clone(), ..record }), &[members(3, 0)]);
+        assert_eq!(directory.admit_member(Sid(1), &configured, true), Ok(()));
+        let verdict = directory.admit_member(Sid(1), &members(7, 0), true);
+        assert!(matches!(verdict, Err(StartRefusal::PendingVoters { .. })), "{verdict:?}");
+    }
+
+    #[test]
+    fn an_ensemble_of_one_restarts_with_a_wildcard_address() {
+        for wildcard in ["0.0.0.0", "[::]"] {
+            let alone: Members = format!("server.1={wildcard}:2888:3888").parse().unwrap();
+            let directory = stored(Some(record(1, false, alone.clone())), std::slice::from_ref(&alone));
+            assert_eq!(directory.admit_member(Sid(1), &alone, true), Ok(()));
+
+            let three = at([wildcard, "b", "c"]);
+            let copy = stored(Some(record(1, false, three.clone())), &[three]);
+            for (directory, configured) in [(copy, alone), (directory, at(["a", "b", "c"]))] {
+                let verdict = directory.admit_member(Sid(1), &configured, true);
+                assert!(matches!(verdict, Err(StartRefusal::Copy { .. })), "{verdict:?}");
+            }
+        }
     }
 
     #[test]
