@@ -119,7 +119,8 @@ deletionGuard:
   holdFor: 15m
 
 # After each change, all consumers of a directory list it again. Under sustained churn, the changes of a large directory
-# wait up to this long (at most 1.5s), and are written together. With 0, each is written at once.
+# wait up to this long (at most 1.5s), and are written together. This also limits the 250 ms that a ServerSet waits after
+# a new member. With 0, each change is written at once.
 coalesceFor: 1s
 
 # How much one Service and one namespace may publish: the paths and data of their instance znodes, and 512 bytes for

@@ -59,7 +59,7 @@ pub(super) struct File {
     #[serde(default)]
     deletion_guard: DeletionGuard,
     /// How long changes of a large directory may wait under sustained churn, so that its consumers list it less often.
-    /// At most `1.5s`. `0` writes each change at once.
+    /// It also limits the 250 ms that a ServerSet waits after a new member. At most `1.5s`. `0` writes each change at once.
     #[serde(default = "coalesce_for::default", deserialize_with = "coalesce_for::deserialize")]
     #[schemars(with = "coalesce_for::Window", extend("default" = "1s"))]
     coalesce_for: std::time::Duration,

@@ -55,9 +55,6 @@ rules:
 INTERFACE = "com.acme.OrderService"
 # The first call to a provider can take seconds on a busy machine, and the registry is not the cause of that.
 CALL_SECONDS = 30
-# A member that goes between Finagle's list and its read leaves all as it was, until Finagle reads again 20 to 140 s
-# later (`ServiceDiscoverer.retryJitter`).
-FINAGLE_SECONDS = TIMEOUT + 140
 # When all providers are replaced at once, dubbo2.js fails calls until it has connected to a new one. Its error then names
 # that provider. After a gap in the registry it would name none.
 STILL_CONNECTING = re.compile(r"Could not find any agent worker with \S+ agentList: \S+:20880")
@@ -131,7 +128,6 @@ class Consumer:
         self.name, self.server, self.processes = name, server, processes
         command, self.prefixes = CONSUMERS[name]
         self.command = command(server, processes.directory / f"home-{name}")
-        self.timeout = FINAGLE_SECONDS if name == "finagle" else TIMEOUT
         self.calls = any(prefix == "calls" or prefix.endswith(" answered") for prefix in self.prefixes)
 
     def start(self):
@@ -214,7 +210,7 @@ def test_consumers_find_exactly_the_ready_endpoints(zoobridge, network, processe
     for one in consumers:
         one.start()
         # One at a time: a starting JVM needs most of a small machine.
-        eventually(f"{one.name} finds the endpoints", lambda: one.knows(PODS[:2]), one.timeout)
+        eventually(f"{one.name} finds the endpoints", lambda: one.knows(PODS[:2]))
     steps(api, bridge, consumers)
     assert bridge.poll() is None
 
@@ -225,7 +221,7 @@ def steps(api, bridge, consumers):
         while waiting:
             last, waiting = waiting[-1].name, [consumer for consumer in waiting if not consumer.knows(pods)]
             waited = time.monotonic() - started
-            late = {consumer.name: consumer.last() for consumer in waiting if waited > consumer.timeout}
+            late = {consumer.name: consumer.last() for consumer in waiting if waited > TIMEOUT}
             assert not late, f"{what}: not {pods} after {waited:.0f} s: {late}"
             time.sleep(0.1)
         print(f"{what}: all know {', '.join(pods) or 'none'} after {time.monotonic() - started:.1f} s, {last} last")

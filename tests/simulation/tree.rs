@@ -93,8 +93,8 @@ impl Tree {
 impl Znode {
     /// Whether the bridge has created it for other clients to read, and not as a directory or as its own state.
     pub(super) fn is_published(&self, path: &str) -> bool {
-        let is_record =
-            !self.data.is_empty() && ["/services/", "/groups/"].iter().any(|prefix| path.starts_with(prefix));
+        let is_record = !self.data.is_empty()
+            && ["/services/", "/groups/", "/twitter/"].iter().any(|prefix| path.starts_with(prefix));
         self.creator.is_some() && (is_record || path.contains("/providers/"))
     }
 }

@@ -3,10 +3,11 @@
 //! - A ready pod is never removed, and a pod is not removed before its successor is published.
 //! - Nothing is removed while the API server is unavailable.
 //! - Nothing is published that was never ready, or that no rule grants.
-//! - All this also holds while the changes of a large directory are coalesced.
+//! - All this also holds while the changes of a large directory or a ServerSet are coalesced.
 //! - Exactly the ready pods are published in the end, although one Service has invalid annotations.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -30,6 +31,9 @@ pub(super) struct Publishing {
     has_foreign_znode: bool,
     /// Until then, the pods of [`CHURN`] change with each tick.
     churns_until: Duration,
+    /// When [`FLEET`] has changed. It changes again with the first later tick, during the delay after a new member. Two
+    /// changes at one time would count as one version of its slice.
+    fleet_changed: Option<Duration>,
 }
 
 /// An address is used once, and a pod that has stopped being ready never becomes ready again.
@@ -55,7 +59,9 @@ enum Phase {
 }
 
 const SERVICES: [(&str, usize); 3] = [("orders", 3), (DRAINING, 4), ("static", 2)];
+/// A ServerSet.
 const FLEET: (&str, usize) = ("fleet", 60);
+const MEMBERS: &str = "/twitter/service/fleet/";
 /// A Dubbo Service with long URLs.
 const CHURN: (&str, usize) = ("churn", 40);
 const PROVIDERS: &str = "/dubbo/acme.Churn/providers/";
@@ -69,6 +75,9 @@ fn churn_parameters() -> String {
 }
 
 fn path_of(service: &str, address: &str) -> String {
+    if service == FLEET.0 {
+        return format!("{MEMBERS}member_{:010}08080", address.parse::<Ipv4Addr>().unwrap().to_bits());
+    }
     if service != CHURN.0 {
         return format!("/services/{service}/{address}:8080");
     }
@@ -132,6 +141,7 @@ impl Publishing {
                 "churn" => {
                     json!({"zoobridge.io/dubbo": "acme.Churn", "zoobridge.io/dubbo-parameters": churn_parameters()})
                 }
+                "fleet" => json!({"zoobridge.io/serverset": "fleet"}),
                 "invalid" => json!({"zoobridge.io/curator": "a/b//", "zoobridge.io/port": "none"}),
                 _ => json!({"zoobridge.io/curator": ""}),
             };
@@ -267,13 +277,18 @@ impl Workload for Publishing {
     fn config(&self) -> (&'static str, &'static str) {
         let rules = "{services: [static], formats: [curator], names: ['*'], addresses: [pod], mode: static}, \
             {services: [churn], formats: [dubbo], names: ['*'], addresses: [pod], parameters: [timestamp]}, \
-            {services: [orders, carts, fleet, invalid], formats: [curator], names: ['*'], addresses: [pod]},";
+            {services: [fleet], formats: [serverset], names: ['*'], addresses: [pod]}, \
+            {services: [orders, carts, invalid], formats: [curator], names: ['*'], addresses: [pod]},";
         ("", rules)
     }
 
     fn change(&mut self, cluster: &mut Cluster) {
         match cluster.choose(&self.services).unwrap() {
             CHURN => self.churns_until = cluster.now + Duration::from_secs(5),
+            FLEET => {
+                self.advance(FLEET, cluster);
+                self.fleet_changed = Some(cluster.now);
+            }
             service => self.advance(service, cluster),
         }
     }
@@ -281,6 +296,9 @@ impl Workload for Publishing {
     fn tick(&mut self, cluster: &mut Cluster) {
         if cluster.now < self.churns_until {
             self.advance(CHURN, cluster);
+        }
+        if self.fleet_changed.take_if(|changed| *changed < cluster.now).is_some() {
+            self.advance(FLEET, cluster);
         }
         if cluster.is_healthy() && !std::mem::replace(&mut self.has_foreign_znode, true) {
             cluster.zookeeper.write(vec![create(FOREIGN_ZNODE, "{}")]);
@@ -298,6 +316,7 @@ impl Workload for Publishing {
             pod.left = Some(cluster.now);
             cluster.kubernetes.delete("Pod", &pod.address);
         }
+        self.fleet_changed = None;
         for (service, usual) in self.services.clone() {
             (0..usual).for_each(|_| self.start_pod(service, Phase::Ready, cluster));
             self.write_slice(service, cluster);
@@ -337,7 +356,8 @@ impl Workload for Publishing {
         for change in commit.changes.iter().filter(|change| change.after.is_some()) {
             let path = &change.path;
             let is_instance = path.strip_prefix("/services/").is_some_and(|rest| rest.contains('/'))
-                || path.starts_with(PROVIDERS);
+                || path.starts_with(PROVIDERS)
+                || path.starts_with(MEMBERS);
             match self.pods.get_mut(path) {
                 Some(pod) if pod.was_ready && pod.service != UNGRANTED => {
                     cluster.count(Check::Publication);
@@ -349,8 +369,12 @@ impl Workload for Publishing {
                 _ => {}
             }
         }
-        let paths = [removed(commit, "/services/", cluster)?, removed(commit, PROVIDERS, cluster)?].concat();
-        paths.into_iter().try_for_each(|path| self.check_removal(path, by, cluster))
+        for directory in ["/services/", PROVIDERS, MEMBERS] {
+            for path in removed(commit, directory, cluster)? {
+                self.check_removal(path, by, cluster)?;
+            }
+        }
+        Ok(())
     }
 
     fn round_trips(&self) -> Option<u32> {

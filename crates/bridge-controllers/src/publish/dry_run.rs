@@ -54,6 +54,8 @@ impl DryRun {
     pub fn new(rules: Rules, roots: Roots, tree: Tree, ours: BTreeSet<SessionId>) -> Self {
         let inherited = tree.leaves(&ours).into_iter().map(|(path, owned)| (path.into(), owned)).collect();
         let planner = Planner::new(rules, roots, inherited, Audit::every(Duration::MAX));
+        // No time passes in a dry run, so no change may wait.
+        let planner = planner.with_limits(Policy::default(), Duration::ZERO);
         DryRun { planner, in_memory_tree: InMemoryTree::new(tree, ours), kept: BTreeMap::new() }
     }
 

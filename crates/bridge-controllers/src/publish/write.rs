@@ -1,7 +1,8 @@
 //! Applies the changes of one Service once. It retries nothing: it reports ops that failed or whose response was lost.
 //! The planner then reads back those znodes and plans the Service again.
 //!
-//! Each step begins when all ops of the previous one are settled, so deletes wait for all creates.
+//! Each step begins when all ops of the previous one are settled, so deletes wait for all creates. A delete in
+//! the same step as creates of its directory shares a transaction with the last of them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,7 +14,7 @@ use zk_wire::multi::{MultiResult, WriteOp};
 use zk_wire::request::{CreateRequest, DeleteRequest, SetDataRequest};
 use zk_wire::stat::Stat;
 use zoobridge_core::model::{RequiredContent, SharedZnode, ZnodePath};
-use zoobridge_core::publish::{Held, Op, Refusal, Step, Steps, steps};
+use zoobridge_core::publish::{Held, Op, Refusal, Step, Steps, steps_with_server_sets};
 use zoobridge_core::publisher::{End, Outcome, OwnerChange, Settled};
 use zoobridge_io::zookeeper::{Ensured, Owned, Sessions, WriteError};
 
@@ -26,7 +27,7 @@ const MULTI_OPS: usize = 500;
 
 /// Applies a change. With `notes`, each transaction also writes a record.
 pub(super) async fn write(sessions: impl Sessions, change: OwnerChange, notes: Option<Notes>) -> Outcome {
-    let OwnerChange { mut changes, held, lost: _ } = change;
+    let OwnerChange { mut changes, held, lost: _, server_sets } = change;
     let mut writer = Writer {
         sessions,
         held,
@@ -37,7 +38,7 @@ pub(super) async fn write(sessions: impl Sessions, change: OwnerChange, notes: O
         is_complete: true,
         outcome: Outcome::default(),
     };
-    if let Err(stop) = writer.run(steps(changes)).await {
+    if let Err(stop) = writer.run(steps_with_server_sets(changes, &server_sets)).await {
         writer.outcome.end = stop.0;
     }
     writer.release_unused();
@@ -110,9 +111,12 @@ impl<S: Sessions> Writer<S> {
     /// Finds the session for each op. Omits ops that were refused, and those whose leaf differs from the cached state.
     async fn place(&mut self, ops: Vec<Op>) -> Result<BTreeMap<SessionId, Vec<Placed>>, Stop> {
         let mut placed: BTreeMap<SessionId, Vec<Placed>> = BTreeMap::new();
-        // Ops on an existing leaf, by the session that holds the leaf. Each has the session to send it
+        // Ops on an existing leaf, by the session that reads the leaf. Each has the session to send it
         // through, and the leaf.
         let mut needing: BTreeMap<SessionId, Vec<(SessionId, Op, ZnodePath)>> = BTreeMap::new();
+        // The session that creates leaves in each directory last. Sessions write in the order of their ids.
+        let mut last_creators: BTreeMap<ZnodePath, SessionId> = BTreeMap::new();
+        let has_deletes = matches!(ops.last(), Some(Op::Delete(_)));
         for op in ops {
             let op = self.in_its_kind(op);
             if let Op::Set(path, _) = &op
@@ -129,10 +133,23 @@ impl<S: Sessions> Writer<S> {
                 },
                 None => None,
             };
+            if has_deletes
+                && let Some((directory, session)) = op.creates().and_then(ZnodePath::parent).zip(created_in)
+            {
+                let last = last_creators.entry(directory).or_insert(session);
+                *last = session.max(*last);
+            }
+            let sender = match &op {
+                Op::Delete(path) => path.parent().and_then(|parent| last_creators.get(&parent).copied()),
+                _ => created_in,
+            };
             let owner = op.needs().map(|path| (path.clone(), self.held.get(path).map(|owned| owned.session)));
-            match (created_in, owner) {
+            match (sender, owner) {
                 (_, Some((path, Some(owner)))) => {
-                    needing.entry(owner).or_default().push((created_in.unwrap_or(owner), op, path));
+                    let sender = sender.unwrap_or(owner);
+                    // The session of a dead endpoint may be disconnected, which must not delay the creates.
+                    let reader = if matches!(op, Op::Delete(_)) { sender } else { owner };
+                    needing.entry(reader).or_default().push((sender, op, path));
                 }
                 (Some(session), None) => {
                     placed.entry(session).or_default().push(Placed { op, version: -1 });
@@ -142,10 +159,10 @@ impl<S: Sessions> Writer<S> {
                 (None, None) => {}
             }
         }
-        for (owner, ops) in needing {
+        for (reader, ops) in needing {
             let paths: Vec<_> = ops.iter().map(|(.., path)| path.clone()).collect();
             // Another writer could still replace the znode between this read and the write, but the window is small.
-            let stats = self.sessions.stats(owner, &paths).await.map_err(|error| stop(&error))?;
+            let stats = self.sessions.stats(reader, &paths).await.map_err(|error| stop(&error))?;
             for ((session, op, path), stat) in ops.into_iter().zip(stats) {
                 let owned = self.held.get(&path).copied();
                 let is_expected = |stat: &Stat| owned.is_some_and(|owned| owned.czxid == stat.czxid);
@@ -255,10 +272,14 @@ impl<S: Sessions> Writer<S> {
                     return Err(stop(&error));
                 }
                 Err(WriteError::Refused(error)) => {
-                    for path in ops.iter().flat_map(|placed| placed.op.paths()) {
+                    // Dead endpoints must go even if nothing can be created, so deletes are sent again on their own.
+                    let is_delete = |placed: &Placed| matches!(placed.op, Op::Delete(_));
+                    let is_mixed = !ops.iter().all(is_delete);
+                    let (again, refused) = ops.into_iter().partition(|placed| is_mixed && is_delete(placed));
+                    ops = again;
+                    for path in refused.iter().flat_map(|placed| placed.op.paths()) {
                         self.refuse(path.clone(), error.to_string());
                     }
-                    return Ok(());
                 }
                 Err(error) => return Err(stop(&error)),
             }

@@ -38,10 +38,10 @@ pub struct Steps {
     pub steps: Vec<Step>,
 }
 
-/// Writes that may happen in any order.
+/// Writes that may happen in any order, except that a delete must not precede a create in its directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
-    /// The writes.
+    /// The writes, with the deletes last.
     pub ops: Vec<Op>,
     /// Whether this step is skipped unless every write of the earlier steps succeeded. Such a step deletes leaves whose
     /// endpoints are still ready and have new leaves from the earlier steps.
@@ -96,7 +96,20 @@ impl Op {
 /// that gets a new name in the same directory is replaced in one transaction.
 #[must_use]
 pub fn steps(changes: Changes) -> Steps {
-    let Changes { companions: shared_znodes, creates, sets, statics: _, gone, mut replaced, swaps } = changes;
+    steps_with_server_sets(changes, &BTreeSet::new())
+}
+
+/// Like [`steps`], if these directories are ServerSets.
+///
+/// A ServerSet loses its old members in the step that creates its new ones, because Finagle can miss a new member if
+/// another transaction follows at once. Other formats keep two steps, in which Curator's caches read the new leaf first.
+#[must_use]
+pub fn steps_with_server_sets(changes: Changes, server_sets: &BTreeSet<ZnodePath>) -> Steps {
+    let grows = |set: &&ZnodePath| changes.creates.keys().any(|path| path.parent().as_ref() == Some(*set));
+    let growing: BTreeSet<_> = server_sets.iter().filter(grows).collect();
+    let Changes { companions: shared_znodes, creates, sets, mut gone, mut replaced, swaps, .. } = changes;
+    let is_old_member = |path: &ZnodePath| path.parent().is_some_and(|parent| growing.contains(&parent));
+    let old_members = gone.extract_if(.., is_old_member).map(Op::Delete);
     let mut olds: BTreeMap<_, _> =
         swaps.into_iter().filter(|(old, _)| replaced.remove(old)).map(|(old, new)| (new, old)).collect();
     let creates = creates.into_iter().map(|(path, data)| match olds.remove(&path) {
@@ -105,8 +118,9 @@ pub fn steps(changes: Changes) -> Steps {
     });
     let sets = sets.into_iter().map(|(path, data)| Op::Set(path, data));
     let deletes = |paths: BTreeSet<ZnodePath>| paths.into_iter().map(Op::Delete).collect();
+    let first = creates.chain(sets).chain(old_members).collect();
     let mut steps = vec![
-        Step { ops: creates.chain(sets).collect(), needs_all: false },
+        Step { ops: first, needs_all: false },
         Step { ops: deletes(gone), needs_all: false },
         Step { ops: deletes(replaced), needs_all: true },
     ];

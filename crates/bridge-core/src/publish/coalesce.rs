@@ -87,12 +87,7 @@ impl Coalescer {
         if !failpoints::is_active("forgets-coalesced") {
             self.waiting.no_later_than(owner.clone(), until);
         }
-        let waits = |path: &ZnodePath| path.parent().is_some_and(|parent| deferred.contains_key(&parent));
-        changes.gone.retain(|path| !waits(path));
-        changes.swaps.retain(|old, _| !waits(old));
-        // The replacement of a leaf that is not swapped may be in a directory that waits.
-        changes.replaced.retain(|path| changes.swaps.contains_key(path));
-        changes.creates.extract_if(.., |path, _| waits(path)).map(|(path, _)| path).collect()
+        changes.postpone(|directory| deferred.contains_key(directory))
     }
 
     /// Lets no change of this owner's next plan wait.

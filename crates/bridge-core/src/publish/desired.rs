@@ -110,6 +110,11 @@ impl Roots {
         Some(if is_instance { Format::Dubbo3 } else { format })
     }
 
+    /// The directory of this leaf, if that is a ServerSet.
+    pub(crate) fn server_set_of(&self, path: &ZnodePath) -> Option<ZnodePath> {
+        self.format_of(path).filter(|format| *format == Format::Serverset).and_then(|_| path.parent())
+    }
+
     /// The format and host of a leaf, from its path alone.
     #[must_use]
     pub fn endpoint_of(&self, path: &ZnodePath) -> Option<(Format, Host)> {

@@ -62,6 +62,16 @@ impl Changes {
         }
     }
 
+    /// Removes the creates and deletes in the directories that must wait. Returns the leaves whose creation waits.
+    pub(super) fn postpone(&mut self, must_wait: impl Fn(&ZnodePath) -> bool) -> Vec<ZnodePath> {
+        let waits = |path: &ZnodePath| path.parent().is_some_and(|parent| must_wait(&parent));
+        self.gone.retain(|path| !waits(path));
+        self.swaps.retain(|old, _| !waits(old));
+        // The replacement of a leaf that is not swapped may be in a directory that waits.
+        self.replaced.retain(|path| self.swaps.contains_key(path));
+        self.creates.extract_if(.., |path, _| waits(path)).map(|(path, _)| path).collect()
+    }
+
     /// Every leaf that is created, set or deleted.
     pub fn touched(&self) -> impl Iterator<Item = &ZnodePath> {
         self.creates.keys().chain(self.sets.keys()).chain(&self.gone).chain(&self.replaced)

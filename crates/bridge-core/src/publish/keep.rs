@@ -25,7 +25,7 @@ pub enum KeepReason {
     Policy,
     /// The bridge's view of Kubernetes may be stale.
     Unverified,
-    /// The deletion waits for other changes of a large directory.
+    /// The deletion waits for other changes of a large directory or a ServerSet.
     Coalesced,
     /// The deletion waits for a create in the same directory.
     PendingCreate,
@@ -67,7 +67,7 @@ impl KeepReason {
             KeepReason::Undetermined => "the endpoint is ready, and its correct znode is unknown",
             KeepReason::Policy => "the policy forbids deletions",
             KeepReason::Unverified => "the API server is unavailable",
-            KeepReason::Coalesced => "changes of a large directory are coalesced",
+            KeepReason::Coalesced => "changes of a large directory or a ServerSet are coalesced",
             KeepReason::PendingCreate => "a new znode in the directory is not created yet",
         }
     }

@@ -30,13 +30,14 @@ mod reason;
 mod refused;
 mod replacement;
 mod revoked;
+mod server_set_delay;
 mod silent_kubelets;
 pub mod source;
 #[cfg(test)]
 pub(crate) mod tests;
 mod warm_up;
 
-pub use batch::{Op, Step, Steps, steps};
+pub use batch::{Op, Step, Steps, steps, steps_with_server_sets};
 pub use cause::{Because, Cause, Evidence, causes};
 pub use coalesce::{Coalescer, MAX_WINDOW};
 pub use desired::desired_for;
@@ -58,6 +59,7 @@ pub use publication::{MAX_VIEWS, Publication, Requested, annotations, publicatio
 pub use reason::Reason;
 pub use refused::Refused;
 pub use revoked::revoked_directories;
+pub(crate) use server_set_delay::ServerSetDelay;
 pub use silent_kubelets::{Emptied, NextOutage, Outage, PodCheck, PodList, PodState, SilentKubelets};
 pub use source::{Annotations, ExportSource};
 pub use warm_up::{FirstReady, WarmUp};

@@ -138,6 +138,8 @@ pub struct OwnerChange {
     pub held: BTreeMap<ZnodePath, Owned>,
     /// The leaves that it had and that were lost through no action of ours.
     pub lost: BTreeMap<ZnodePath, Cause>,
+    /// The directories of the changes that are ServerSets.
+    pub server_sets: BTreeSet<ZnodePath>,
 }
 
 /// The result for one leaf in a write.

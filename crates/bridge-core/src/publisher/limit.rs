@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::ledger::{Draft, Ledger};
+use super::{End, Outcome, Settled};
 use crate::model::ZnodePath;
 use crate::owner::Owner;
-use crate::publish::{Changes, Coalescer, KeepReason};
+use crate::publish::{Changes, Coalescer, KeepReason, Roots, ServerSetDelay};
 use crate::rules::Policy;
 
 /// The state of the filters. The default limits nothing.
@@ -17,7 +18,9 @@ pub(super) struct Limits {
     /// While it is unavailable, the replacements of endpoints are unknown.
     pub(super) is_api_unavailable: bool,
     /// Delays the changes of large directories.
-    pub(super) coalescer: Coalescer,
+    coalescer: Coalescer,
+    /// Delays the changes that follow a new member of a ServerSet.
+    server_sets: ServerSetDelay,
     /// Owners that were planned while deletions were suspended. They may have leaves to delete.
     suspended: BTreeSet<Owner>,
 }
@@ -25,21 +28,24 @@ pub(super) struct Limits {
 type Filter = fn(&mut Limits, &mut Draft, &Ledger);
 
 /// The filters in their order, each with the reason for the leaves that it keeps.
-const FILTERS: [(KeepReason, Filter); 3] = [
+const FILTERS: [(KeepReason, Filter); 4] = [
     (KeepReason::Policy, Limits::apply_policy),
     (KeepReason::Unverified, Limits::await_api_server),
+    (KeepReason::Coalesced, Limits::delay_server_sets),
     (KeepReason::Coalesced, Limits::coalesce),
 ];
 
 impl Limits {
     pub(super) fn new(policy: Policy, coalesce_for: Duration) -> Self {
         let coalescer = Coalescer::new(coalesce_for);
-        Limits { policy, coalescer, ..Limits::default() }
+        let server_sets = ServerSetDelay::new(coalesce_for);
+        Limits { policy, coalescer, server_sets, ..Limits::default() }
     }
 
     /// Removes the changes that may not be written now, and notes why each leaf stays.
     pub(super) fn apply(&mut self, draft: &mut Draft, ledger: &Ledger, now: Duration) {
         self.coalescer.at(now);
+        self.server_sets.at(now);
         let deletes = |changes: &Changes, path: &ZnodePath| {
             changes.gone.contains(path) || changes.replaced.contains(path)
         };
@@ -70,12 +76,50 @@ impl Limits {
         Policy::UpsertOnly.limit(&mut draft.changes);
     }
 
+    /// Repairs never wait. Delayed members count as missing, so that no other Service empties their set meanwhile.
+    fn delay_server_sets(&mut self, draft: &mut Draft, ledger: &Ledger) {
+        let Draft { owner, changes, is_delayed, .. } = draft;
+        let sets = ledger.server_sets(changes);
+        self.server_sets.defer(owner, changes, &sets, ledger.has_lost(owner));
+        *is_delayed = self.server_sets.is_waiting(owner);
+    }
+
     /// Repairs, retries and members of groups never wait.
     fn coalesce(&mut self, draft: &mut Draft, ledger: &Ledger) {
         let Draft { owner, changes, held, deferred, .. } = draft;
         let is_urgent = owner.service().is_none() || ledger.has_lost(owner);
         *deferred =
             self.coalescer.defer(owner, changes, held, is_urgent, |directory| ledger.list_bytes(directory));
+    }
+
+    /// Processes the result of a write.
+    pub(super) fn written(&mut self, owner: &Owner, outcome: &Outcome, roots: &Roots, now: Duration) {
+        if outcome.end == End::Again {
+            // These changes may have waited for a whole window already.
+            self.coalescer.skip_next_delay(owner);
+        }
+        self.server_sets.at(now);
+        for (path, settled) in &outcome.settled {
+            if let Some(set) = roots.server_set_of(path) {
+                let has_grown = matches!(settled, Settled::Ours(_));
+                self.server_sets.written(owner, set, has_grown);
+            }
+        }
+    }
+
+    /// Whether a change of this owner is coalesced with later ones.
+    pub(super) fn is_coalescing(&self, owner: &Owner) -> bool {
+        self.coalescer.is_waiting(owner) || self.server_sets.is_waiting(owner)
+    }
+
+    /// When to call [`Limits::pop_due`] at the latest.
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        self.coalescer.deadline().into_iter().chain(self.server_sets.deadline()).min()
+    }
+
+    /// Takes an owner whose changes have waited long enough.
+    pub(super) fn pop_due(&mut self, now: Duration) -> Option<Owner> {
+        self.coalescer.pop_due(now).or_else(|| self.server_sets.pop_due(now))
     }
 
     /// Takes the owners to plan again, once deletions are no longer suspended.

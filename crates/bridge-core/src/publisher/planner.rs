@@ -213,7 +213,7 @@ impl Planner {
         Planner { ledger: self.ledger.with_groups(directories), groups, ..self }
     }
 
-    /// Restricts the kinds of writes, and lets changes of large directories wait for `coalesce_for`.
+    /// Restricts the kinds of writes, and lets coalesced changes wait for up to `coalesce_for`.
     pub fn with_limits(self, policy: Policy, coalesce_for: Duration) -> Self {
         Planner { limits: Limits::new(policy, coalesce_for), ..self }
     }
@@ -505,12 +505,9 @@ impl Planner {
         now: Duration,
         is_live: impl Fn(SessionId) -> bool,
     ) {
+        self.limits.written(owner, &outcome, &self.roots, now);
         let Outcome { shared_znodes, listed, settled, refusals, end, wrote: _ } = outcome;
         let failed_at = (end == End::Again).then_some(now);
-        if failed_at.is_some() {
-            // These changes may have waited for a whole window already.
-            self.limits.coalescer.skip_next_delay(owner);
-        }
         // The deletions have freed capacity for the creates that were refused before them.
         let can_retry =
             refusals.iter().any(is_over_budget) && settled.values().any(|leaf| *leaf == Settled::Gone);
@@ -604,17 +601,14 @@ impl Planner {
 
     /// When to call [`Planner::run_due`] at the latest.
     pub fn deadline(&self) -> Option<Duration> {
-        [self.alarms.next(), self.ledger.deadline(), self.limits.coalescer.deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        [self.alarms.next(), self.ledger.deadline(), self.limits.deadline()].into_iter().flatten().min()
     }
 
     /// Runs the scheduled work that is due. Returns whether the counts may have changed.
     pub fn run_due(&mut self, now: Duration) -> bool {
         let mut has_run = self.ledger.deadline().is_some_and(|at| at <= now);
         self.ledger.retry_due(now);
-        while let Some(owner) = self.limits.coalescer.pop_due(now) {
+        while let Some(owner) = self.limits.pop_due(now) {
             self.ledger.push(owner);
             has_run = true;
         }

@@ -15,7 +15,7 @@ use crate::record::{RecordKey, Records};
 pub struct Postponed {
     /// Whether all deletions wait for the API server.
     pub(super) unverified: bool,
-    /// The Services whose deletions wait for other changes of a large directory.
+    /// The Services whose deletions wait for other changes of a large directory or a ServerSet.
     pub(super) coalesced: BTreeSet<String>,
 }
 

@@ -28,8 +28,10 @@ const WINDOW: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(100);
 const LARGE: &str = "/dubbo/acme.Orders/providers";
 const SMALL: &str = "/services/orders";
+const SERVER_SET: &str = "/twitter/service/orders";
+const MEMBER_DELAY: Duration = Duration::from_millis(250);
 
-/// Services that publish their pods in both directories. Pods are numbers.
+/// Services that publish their pods in [`LARGE`] and [`SMALL`]; those named `set…` also in [`SERVER_SET`]. Pods are numbers.
 struct World {
     planner: Planner,
     store: Store,
@@ -58,7 +60,7 @@ impl World {
 
     /// Begins when the pods of each Service are published, and the directories have rested.
     fn new(window: Duration, services: &[(&str, Range<u16>)]) -> Self {
-        let rules = "[{formats: [curator, dubbo], names: ['*'], addresses: [pod, custom]}]";
+        let rules = "[{formats: [curator, dubbo, serverset], names: ['*'], addresses: [pod, custom]}]";
         let rules = serde_saphyr::from_str(rules).unwrap();
         let mut planner = Planner::new(rules, roots(), Vec::new(), Audit::every(Duration::MAX))
             .with_limits(Policy::default(), window);
@@ -78,11 +80,14 @@ impl World {
     }
 
     fn create(&mut self, name: &str) {
-        let annotations = json!({
+        let mut annotations = json!({
             "zoobridge.io/curator": "orders",
             "zoobridge.io/dubbo": "acme.Orders",
             "zoobridge.io/dubbo-parameters": format!("methods={}", "m".repeat(300)),
         });
+        if name.starts_with("set") {
+            annotations["zoobridge.io/serverset"] = json!("orders");
+        }
         let metadata = json!({"namespace": "shop", "name": name, "uid": "u", "annotations": annotations});
         let service = json!({"metadata": metadata, "spec": {"ports": [{"port": 80}]}});
         self.observe(Observation::Service(Event::Apply(from_value(service).unwrap())));
@@ -142,6 +147,16 @@ impl World {
 
     fn listed(&self, directory: &str) -> BTreeSet<String> {
         self.leaves(directory).into_keys().collect()
+    }
+
+    /// Another client deletes the leaf of a pod.
+    fn lose(&mut self, directory: &str, pod: u16) {
+        let path = self.leaves(directory)[&address(pod)].to_string();
+        let delete = WriteOp::Delete(DeleteRequest { path: path.clone(), version: -1 });
+        (&self.tree).write(SessionId::NONE, vec![delete], None).now_or_never().unwrap().unwrap();
+        let event = WatcherEvent { kind: EventType::NodeDeleted, state: KeeperState::SyncConnected, path };
+        self.planner.on_pool_event(PoolEvent::Watch(event));
+        self.work();
     }
 
     /// A Service `a` with the pods up to 103, whose directory has used up its burst.
@@ -221,12 +236,7 @@ fn a_change_of_more_than_a_tenth_does_not_wait() {
 #[test]
 fn a_repair_does_not_wait() {
     let mut world = World::busy();
-    let path = world.leaves(LARGE)[&address(7)].to_string();
-    let delete = WriteOp::Delete(DeleteRequest { path: path.clone(), version: -1 });
-    (&world.tree).write(SessionId::NONE, vec![delete], None).now_or_never().unwrap().unwrap();
-    let event = WatcherEvent { kind: EventType::NodeDeleted, state: KeeperState::SyncConnected, path };
-    world.planner.on_pool_event(PoolEvent::Watch(event));
-    world.work();
+    world.lose(LARGE, 7);
     assert_eq!(world.listed(LARGE), addresses(0..103));
 }
 
@@ -253,4 +263,87 @@ fn services_that_share_a_directory_do_not_starve_each_other() {
         assert!(world.listed(LARGE).is_disjoint(&addresses(dead)), "step {step}");
     }
     assert!(world.herds < 20, "{}", world.herds);
+}
+
+#[test]
+fn only_the_change_of_a_server_set_that_follows_a_new_member_waits() {
+    for (window, delay) in [(WINDOW, MEMBER_DELAY), (STEP, STEP)] {
+        let mut world = World::new(window, &[("set", 0..3)]);
+        for pods in [1..3, 1..4] {
+            world.set("set", pods.clone());
+            assert_eq!(world.listed(SERVER_SET), addresses(pods));
+        }
+        world.set("set", 2..5);
+        world.pass(delay - Duration::from_millis(1));
+        assert_eq!((world.listed(SERVER_SET), world.listed(SMALL)), (addresses(1..4), addresses(2..5)));
+        assert!(world.is_coalescing("set"));
+        world.pass(Duration::from_millis(1));
+        assert_eq!((world.listed(SERVER_SET), world.is_coalescing("set")), (addresses(2..5), false));
+    }
+}
+
+#[test]
+fn a_server_set_never_waits_without_coalescing() {
+    let mut world = World::new(Duration::ZERO, &[("set", 0..1)]);
+    world.set("set", 0..2);
+    world.set("set", 1..2);
+    assert_eq!(world.listed(SERVER_SET), addresses(1..2));
+}
+
+#[test]
+fn churn_neither_prolongs_the_delay_of_a_server_set_nor_shortens_that_of_a_large_directory() {
+    let mut world = World::new(WINDOW, &[("set", 0..300)]);
+    for step in 1..=50_u16 {
+        world.set("set", step..300 + step);
+        let listed = world.listed(SERVER_SET);
+        assert!((step.saturating_sub(3)..=step).any(|step| listed == addresses(step..300 + step)), "{step}");
+        world.pass(STEP);
+    }
+    assert_eq!(world.herds, 8);
+}
+
+#[test]
+fn repairs_and_retries_of_a_server_set_do_not_wait() {
+    let mut world = World::new(WINDOW, &[("set", 0..2)]);
+    world.set("set", 0..3);
+    world.lose(SERVER_SET, 0);
+    assert_eq!(world.listed(SERVER_SET), addresses(0..3));
+
+    world.set("set", 0..4);
+    world.now += MEMBER_DELAY;
+    world.planner.run_due(world.now);
+    let Planned { owner, .. } = world.planner.next(&world.store, world.now).unwrap();
+    world.planner.written(&owner, Outcome { end: End::Again, ..Outcome::default() }, world.now, |_| true);
+    world.pass(MEMBER_DELAY - Duration::from_millis(1));
+    assert_eq!(world.listed(SERVER_SET), addresses(0..4));
+}
+
+#[test]
+fn the_delay_begins_when_the_member_is_written_even_if_other_writes_fail() {
+    let mut world = World::new(WINDOW, &[("set", 0..1)]);
+    world.set("set", 0..2);
+    world.set("set", 0..3);
+    world.now += MEMBER_DELAY;
+    world.planner.run_due(world.now);
+    let Planned { owner, change, .. } = world.planner.next(&world.store, world.now).unwrap();
+    let outcome = write(&world.tree, change.unwrap(), None).now_or_never().unwrap();
+    world.now += WINDOW;
+    world.planner.written(&owner, Outcome { end: End::Again, ..outcome }, world.now, |_| true);
+    world.set("set", 1..3);
+    world.pass(2 * STEP);
+    assert_eq!(world.listed(SERVER_SET), addresses(0..3));
+    world.pass(STEP);
+    assert_eq!(world.listed(SERVER_SET), addresses(1..3));
+}
+
+#[test]
+fn services_that_share_a_server_set_do_not_wait_for_each_other() {
+    let mut world = World::new(WINDOW, &[("set-blue", 0..1), ("set-green", 0..0)]);
+    world.set("set-blue", 0..2);
+    world.pass(STEP);
+    world.set("set-blue", []);
+    world.set("set-green", 5..6);
+    assert_eq!(world.listed(SERVER_SET), addresses([0, 1, 5]));
+    world.pass(MEMBER_DELAY - STEP);
+    assert_eq!(world.listed(SERVER_SET), addresses(5..6));
 }

@@ -24,6 +24,10 @@ struct Script {
     stats: BTreeMap<ZnodePath, Stat>,
     refused: BTreeSet<SharedZnode>,
     full: bool,
+    /// The session that cannot read.
+    disconnected: Option<SessionId>,
+    /// The new leaves that are not placed in [`A`].
+    placements: BTreeMap<ZnodePath, SessionId>,
 }
 
 impl Script {
@@ -33,8 +37,9 @@ impl Script {
 }
 
 impl Sessions for &Script {
-    async fn place(&self, _: &ZnodePath) -> Result<SessionId, PlaceError> {
-        if self.full { Err(OverBudget { sessions: 1 }.into()) } else { Ok(A) }
+    async fn place(&self, path: &ZnodePath) -> Result<SessionId, PlaceError> {
+        let session = self.placements.get(path).copied().unwrap_or(A);
+        if self.full { Err(OverBudget { sessions: 1 }.into()) } else { Ok(session) }
     }
 
     fn release(&self, _: SessionId, path: &ZnodePath) {
@@ -54,7 +59,10 @@ impl Sessions for &Script {
         }
     }
 
-    async fn stats(&self, _: SessionId, paths: &[ZnodePath]) -> Result<Vec<Option<Stat>>, WriteError> {
+    async fn stats(&self, session: SessionId, paths: &[ZnodePath]) -> Result<Vec<Option<Stat>>, WriteError> {
+        if self.disconnected == Some(session) {
+            return Err(WriteError::NotSent(Lost::Closed));
+        }
         Ok(paths.iter().map(|path| self.stats.get(path).copied()).collect())
     }
 
@@ -114,13 +122,13 @@ fn change(creates: &[&str], sets: &[&str], gone: &[&str], replaced: &[&str]) -> 
             companions: [directory("/s")].into(),
             creates: data(creates),
             sets: data(sets),
-            statics: BTreeSet::new(),
             gone: paths(gone),
             replaced: paths(replaced),
-            swaps: BTreeMap::new(),
+            ..Changes::default()
         },
         held,
         lost: BTreeMap::new(),
+        server_sets: BTreeSet::new(),
     }
 }
 
@@ -158,6 +166,59 @@ async fn creates_come_before_deletes() {
     assert_eq!(outcome.settled.len(), 4);
     assert_eq!(outcome.settled[&path("g")], Settled::Gone);
     assert!(matches!(outcome.settled[&path("c")], Settled::Ours(owned) if owned.czxid == Zxid(9)));
+}
+
+/// Replaces the member `g` of a ServerSet with `b` and `c`. Returns the transactions.
+async fn replace_member(prepare: impl FnOnce(&mut Script)) -> (Vec<String>, Outcome) {
+    let mut change = change(&["b", "c"], &[], &["g"], &[]);
+    change.server_sets.extend(path("g").parent());
+    let mut script = script(&change);
+    prepare(&mut script);
+    let (calls, outcome) = run_change(&script, change).await;
+    (calls.iter().filter_map(|call| call.strip_prefix("multi ")).map(str::to_owned).collect(), outcome)
+}
+
+#[tokio::test]
+async fn a_server_set_loses_a_member_together_with_its_last_create_in_any_session() {
+    for (sessions, expected) in [
+        ([1, 1], &["+/s/b, +/s/c, -/s/g v0"][..]),
+        ([2, 2], &["+/s/b, +/s/c, -/s/g v0"]),
+        ([3, 2], &["+/s/c", "+/s/b, -/s/g v0"]),
+    ] {
+        let placements = ["b", "c"].map(path).into_iter().zip(sessions.map(SessionId)).collect();
+        let (multis, outcome) = replace_member(|script| script.placements = placements).await;
+        assert_eq!(multis, expected);
+        assert_eq!((outcome.end, &outcome.settled[&path("g")]), (End::Done, &Settled::Gone));
+    }
+}
+
+#[tokio::test]
+async fn a_member_is_replaced_while_its_session_is_disconnected() {
+    let (multis, _) = replace_member(|script| {
+        script.placements = ["b", "c"].map(|name| (path(name), SessionId(2))).into();
+        script.disconnected = Some(A);
+    })
+    .await;
+    assert_eq!(multis, ["+/s/b, +/s/c, -/s/g v0"]);
+}
+
+#[tokio::test]
+async fn a_dead_member_is_deleted_although_no_member_can_be_created() {
+    let refused = || Err(WriteError::Refused(RequestError::Refused(ErrorCode::NoAuth)));
+    let denied = || culprit(0, ErrorCode::NoAuth);
+    for (full, writes) in [(true, vec![]), (false, vec![refused()]), (false, vec![denied(), denied()])] {
+        let (multis, outcome) = replace_member(|script| {
+            script.full = full;
+            script.writes = Mutex::new(writes.into());
+        })
+        .await;
+        assert_eq!(multis.last().unwrap(), "-/s/g v0");
+        assert_eq!(outcome.settled, BTreeMap::from([(path("g"), Settled::Gone)]));
+        assert_eq!((outcome.end, outcome.refusals.len()), (End::Again, 2));
+    }
+    let (multis, outcome) =
+        replace_member(|script| script.writes = Mutex::new([refused(), refused()].into())).await;
+    assert_eq!((multis.len(), outcome.refusals.len()), (2, 3));
 }
 
 #[tokio::test]
@@ -373,8 +434,12 @@ async fn leaves_that_need_a_refused_shared_znode_are_not_written() {
     ] {
         change.changes.companions = [directory("/s"), refused.clone()].into();
         let script = Script { refused: [refused].into(), ..script(&change) };
-        let again =
-            OwnerChange { changes: change.changes.clone(), held: change.held.clone(), lost: BTreeMap::new() };
+        let again = OwnerChange {
+            changes: change.changes.clone(),
+            held: change.held.clone(),
+            lost: BTreeMap::new(),
+            server_sets: BTreeSet::new(),
+        };
         let (calls, outcome) = run_change(&script, again).await;
         let written: Vec<_> = calls.iter().filter(|calls| calls.starts_with("multi")).collect();
         assert_eq!(written, writes);

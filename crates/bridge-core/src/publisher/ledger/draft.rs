@@ -21,6 +21,8 @@ pub(in crate::publisher) struct Draft {
     pub(in crate::publisher) kept: KeptZnodes,
     /// The leaves whose creation is postponed on purpose.
     pub(in crate::publisher) deferred: Vec<ZnodePath>,
+    /// Whether changes of a ServerSet wait. They may include the retry of a refused write.
+    pub(in crate::publisher) is_delayed: bool,
     /// Whether the owner has directories with one leaf at a time.
     pub(in crate::publisher) has_successions: bool,
 }
@@ -73,8 +75,15 @@ impl Ledger {
         // The plan omits dirty members, but they may be wanted. Their reads trigger another plan.
         let unread = changes.gone.extract_if(.., |path| dirty_members.contains(path));
         kept.extend(unread.map(|path| (path, KeepReason::Undetermined)));
-        let mut draft =
-            Draft { owner: owner.clone(), changes, held, kept, deferred: Vec::new(), has_successions };
+        let mut draft = Draft {
+            owner: owner.clone(),
+            changes,
+            held,
+            kept,
+            deferred: Vec::new(),
+            is_delayed: false,
+            has_successions,
+        };
         // A Lease's new holder waits until the old one is known, and can be deleted in the same transaction.
         if has_successions
             && (!dirty_members.is_empty() || (!draft.changes.creates.is_empty() && self.await_lists(owner)))
@@ -97,7 +106,10 @@ impl Ledger {
         change
     }
 
-    fn begin_write(&mut self, Draft { owner, changes, held, deferred, .. }: Draft) -> Option<OwnerChange> {
+    fn begin_write(
+        &mut self,
+        Draft { owner, changes, held, deferred, is_delayed, .. }: Draft,
+    ) -> Option<OwnerChange> {
         let holder = Arc::new(owner);
         let owner = &*holder;
         let lost = self.causes_of(owner, &changes);
@@ -107,8 +119,10 @@ impl Ledger {
             state.missing.remove(path.key());
         }
         if changes.is_empty() {
-            state.written.clear();
-            self.queue.succeeded(owner);
+            if !is_delayed {
+                state.written.clear();
+                self.queue.succeeded(owner);
+            }
             return None;
         }
         self.queue.start(owner.clone());
@@ -122,12 +136,18 @@ impl Ledger {
             leaf.writing = true;
             leaf.generation = self.generation;
         }
-        Some(OwnerChange { changes, held, lost })
+        let server_sets = self.server_sets(&changes);
+        Some(OwnerChange { changes, held, lost, server_sets })
+    }
+
+    /// The directories of these changes that are ServerSets.
+    pub(in crate::publisher) fn server_sets(&self, changes: &Changes) -> BTreeSet<ZnodePath> {
+        changes.touched().filter_map(|path| self.roots.server_set_of(path)).collect()
     }
 
     /// Whether leaves of this owner were lost through no action of ours.
     pub(in crate::publisher) fn has_lost(&self, owner: &Owner) -> bool {
-        self.lost.contains_key(owner)
+        self.lost.get(owner).is_some_and(|lost| !lost.is_empty())
     }
 
     /// The size of the names of our leaves in a directory.

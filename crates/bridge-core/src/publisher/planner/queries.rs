@@ -46,7 +46,7 @@ impl Planner {
 
     /// Whether a change of this owner is coalesced with later ones.
     pub fn is_coalescing(&self, owner: &Owner) -> bool {
-        self.limits.coalescer.is_waiting(owner)
+        self.limits.is_coalescing(owner)
     }
 
     /// The number of leaves that the bridge has.

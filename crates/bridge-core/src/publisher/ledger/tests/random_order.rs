@@ -212,7 +212,7 @@ impl World {
         if self.writes.is_empty() {
             return;
         }
-        let (key, OwnerChange { changes, held, lost: _ }) = self.writes.remove(0);
+        let (key, OwnerChange { changes, held, .. }) = self.writes.remove(0);
         let mut settled = BTreeMap::new();
         let mut is_lost = false;
         let session = SessionId(self.session);
