@@ -8,7 +8,7 @@ use kube::Client;
 use kube_dev::KubeDev;
 use tempfile::TempDir;
 use zab::storage::{Archive, Depth, Moment, RestoreTarget};
-use zab::{Server, ServerConfig, StartError, StorageError};
+use zab::{Server, ServerConfig, StartError};
 use zk_wire::ids::Zxid;
 use zoobridge::dev::local::client_of;
 
@@ -60,16 +60,13 @@ pub(crate) async fn kubernetes() -> (KubeDev, Client) {
 /// Starts a server at a known address. Used for servers that start late or start again.
 pub(crate) async fn server_at(client_address: SocketAddr, dir: &Path) -> Server {
     let config = ServerConfig { client_address, ..ServerConfig::local(dir.to_owned()) };
-    // A child process of another test holds a copy of the previous listener and lock between its fork and its exec.
+    // A child process of another test holds a copy of the previous listener between its fork and its exec.
     within(async {
         loop {
             match Server::start(config.clone()).await {
-                Err(StartError::Listen { .. }) => {}
-                Err(StartError::Storage { source, .. }) if matches!(*source, StorageError::Locked { .. }) => {
-                }
+                Err(StartError::Listen { .. }) => tokio::time::sleep(Duration::from_millis(50)).await,
                 started => return started.unwrap(),
             }
-            tokio::time::sleep(Duration::from_millis(50)).await;
         }
     })
     .await

@@ -100,9 +100,20 @@ impl Disk for OsDisk {
         }
         // A server that failed to start may have removed the file between the two calls.
         match (fs::metadata(path), file.metadata()?) {
-            (Ok(named), locked) if named.ino() == locked.ino() => Ok(Box::new(file)),
+            (Ok(named), locked) if named.ino() == locked.ino() => Ok(Box::new(LockedFile(file))),
             _ => Err(io::ErrorKind::WouldBlock.into()),
         }
+    }
+}
+
+/// Unlocks its file when dropped. Closing is not enough: a child process that another thread starts shares the lock
+/// between its fork and its exec.
+struct LockedFile(File);
+
+impl Drop for LockedFile {
+    fn drop(&mut self) {
+        // If this fails, the lock ends when its last descriptor is closed.
+        let _ = self.0.unlock();
     }
 }
 
@@ -163,5 +174,24 @@ impl DiskFile for File {
 
     fn sync(&mut self) -> io::Result<()> {
         self.sync_data()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_lock_is_released_while_another_thread_starts_processes() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("lock");
+        let starter = std::thread::spawn(|| (0..100).all(|_| Command::new("true").status().is_ok()));
+        while !starter.is_finished() {
+            let _lock = OsDisk.lock(&path).unwrap();
+            assert!(OsDisk.lock(&path).is_err());
+        }
+        assert!(starter.join().unwrap());
     }
 }
