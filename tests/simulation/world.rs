@@ -249,6 +249,9 @@ impl World {
             (cluster.now, commit.by, commit.changes.len(), paths.collect::<Vec<_>>()).hash(trace);
             self.transactions +=
                 usize::from(commit.by.is_some() && commit.closed.is_none() && !commit.changes.is_empty());
+            for change in &commit.changes {
+                tracing::debug!(by = commit.by, exists = change.after.is_some(), "committed {}", change.path);
+            }
             leadership.committed(&commit, cluster)?;
             workloads.iter_mut().try_for_each(|(workload, _)| workload.committed(&commit, cluster))?;
         }
