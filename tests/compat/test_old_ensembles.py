@@ -149,3 +149,16 @@ def test_a_leader_follows_one_that_has_recorded_no_directories(processes, api):
     bridge.start()
     bridge.wait_for(STOCK, 0)
     bridge.wait_for(ORDERS, 1)
+
+
+@LONG
+def test_a_search_that_finds_only_foreign_instances_records_nothing(processes, api):
+    bridge = Bridge(processes, api, "3.4.14")
+    bridge.client.create("/services/legacy/vm", ephemeral=True, makepath=True)
+    bridge.publish("legacy", PODS[:1])
+    eventually("the bridge reports the foreign instance", lambda: "/services/legacy" in processes.log("bridge"))
+    bridge.publish("later", PODS[:1])
+    bridge.wait_for("/services/later", 1)
+    index = "/zoobridge/old/state/directories"
+    shards = [bridge.client.get(f"{index}/{name}")[0].decode() for name in children(bridge.client, index)]
+    assert set(" ".join(shards).split()) == {ORDERS, STOCK, "/services/later"}

@@ -105,15 +105,18 @@ impl Shared {
     }
 
     /// An earlier leader that saw only newer servers may have left leaves in a directory without recording it. If so,
-    /// makes the planner list all leaves again.
+    /// records it, and makes the planner list all leaves again. Otherwise writes nothing, since each audit calls this.
     pub(super) async fn search_directory(&self, directory: &ZnodePath) -> Result<(), RequestError> {
         if !self.config.ensemble.fallback.has_basic_server() || self.index.contains(directory) {
             return Ok(());
         }
         let Some(reader) = self.basic_session() else { return Ok(()) };
         let (directory, children) = child_owners(&reader, directory.clone()).await?;
-        self.record_directories(BTreeSet::from([directory]));
+        let is_unreadable = children.is_none();
         let ours = children.into_iter().flatten().find(|(session, _)| self.slot(*session).is_some());
+        if ours.is_some() || is_unreadable {
+            self.record_directories(BTreeSet::from([directory]));
+        }
         if let Some((session, _)) = ours {
             let _ = self.events.send(PoolEvent::Resumed(session)).await;
         }
