@@ -27,6 +27,9 @@ WITH_ADDRESS = (
 )
 REGISTRY = f"-Ddubbo.registry.address=zookeeper://{ZOOKEEPER}"
 ORDERS, REFUNDS, STOCK = (f"com.acme.{name}Service:1.0.0" for name in ("Order", "Refund", "Stock"))
+# Dubbo 2 closes its connection to a removed provider even if a call has just selected it. Without retries that call
+# fails unsent, whoever deletes the znode. A connection that the provider has closed gives another error.
+CLOSED_BY_CONSUMER = re.compile(r"Failed to send request .* The channel \S+NettyClient \[(\S+ -> \S+)\] is closed!")
 
 
 def start_zookeeper(network, processes, kind="ours", *settings, **options):
@@ -82,6 +85,7 @@ class Calls:
         # For each key that must be served, the number of earlier calls that do not count.
         self.checked = {}
         self.by_key, self.position = collections.defaultdict(list), 0
+        self.closed_connections = set()
 
     def results(self, key):
         with open(self.processes.directory / f"{self.name}.log", "rb") as log:
@@ -89,7 +93,12 @@ class Calls:
             lines = log.read().rpartition(b"\n")[0]
         self.position += len(lines)
         for called, result in re.findall(r"^call (\S+) (.*)", lines.decode(errors="replace"), re.MULTILINE):
-            self.by_key[called].append(result)
+            # Each key has one call at a time, so only one can meet the closing of a connection.
+            closed = CLOSED_BY_CONSUMER.search(result)
+            if closed and (called, closed[1]) not in self.closed_connections:
+                self.closed_connections.add((called, closed[1]))
+            else:
+                self.by_key[called].append(result)
         return self.by_key[key]
 
     def check(self):
