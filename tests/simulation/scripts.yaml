@@ -447,3 +447,14 @@
       - [135, {accident: recreated}, 10]
       - [155, {accident: etcd-restored}, 10]
       - [175, {accident: zookeeper-wiped}, 10]
+
+# No replica runs during a restore. ZooKeeper is wiped while the next leader's write of the restored registry is in flight.
+- name: wipe-after-undetected-restore
+  scenario:
+    controllers: [imports]
+    conditions: {latency-ms: 2000}
+    script:
+      - [135, kill, 60]
+      - [180, kill, 60]
+      - [181, {accident: zookeeper-restored}, 4]
+      - [201.3, {accident: zookeeper-wiped}, 4]

@@ -48,6 +48,8 @@ struct Instance {
     is_live: bool,
     /// When a wipe or a restore last lost its znode.
     lost: Option<Duration>,
+    /// When that happened the time before.
+    previously_lost: Option<Duration>,
 }
 
 const SERVICES: [&str; 3] = ["billing", SLOW, ELECTION];
@@ -176,6 +178,7 @@ impl Imports {
             path: format!("{root}/{service}/latch-{number:010}"),
             is_live: true,
             lost: None,
+            previously_lost: None,
         };
         instance.register(&address, lifetime, cluster);
         self.instances.insert(address, instance);
@@ -216,13 +219,20 @@ impl Imports {
         // Only a process that has seen the earlier data can detect a wipe.
         let wiped = cluster.time_of(Accident::ZookeeperWiped);
         let is_wipe_unseen = cluster.replicas[by].first_commit.is_none_or(|first| Some(first) >= wiped);
+        let was_sent_before_wipe = cluster.now.checked_sub(cluster.conditions.latency()) < wiped;
+        let restored = cluster.time_of(Accident::ZookeeperRestored);
         for address in before.difference(&after) {
             cluster.count(Check::ImportRemoval);
-            let Instance { is_live: true, lost, .. } = self.instances[*address] else { continue };
+            let Instance { is_live: true, lost, previously_lost, .. } = self.instances[*address] else {
+                continue;
+            };
             if !cluster.excuses(KnownLimit::LostRegistration, lost >= Some(cluster.last_healthy)) {
                 return Err(format!("{address} is removed from {service}, and is registered"));
             }
+            let is_due_to_restore =
+                was_sent_before_wipe && previously_lost == restored && restored >= Some(cluster.last_healthy);
             if wiped.is_some()
+                && !is_due_to_restore
                 && service != ELECTION
                 && after.is_empty()
                 && !cluster.excuses(KnownLimit::UnseenWipe, is_wipe_unseen)
@@ -307,7 +317,7 @@ impl Workload for Imports {
             // In an election, the loss or the return of any candidate can displace another.
             for instance in self.instances.values_mut() {
                 if instance.service == ELECTION || !instance.is_registered(cluster) {
-                    instance.lost = Some(cluster.now);
+                    instance.previously_lost = instance.lost.replace(cluster.now);
                 }
             }
         }
