@@ -1,6 +1,7 @@
 """Dynamic reconfiguration of an ensemble with members of both kinds, while a client writes."""
 
 import contextlib
+import re
 
 import pytest
 from kazoo.exceptions import KazooException
@@ -33,6 +34,13 @@ def configuration(ensemble):
     return found.pop()
 
 
+def has_duplicates_from_an_apache_leader(member, ensemble):
+    """Apache 3.8 logs transactions again if a synchronization fails (ZOOKEEPER-4394). Their replay counts as digest mismatches."""
+    epochs = {int(zxid) >> 32 for zxid in re.findall(r"(\d+)\(highestZxid\) > ", member.log())}
+    led_by_ours = {int(epoch) for other in ensemble.members for epoch in re.findall(r"leading epoch=(\d+)", other.log())}
+    return '"pif" is null' in member.log() and bool(epochs) and epochs.isdisjoint(led_by_ours)
+
+
 @pytest.mark.long(name="members")
 @pytest.mark.parametrize("version", ["3.9.3", "3.8.4"])
 def test_members_join_and_leaders_leave(processes, version):
@@ -60,4 +68,5 @@ def test_members_join_and_leaders_leave(processes, version):
         member.stop()
     assert configuration(ensemble.start(*members)) == last
     writer.stop()
-    writer.verify_members(members)
+    writer.verify(member.address for member in members)
+    writer.verify_members([member for member in members if not has_duplicates_from_an_apache_leader(member, ensemble)])
