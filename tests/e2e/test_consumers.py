@@ -33,6 +33,12 @@ CALLING = ("dubbo3", "dubbo2", "dubbo2.js", "direct")
 WATCH = "/apis/discovery.k8s.io/v1/namespaces/{}/endpointslices?watch=1&labelSelector=kubernetes.io/service-name=orders"
 
 
+def is_slow(sent, address, why, departures):
+    """Did the call time out at an endpoint that was ready then, and for some time after it?"""
+    stayed = all(there != address or at > sent + 2 * WINDOW_MS for at, there in departures)
+    return bool(TIMED_OUT.search(why)) and address != "none" and stayed
+
+
 class Consumers(Installation):
     count = 3
     readers = READERS
@@ -138,23 +144,23 @@ class Consumers(Installation):
         found = [line.split(" ", 2) for line in self.lines(name, "failure")]
         return [(int(sent), address, why) for sent, address, why in found]
 
+    def departures(self):
+        """When the Kubernetes client saw each endpoint become unready, and its address."""
+        return [(int(at), address) for at, address in map(str.split, self.lines("direct", "left"))]
+
     def unmatched(self):
         """The failed calls to addresses that the Kubernetes client called at the same time without a failure."""
+        failures = {name: self.failures(name) for name in self.calling}
         excuses = [(sent, address) for sent, address, _ in self.failures("direct")]
-        left = {address: at for at, address in (line.split() for line in self.lines("direct", "left"))}
+        departures = self.departures()
+        left = {address: at for at, address in departures}
         return [
             f"{name} at {sent} to {address} (not ready since {left.get(address, 'never')}): {why}"
             for name in self.calling
-            for sent, address, why in self.failures(name)
-            if not any(there == address and abs(then - sent) <= WINDOW_MS for then, there in excuses)
-            and not self.is_slow(sent, address, why)
+            for sent, address, why in failures[name]
+            if not is_slow(sent, address, why, departures)
+            and not any(there == address and abs(then - sent) <= WINDOW_MS for then, there in excuses)
         ]
-
-    def is_slow(self, sent, address, why):
-        """Did the call time out at an endpoint that was ready then, and for some time after it?"""
-        left = (line.split() for line in self.lines("direct", "left"))
-        stayed = all(there != address or int(at) > sent + 2 * WINDOW_MS for at, there in left)
-        return bool(TIMED_OUT.search(why)) and address != "none" and stayed
 
     def scale(self, count):
         self.kubectl("scale", "deployment/orders", f"--replicas={count}")
@@ -219,9 +225,8 @@ class Consumers(Installation):
         late = 0
         lines = [line.split() for line in self.lines(name, "calls")]
         answers = [(int(words[0][3:]), set(words)) for words in lines]
-        for line in self.lines("direct", "left"):
-            left, address = line.split()
-            late = max([late, *(at - int(left) for at, seen in answers if address.split(":")[0] in seen)])
+        for left, address in self.departures():
+            late = max([late, *(at - left for at, seen in answers if address.split(":")[0] in seen)])
         return late / 1_000
 
     def verify(self):
@@ -229,11 +234,12 @@ class Consumers(Installation):
             self.processes.end(name, signal.SIGTERM)
             changes, missed = (len(self.lines(name, kind)) for kind in ("cache", "miss"))
             print(f"  {name}: {changes} changes, {missed} misses")
+        departures = self.departures()
         for name in self.calling:
             totals = self.calls(name)[0]
             del totals["at"]
             said = " ".join(f"{key}={value}" for key, value in totals.items())
-            slow = sum(self.is_slow(*failure) for failure in self.failures(name))
+            slow = sum(is_slow(*failure, departures) for failure in self.failures(name))
             late = f"{slow} timed out at ready endpoints, called an endpoint up to {self.max_staleness(name):.0f} s after it left"
             print(f"  {name}: {said}, {late}")
             rate = self.rates[name]
