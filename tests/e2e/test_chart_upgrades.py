@@ -31,7 +31,7 @@ from framework.zookeeper import connect
 
 pytestmark = pytest.mark.long(name="chart")
 
-TAG = "0.5.0"
+TAG = "0.6.0-dev"
 SECURE = {"passwords": {"enabled": True}}
 UPGRADE = ("upgrade", RELEASE, CHART, "--reset-then-reuse-values")
 

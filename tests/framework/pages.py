@@ -36,7 +36,7 @@ COMMAND = re.compile(r"(?P<retry>retry)? ?(exit (?P<code>\d+))?")
 STARTED = {"zoobridge run": "sessions attached", "zoobridge server": "serving"}
 QUIET_SECONDS = 2
 # Unless a test has a registry, a local package stands for this chart.
-PUBLISHED_CHART = "oci://registry.example/charts/zoobridge --version 0.5.0"
+PUBLISHED_CHART = "oci://registry.example/charts/zoobridge --version 0.6.0-dev"
 
 
 def merged(old: Any, new: Any) -> Any:
@@ -59,7 +59,7 @@ class Page:
         for name in ("kubectl", "helm"):
             (self.programs / name).symlink_to(kubernetes_program(name))
         self.environment = {**os.environ, "PATH": f"{self.programs}:{os.environ['PATH']}"}
-        package = f"{ROOT}/deploy/package-chart registry.example/zoobridge:0.5.0 {processes.directory}"
+        package = f"{ROOT}/deploy/package-chart registry.example/zoobridge:0.6.0-dev {processes.directory}"
         # Applied to each script.
         self.replacements = {PUBLISHED_CHART: f'"$({package})"'}
         self.background: list[str] = []
