@@ -9,7 +9,8 @@ import pytest
 import yaml
 
 from e2e import pages
-from framework.network import host_network, ip
+from framework.certificates import issue
+from framework.network import host_network, ip, listens
 from framework.process import TIMEOUT, attempt, eventually, run
 from framework.programs import ROOT, need, need_java, zoobridge
 from framework.zookeeper import Server, Writer, connect, disconnect
@@ -48,6 +49,29 @@ def test_check_changes_nothing_and_finds_what_prevents_startup(processes, tmp_pa
         refused = check(server, "--set", setting)
         assert refused.returncode == 1 and error in refused.stderr
     assert files() == before and not (tmp_path / "logs").exists()
+
+
+@pytest.mark.parametrize("source", ["file", "variables"])
+def test_a_plaintext_port_that_stays_closed_beside_tls_fails_the_check(network, processes, tmp_path, source):
+    tls = ["secureClientPort=2281", f"ssl.keyStore.location={issue(tmp_path, 'server')}", "ssl.clientAuth=none"]
+    line = "server.1=localhost:2888:3888"
+    (tmp_path / "myid").write_text("1")
+
+    def command(*lines):
+        if source == "variables":
+            directories = (f"ZOO_DATA_DIR={tmp_path}", f"ZOO_DATA_LOG_DIR={tmp_path}")
+            return ("env", *directories, f"ZOO_CFG_EXTRA={' '.join(lines)}", zoobridge(), "server")
+        (tmp_path / "zoo.cfg").write_text("\n".join((f"dataDir={tmp_path}", f"{line};2181", *lines)))
+        return (zoobridge(), "server", "--config", tmp_path / "zoo.cfg")
+
+    for name, remedy in {"unchanged": [], "opened": ["clientPort=2181"], "only-tls": [line]}.items():
+        checked = attempt(*command(*tls, *remedy), "--check")
+        assert (checked.returncode, checked.stdout[:4]) == ((0, "good") if remedy else (1, "")), checked.stderr
+        processes.start(name, *command(*tls, *remedy))
+        processes.wait(name, "it has bound its ports", lambda name=name: "serving clients" in processes.log(name))
+        assert listens(2281) and listens(2181) == (name == "opened")
+        assert all(("set clientPort=2181" in text) == (not remedy) for text in (checked.stderr, processes.log(name)))
+        processes.end(name)
 
 
 def test_check_passes_while_the_server_writes(processes):

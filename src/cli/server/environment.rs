@@ -58,8 +58,13 @@ pub(super) fn load() -> anyhow::Result<ServerConfig> {
             settings.push(line.to_owned());
         }
     }
-    ServerConfig::load(None, &settings)
-        .context("the ZOO_* variables, shown as --set, are not a valid configuration")
+    let mut config = ServerConfig::load(None, &settings)
+        .context("the ZOO_* variables, shown as --set, are not a valid configuration")?;
+    // That image's default is `server.1=localhost:2888:3888;2181`.
+    if !config.security.plain_port && !settings.iter().any(|line| line.starts_with("server.")) {
+        config.security.closed_port = Some(config.client_address.port());
+    }
+    Ok(config)
 }
 
 /// Writes `ZOO_MY_ID` to `myid`, unless that exists: the data belong to the member that it names.

@@ -79,6 +79,9 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     }
     let config = args.load()?;
     let lacks_flags = zab::config::warn_about_jvm_flags(&config, args.config.as_deref());
+    if let Some(port) = config.security.closed_port {
+        tracing::warn!("{}", closed_port_message(port));
+    }
     if args.check {
         return tokio::task::spawn_blocking(move || check(&config, lacks_flags)).await?;
     }
@@ -110,10 +113,22 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
 
 fn check(config: &ServerConfig, lacks_flags: bool) -> anyhow::Result<()> {
     let data = zab::check::check(config)?;
+    if let Some(port) = config.security.closed_port {
+        bail!(closed_port_message(port));
+    }
     ensure!(!lacks_flags, "some JVM flags would not be in force: add the keys in the warning to zoo.cfg");
     ensure!(data.mismatches == 0, "the data differ from their digests: run `zoobridge server tool verify`");
     let mode = if config.ensemble.is_some() { "member" } else { "standalone" };
     Ok(writeln!(io::stdout(), "good mode={mode} last={} znodes={}", data.last, data.znodes)?)
+}
+
+/// The port is not simply opened, because an installation may rely on its being closed.
+fn closed_port_message(port: u16) -> String {
+    format!(
+        "the plaintext port {port} stays closed, because secureClientPort is set and clientPort is not; Apache ZooKeeper \
+         would open it. To open it, set clientPort={port}. To serve only TLS, give this server a server.N line without a \
+         client port"
+    )
 }
 
 /// Starts the AdminServer. If its port is taken and the configuration does not mention it, the server continues without

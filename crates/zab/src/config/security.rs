@@ -135,8 +135,11 @@ const PROVIDERS: &str = "org.apache.zookeeper.server.auth.";
 pub struct SecurityConfig {
     /// Schemes and super users.
     pub rules: Arc<Rules>,
-    /// Whether `clientPort` is served. Apache ZooKeeper opens it only if it is set.
+    /// Whether `clientPort` is served. Beside `secureClientPort`, it is opened only if it is set.
     pub plain_port: bool,
+    /// The plaintext port of this server's `server.N` line, if it stays closed. Apache ZooKeeper would open it.
+    #[doc(hidden)]
+    pub closed_port: Option<u16>,
     /// `secureClientPortAddress` and `secureClientPort`.
     pub secure_address: Option<SocketAddr>,
     /// `client.portUnification`: `clientPort` also accepts TLS.
@@ -156,6 +159,7 @@ impl Default for SecurityConfig {
         SecurityConfig {
             rules: Arc::default(),
             plain_port: true,
+            closed_port: None,
             secure_address: None,
             port_unification: false,
             tls: None,
@@ -321,6 +325,7 @@ impl Security {
         let secure_address = self.port.map(|port| SocketAddr::new(address, port));
         Ok(SecurityConfig {
             plain_port: secure_address.is_none() || is_set("clientPort"),
+            closed_port: None,
             secure_address,
             port_unification: self.port_unification,
             super_file: self.super_file,

@@ -203,6 +203,7 @@ impl ServerConfig {
         }
         if let Some(client) = ensemble.client(&config.data_dir) {
             config.serve_at(client, settings)?;
+            config.security.closed_port = (!config.security.plain_port).then(|| config.client_address.port());
         }
         config = config.with_derived_timeouts();
         let min = config.min_session_timeout_ms;
