@@ -3,6 +3,8 @@ on:
   push: {tags: ["v*"]}
 permissions: {contents: read}
 jobs:
+  checks:
+    uses: ./.github/workflows/ci.yaml
   macos:
     runs-on: macos-15
     timeout-minutes: 120
@@ -15,20 +17,31 @@ jobs:
         with: {name: macos, path: target/release/zoobridge, if-no-files-found: error}
   # tests/e2e/test_image.py runs the named steps against its own registry.
   release:
-    needs: macos
-    # The programs need at least this system's C library.
-    runs-on: ubuntu-22.04
+    needs: [checks, macos]
+    runs-on: ubuntu-24.04
+    # The programs need at least this container's C library, glibc 2.35.
+    container: ubuntu:22.04
+    defaults: {run: {shell: bash}}
     timeout-minutes: 120
     permissions: {contents: write, packages: write}
     env:
       REGISTRY: ${{ vars.REGISTRY || 'ghcr.io' }}
     steps:
+      # Without Git, the checkout would have no commit.
+      - run: |
+          apt-get update
+          DEBIAN_FRONTEND=noninteractive apt-get install -y build-essential ca-certificates crossbuild-essential-arm64 curl git skopeo
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          curl --proto '=https' -fsS https://sh.rustup.rs | sh -s -- -y --default-toolchain none
+          echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
       - uses: mamba-org/setup-micromamba@v2
       - uses: actions/download-artifact@v4
         with: {name: macos, path: "${{ runner.temp }}/macos"}
-      - run: sudo apt-get update && sudo apt-get install -y crossbuild-essential-arm64 skopeo
+      - run: |
+          micromamba create -yq -p "$RUNNER_TEMP/tools" -c conda-forge gh kubernetes-helm=4.2.0
+          ln -s "$RUNNER_TEMP"/tools/bin/{gh,helm} /usr/local/bin
       - run: rustup show active-toolchain || rustup toolchain install
       - name: Check the tag
         run: |

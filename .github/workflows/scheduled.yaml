@@ -37,6 +37,6 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: ./.github/actions/setup
       # Fresh seeds and new packages can fail a check on unchanged inputs.
-      - run: .ci/long --force "$NAME"
+      - run: .ci/long --full "$NAME"
         env:
           NAME: ${{ matrix.name }}
