@@ -3,7 +3,8 @@
 
 # The program is built alone, as it is shipped. Together with the examples it would get the features of the tests.
 build() {
-  cargo build --release --locked || exit
+  [[ -n ${ZOOBRIDGE:-} ]] || cargo build --release --locked || exit
+  export ZOOBRIDGE=${ZOOBRIDGE:-$PWD/target/release/zoobridge}
   cargo test --workspace --locked --no-run || exit
 }
 
@@ -20,10 +21,11 @@ check_api() { # bridge: programs written against the Rust API of 0.1 and 0.2 sti
   tests/releases/check-api
 }
 
-check_properties() { # bridge: random histories, many more of them
+check_properties() { # bridge: many more random histories, and random inputs of the parsers
   # This overrides the count of every test. The slow crash points have their own count in `crashes`.
   export PROPTEST_CASES=10000 PROPTEST_MAX_GLOBAL_REJECTS=1000000
   optimized --lib -- --skip crash_points
+  FUZZ_INPUTS=1000000 FUZZ_SEED=$RANDOM optimized --test fuzz
 }
 
 check_crashes() { # server: writes to the disk are interrupted everywhere
@@ -32,7 +34,7 @@ check_crashes() { # server: writes to the disk are interrupted everywhere
   marked
 }
 
-check_simulated-bridges() { # bridge: 2,000 fresh seeds, and the whole model of leadership
+check_simulated-bridges() { # bridge: 2,000 fresh seeds, all injected bugs, and the whole model of leadership
   ZOOBRIDGE_SIMULATIONS=2000 optimized --test simulation -- --include-ignored --nocapture
   tests/run tests/robustness/model -m long
 }
@@ -46,14 +48,15 @@ check_simulated-ensembles() { # server: 5,000 fresh seeds, more than ten million
   optimized --test voters_model -- --ignored
 }
 
-check_fuzz() { # bridge: ten minutes for each reader
+check_fuzz() { # server: ten minutes for each reader of requests, logs and snapshots
   fuzz/run 600
-  FUZZ_INPUTS=1000000 FUZZ_SEED=$RANDOM optimized --test fuzz
 }
 
 check_stress() { # bridge: races show in repetition; then 10,000 Services of which half are wrong
+  local rounds=2
+  [[ -z ${LONG_FULL:-} ]] || rounds=15
   # These tests mostly wait, so many run at once.
-  for _ in $(seq 15); do optimized --test bridge -- --test-threads $((4 * $(nproc))); done
+  for _ in $(seq "$rounds"); do optimized --test bridge -- --test-threads $((4 * $(nproc))); done
   cargo test --workspace --locked --test bridge -- --ignored a_restart_removes_a_large_service
   optimized --test bridge -- --ignored ten_thousand
   marked
@@ -67,13 +70,23 @@ check_leadership() { # bridge: two replicas lose one server after the other, in 
   marked -n 8
 }
 
+check_differential() { # server: the same random requests and operations, on Apache's server and on ours
+  [[ -n ${LONG_FULL:-} ]] || export OPERATIONS_SEED=${OPERATIONS_SEED:-$((RANDOM * 100))}
+  marked
+}
+
+check_remedies() { # server: each remedy that the server prints works
+  build
+  tests/run tests/compat/*remedies.py -v -m "long(name='remedies')" -n 4
+}
+
 check_macos() { # bridge: the workspace and its tests compile for macOS
   .ci/check-macos
 }
 
 # These checks have only marked tests.
 check_workstation() { marked; } # installation: with only a kubeconfig, the published chart is installed and operated by Helm 3 and 4
-check_differential() { marked; } # server: the same random requests and operations, on Apache's server and on ours
+check_release-build() { marked; } # installation: the optimized program builds, and passes the tests that need its speed or size
 check_consumers() { marked; } # bridge: legacy consumers call pods, also with a bridge that deletes first
 check_members() { marked; } # server: ensembles with members of Apache 3.9 and 3.8
 check_partitions() { marked; } # server: faults of five real members, judged by Porcupine

@@ -7,6 +7,7 @@ import pytest
 
 from framework.network import free_port
 from framework.programs import cargo_test
+from framework.sizes import IS_FULL
 from framework.zookeeper import Server
 
 
@@ -22,12 +23,16 @@ def test_protocol_tests_pass_on_apache(processes):
     cargo_test("server", ZOOBRIDGE_TEST_ZOOKEEPER=start_apache(processes, 200).address)
 
 
-@pytest.mark.parametrize("is_long", [False, pytest.param(True, marks=pytest.mark.long(name="differential"))], ids=["fixed", "900s"])
+@pytest.mark.parametrize(
+    "is_long", [False, pytest.param(True, marks=pytest.mark.long(name="differential"))], ids=["fixed", "fresh"]
+)
 def test_random_requests_get_the_same_responses(processes, is_long):
     # Apache's container check would use zxids that ours does not.
     apache = start_apache(processes, 1_000_000_000)
     # By default the seeds and their number are fixed, so the coverage does not depend on the machine's speed.
-    variables = {"ZOOBRIDGE_TEST_SEED": random.randrange(2**15), "ZOOBRIDGE_TEST_SECONDS": 900} if is_long else {}
+    variables = (
+        {"ZOOBRIDGE_TEST_SEED": random.randrange(2**15), "ZOOBRIDGE_TEST_SECONDS": 900 if IS_FULL else 120} if is_long else {}
+    )
     cargo_test("differential", "the_same_requests", "--nocapture", ZOOBRIDGE_TEST_ZOOKEEPER=apache.address, **variables)
 
 

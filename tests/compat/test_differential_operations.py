@@ -5,7 +5,7 @@ acknowledged writes. The scripts leave out the two intended differences (docs/se
 test_remedies.py covers: a quorum that needs an empty member, and a new list without a quorum of the old one.
 
 Apache's result matters only where a member of ours does not serve, so most seeds run its servers only then.
-`OPERATIONS_SEED` is the first of the fifty long seeds.
+`OPERATIONS_SEED` is the first of the long seeds.
 """
 
 import contextlib
@@ -22,16 +22,17 @@ from framework.membership import THREE, Members
 from framework.name_server import NameServer
 from framework.process import TIMEOUT, eventually
 from framework.programs import apache_classpath, need
+from framework.sizes import IS_FULL
 from framework.zookeeper import connect, disconnect
 
 # A member of Apache's that does not serve by then is not required of ours.
 APACHE_SECONDS = 30
-SEEDS = [int(os.environ.get("OPERATIONS_SEED", "0")) + offset for offset in range(50)]
+SEEDS = [int(os.environ.get("OPERATIONS_SEED", "0")) + offset for offset in range(50 if IS_FULL else 10)]
 
 
 def is_always_compared(seed):
     """These seeds show that the steps still work on Apache's server."""
-    return seed % 25 == 11
+    return seed % 25 == 11 or seed == SEEDS[0]
 
 
 class Script:

@@ -12,9 +12,10 @@ from e2e.workloads import NAMESPACE
 from framework.kubernetes import items, kubectl
 from framework.process import TIMEOUT, attempt, eventually
 from framework.programs import kubernetes_program
+from framework.sizes import IS_FULL
 
-OUTAGE_SECONDS = int(os.environ.get("OUTAGE_SECONDS", "300"))
 SESSION_SECONDS = 30
+OUTAGE_SECONDS = int(os.environ.get("OUTAGE_SECONDS", (10 if IS_FULL else 3) * SESSION_SECONDS))
 
 
 def replicas():

@@ -22,7 +22,7 @@ def built(variable: str, default: str, command: str) -> Path:
 
 
 def zoobridge() -> Path:
-    return built("ZOOBRIDGE", "release/zoobridge", "cargo build --release")
+    return built("ZOOBRIDGE", "debug/zoobridge", "cargo test --workspace --no-run")
 
 
 def debug_zoobridge() -> Path:

@@ -8,6 +8,7 @@ import os
 
 import pytest
 
+from framework.sizes import IS_FULL
 from robustness.leadership import api, clusters, ensembles, leader, lease, many, passwords, releases, uninstall, znodes, zookeeper
 from robustness.leadership.stage import SESSION_SECONDS, Stage
 
@@ -32,7 +33,12 @@ ANY_SERVER = [
 ]
 ENSEMBLE = [zookeeper.leader_killed, zookeeper.leader_halted, zookeeper.member_of_leader_killed]
 # Apache's members tell each other their addresses, and so bypass the relays of a partition.
-LONG = {"ours": ANY_SERVER, "members": [*ANY_SERVER, *ENSEMBLE, zookeeper.leader_partitioned], "apache": [*ANY_SERVER, *ENSEMBLE]}
+OF_MEMBERS = [*ENSEMBLE, zookeeper.leader_partitioned]
+if IS_FULL:
+    LONG = {"ours": ANY_SERVER, "members": [*ANY_SERVER, *OF_MEMBERS], "apache": [*ANY_SERVER, *ENSEMBLE]}
+else:
+    # Each scenario runs once, and the faults of ZooKeeper also on Apache's servers.
+    LONG = {"ours": ANY_SERVER, "members": OF_MEMBERS, "apache": [zookeeper.restarted, zookeeper.grants_less, *ENSEMBLE]}
 
 
 def case(scenario, servers, timeout, mark):
