@@ -101,9 +101,11 @@ def check_policy_for_services():
         denied("not granted: mock", "dubbo=claims.A", f"dubbo-parameters=timeout=1{separator}mock=x")
         denied("not granted: mock", f"dubbo=claims.A?timeout=1{separator}mock=x")
     # The largest number of interfaces stays within the API server's cost limit.
-    admitted(
-        "dubbo=" + "\n".join(f"claims.orders.api.Service{n}:1.0.0?timeout=1000&retries=0&methods=get,put" for n in range(1000))
-    )
+    for methods in ("get,put", "create,update,delete,cancel,find", "a," * 22 + "b", "findOrders," * 12 + "b"):
+        large = "\n".join(f"claims.orders.api.Service{n}:1.0.0?timeout=1000&retries=0&methods={methods}" for n in range(1000))
+        admitted(f"dubbo={large}")
+        denied("not granted: other.B", f"dubbo={large} other.B")
+        denied("not granted: mock", f"dubbo={large}&mock=x")
     admitted("dubbo=claims.A", "dubbo-protocol=tri", "exports=pod")
     for format, more in (("spring", 'spring-metadata={"zone":"east"}'), ("curator", 'curator-payload={"zone":"east"}')):
         admitted(f"{format}=claims.orders", f"{format}-ssl-port=https", f"{format}-uri-spec={{address}}", more)

@@ -44,13 +44,19 @@ spec:
         .map(names, names.map(a, '\t' + object.metadata.annotations[a]
         .findAll(r'[^\t-\r\x{85}\pZ\x{200b}-\x{200f}\x{2060}\x{feff}]+').join(' ')).join('')
         .replace('\uff0c', ',').replace('\u3001', ',').replace('\uff1b', ';').replace('\uff1a', ':'))
-    # Entries are separated as in crates/bridge-core/src/list.rs. RE2 has no lookahead, so a line break marks the end of
-    # each word. An entry is in quotes, or is a key with optional parameters. These continue after a separator for: a
-    # further method; a further parameter, or class in a list of classes; text before "&"; a word that is no class.
-    - name: entries
+    # RE2 has no lookahead, so a line break marks the end of each word.
+    - name: marked
       expression: >-
-        (variables.lists[0].replace(' ', '\n ').replace(',', '\n,').replace(';', '\n;').replace('\t', '\n\t') + '\n')
-        .findAll(
+        variables.lists[0].replace(' ', '\n ').replace(',', '\n,').replace(';', '\n;').replace('\t', '\n\t') + '\n'
+    # Entries are separated as in crates/bridge-core/src/list.rs. An entry is in quotes, or is a key with optional
+    # parameters. These continue after a separator for: a further method; a further parameter, or class in a list of
+    # classes; text before "&"; a word that is no class.
+    # The API server limits the cost of each expression, here the length of the text times that of the pattern. Longer
+    # texts get a shorter pattern, in which only white space ends the parameters. The bridge still checks them exactly.
+    - name: items
+      expression: >-
+        size(variables.marked) > 119000 ? variables.lists[0].findAll(r'(?: ?: ?|[^\s,;?])+(?:[?](?:\S*[^\s,;])?)?') :
+        variables.marked.findAll(
         r'"[^"\t]*"|\x27[^\x27\t]*\x27|“[^”\t]*”|‘[^’\t]*’|' +
         r'(?:[\n ]*:[\n ]*|[^\s,;?])+(?:[?](?:' +
         r'[\s,;]*\bmethods=[^\s,;&]*(?:\n?,[\n ,;]*[a-z][^\s,;.?:&]*[\n&])+|' +
@@ -58,6 +64,9 @@ spec:
         r'[\n,;][^ \t?&]*&|' +
         r'[\n,;]+(?:(?:[\w$-]+|[\w$.-]*\.(?:[a-z\d_][\w$-]*)?)[?:\n]|[\w$.-]*[^\w$.\s,;?:-])|' +
         r'[^\s,;])*)?')
+    - name: entries
+      expression: >-
+        variables.items
         .map(entry, (size(entry) > 1 && entry.matches('^["\x27\u201c\u2018]') ? entry.substring(1, size(entry) - 1) : entry)
         .replace('\n', '').trim())
     # An empty value means the Service's name, or the name that a pod registers. A view without an application has that
