@@ -5,7 +5,7 @@ use zoobridge_core::bindings::Readers;
 use zoobridge_core::format::HARMLESS_DUBBO_PARAMETERS;
 use zoobridge_core::rules::{Pattern, Rule};
 
-use super::Config;
+use super::{Config, acl_list};
 
 const NAMESPACE: &str = "{namespace}";
 
@@ -23,6 +23,28 @@ impl Config {
             cautions.extend(format.cautions().iter().map(|caution| format!("formats[{index}].{caution}")));
         }
         cautions.extend(self.shared_readers());
+        cautions.extend(self.joined_acls());
+        cautions
+    }
+
+    /// Unlike zkCli, the configuration takes one entry of an ACL in each string.
+    fn joined_acls(&self) -> Vec<String> {
+        let mut cautions = Vec::new();
+        for config in self.each() {
+            let acls = &config.zookeeper.acls;
+            let templates = [("leaves", &acls.leaves), ("parents", &acls.parents), ("own", &acls.own)]
+                .map(|(key, acl)| (format!("ensemble {}: zookeeper.acls.{key}", config.ensemble), acl));
+            let of_bindings =
+                config.bound().map(|binding| (format!("binding {}: acl", binding.name), &binding.acl));
+            for (key, acl) in templates.into_iter().chain(of_bindings) {
+                if acl.iter().flatten().any(|item| acl_list::entries(item).len() > 1) {
+                    cautions.push(format!(
+                        "{key}: entries that are joined by a comma count as the name of one user, so the intended \
+                         users get no access; write each entry as an item of the list"
+                    ));
+                }
+            }
+        }
         cautions
     }
 

@@ -1,5 +1,6 @@
 //! The configuration in `zoobridge.yaml`. `config/zoobridge.yaml` is a sample with comments.
 
+pub(crate) mod acl_list;
 mod bindings;
 mod budgets;
 mod cautions;

@@ -48,6 +48,34 @@ def test_writes_and_the_remedies_of_their_errors(processes, tmp_path, kind):
     zk(at, "rm", "-r", "/a", "--yes", error="there is no znode")
 
 
+@pytest.mark.parametrize("kind", ["ours", pytest.param("apache", marks=pytest.mark.long(name="differential"))])
+def test_acl_is_split_at_commas_as_in_zkcli(processes, kind):
+    at = Server(processes, kind, "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider").start().address
+    client = connect(at)
+    client.create("/set")
+    for typo in ("sasl:app:cdrwa,wrold:anyone:r", "sasl:app:all,world:anyone:r", "sasl:app,world:anyone:r"):
+        zk(at, "setacl", "/set", typo, error="invalid value")
+    zk(at, "setacl", "/set", "sasl:app:cdrwa,world:anyone:r")
+    zk(at, "create", "/created", "--acl", "sasl:app:cdrwa, world:anyone:r")
+    for path in ("/set", "/created"):
+        assert [(*acl.id, acl.perms) for acl in client.get_acls(path)[0]] == [("sasl", "app", 31), ("world", "anyone", 1)]
+
+
+@pytest.mark.parametrize(
+    ("item", "is_joined"),
+    [("sasl:app:cdrwa,world:anyone:r", True), ("x509:CN=a,O=b:r,x509:CN=c:r", True), ("x509:CN=app:ca,O=Acme, C=DE:r", False)],
+)
+def test_configuration_warns_of_such_a_list(tmp_path, item, is_joined):
+    acl = ["world:anyone:cdrwa", item]
+    binding = {"name": "a", "namespace": "shop", "configMap": "a", "path": "/a", "direction": "to-zookeeper", "acl": [item]}
+    config = tmp_path / "zoobridge.yaml"
+    zookeeper = {"connect": "127.0.0.1", "digestFile": "/login", "acls": {"parents": acl}}
+    rule = {"formats": [], "bindings": {"paths": ["/a"]}}
+    config.write_text(json.dumps({"zookeeper": zookeeper, "rules": [rule], "bindings": [binding]}))
+    done = attempt(zoobridge(), "config", "check", config)
+    assert (done.returncode, (done.stdout + done.stderr).count("joined by a comma")) == (0, 2 * is_joined), done
+
+
 def test_protected_znodes(server, tmp_path):
     at, client = server.address, connect(server.address)
     for path in ("/zoobridge/a", "/chroot/a", "/chroot/zoobridge/a", "/chroot/zz", "/state/a"):

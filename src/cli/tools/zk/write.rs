@@ -9,7 +9,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use serde::Serialize;
 use zk_client::{Options, RequestError, Session};
-use zk_wire::acl::{Acl, perms};
+use zk_wire::acl::{Acl, AclError, perms};
 use zk_wire::codes::{CreateMode, ErrorCode};
 use zk_wire::request::{CreateRequest, Request, SetAclRequest};
 use zoobridge_core::format::printable;
@@ -18,6 +18,10 @@ use zoobridge_core::model::ZnodePath;
 use super::super::error_line;
 use super::super::output::{Output, count, json_line};
 use super::{Servers, open, path};
+use crate::config::acl_list;
+
+/// The entries in one argument. With this name, clap takes them for one value.
+type AclEntries = Vec<Acl>;
 
 // The options of every subcommand that writes.
 #[derive(Debug, clap::Args)]
@@ -48,9 +52,9 @@ pub(super) struct CreateArgs {
     /// Also create missing parents, with the same ACL.
     #[arg(short, long)]
     parents: bool,
-    /// An entry of the ACL. May be repeated.
-    #[arg(long, value_name = "SCHEME:ID:PERMS", default_value = "world:anyone:cdrwa")]
-    acl: Vec<Acl>,
+    /// Entries of the ACL, separated by commas. May be repeated.
+    #[arg(long, value_name = "SCHEME:ID:PERMS", default_value = "world:anyone:cdrwa", value_parser = acl_entries)]
+    acl: Vec<AclEntries>,
 }
 
 // The command line of `set`.
@@ -74,9 +78,9 @@ pub(super) struct SetArgs {
 pub(super) struct SetAclArgs {
     #[command(flatten)]
     common: WriteOptions,
-    /// The entries of the new ACL.
-    #[arg(value_name = "SCHEME:ID:PERMS", required = true)]
-    acl: Vec<Acl>,
+    /// The entries of the new ACL, as separate arguments or separated by commas.
+    #[arg(value_name = "SCHEME:ID:PERMS", required = true, value_parser = acl_entries)]
+    acl: Vec<AclEntries>,
 }
 
 // The command line of `rm`.
@@ -93,12 +97,13 @@ pub(super) struct RemoveArgs {
 }
 
 pub(super) async fn create(args: &CreateArgs) -> anyhow::Result<()> {
-    check_digests(&args.acl)?;
+    let acl = args.acl.concat();
+    check_digests(&acl)?;
     let data = read_data(args.data.as_deref(), args.from_file.as_deref())?;
     let writer = Writer::open(&args.common).await?;
     let path = &args.common.path;
     let request = |path: &ZnodePath, data| {
-        let acl = args.acl.clone();
+        let acl = acl.clone();
         Request::Create(CreateRequest {
             path: path.to_string(),
             data: Some(data),
@@ -115,7 +120,7 @@ pub(super) async fn create(args: &CreateArgs) -> anyhow::Result<()> {
         missing.push(parent);
     }
     ensure!(
-        missing.is_empty() || args.acl.iter().any(|entry| entry.perms & perms::CREATE != 0),
+        missing.is_empty() || acl.iter().any(|entry| entry.perms & perms::CREATE != 0),
         "parents with this ACL could have no children: create them first, with the permission c"
     );
     for parent in missing.iter().rev() {
@@ -137,10 +142,10 @@ pub(super) async fn set(args: &SetArgs) -> anyhow::Result<()> {
 }
 
 pub(super) async fn set_acl(args: &SetAclArgs) -> anyhow::Result<()> {
-    check_digests(&args.acl)?;
+    let acl = args.acl.concat();
+    check_digests(&acl)?;
     let writer = Writer::open(&args.common).await?;
-    let request =
-        SetAclRequest { path: args.common.path.to_string(), acl: args.acl.clone(), version: ANY_VERSION };
+    let request = SetAclRequest { path: args.common.path.to_string(), acl, version: ANY_VERSION };
     let result = writer.session.request(Request::SetAcl(request)).await;
     writer.finish(Action::Update, result).await
 }
@@ -302,6 +307,10 @@ impl<'a> Writer<'a> {
         };
         anyhow!("cannot {} {}: {reason}", action.verb(), printable(path.as_str()))
     }
+}
+
+fn acl_entries(list: &str) -> Result<AclEntries, AclError> {
+    acl_list::entries(list).into_iter().map(str::parse).collect()
 }
 
 /// A password in the place of its hash would lock out everybody but the superuser.
