@@ -1,6 +1,8 @@
 //! Connects to the Kubernetes API in the same way as kubectl: by `--kubeconfig`, by the files in KUBECONFIG, by
 //! `~/.kube/config`, or by the pod's ServiceAccount.
 
+mod http_client;
+mod plugin;
 mod proxy;
 mod route;
 mod token;
@@ -20,17 +22,16 @@ use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
 };
 use kube::api::PostParams;
-use kube::client::ClientBuilder;
 use kube::config::{Cluster, Config, ExecAuthCluster, Kubeconfig, KubeconfigError};
 use kube::{Api, Client};
+use serde::Serialize;
 use serde_json::Value;
-use tower::util::MapRequestLayer;
 use zoobridge_core::model::is_label;
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::kubernetes::connection::Connection;
 use zoobridge_io::kubernetes::watch::WATCH_SECONDS;
 
-use self::token::Token;
+pub(crate) use self::plugin::client;
 
 /// The request timeout of interactive commands.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,7 +75,9 @@ const HEADING: &str = "Kubernetes options";
 
 /// Like KUBECONFIG, the options apply to the whole process.
 static TARGET: OnceLock<Target> = OnceLock::new();
-/// The context of the first connection. A later `kubectl config use-context` must not redirect a running tool.
+/// The kubeconfig is read once: it may be a pipe, and `kubectl config use-context` must not redirect a running tool.
+static CONFIG: OnceLock<Result<Config, String>> = OnceLock::new();
+/// The name of its context, for messages.
 static CONTEXT: OnceLock<String> = OnceLock::new();
 
 impl Target {
@@ -182,9 +185,14 @@ pub(super) fn transport(read_timeout: Duration) -> anyhow::Result<(Client, Strin
 
 /// How to reach the cluster of the kubeconfig, or the one that this process runs in.
 pub(crate) fn config() -> anyhow::Result<Config> {
+    let loaded = CONFIG.get_or_init(|| load().map_err(|error| with_causes(error.as_ref())));
+    loaded.clone().map_err(anyhow::Error::msg)
+}
+
+fn load() -> anyhow::Result<Config> {
     let Target { kubeconfig, context, .. } = TARGET.get_or_init(Target::default);
     let files = kubeconfig.clone().map_or_else(files, |file| vec![file]);
-    let merged = read(&files, context.as_ref().or(CONTEXT.get()).map(String::as_str))?;
+    let merged = read(&files, context.as_deref())?;
     if let Some(name) = merged.as_ref().and_then(|merged| merged.current_context.clone()) {
         let _ = CONTEXT.set(name);
     }
@@ -206,29 +214,6 @@ pub(crate) fn config() -> anyhow::Result<Config> {
     };
     config.apply_debug_overrides();
     Ok(config)
-}
-
-/// Creates a client that reads its token file regularly, since tokens in files are renewed.
-pub(crate) fn client(mut config: Config) -> anyhow::Result<Client> {
-    // If there is both a token and a token file, use the file if it can be read.
-    let token = match config.auth_info.token_file.take().map(|path| Token::read(path.into())) {
-        Some(Err(error)) if config.auth_info.token.is_none() => return Err(error),
-        token => token.and_then(Result::ok),
-    };
-    if token.is_some() {
-        config.auth_info.token = None;
-    }
-    // Without TLS, do not load the system's trust store.
-    if config.cluster_url.scheme_str() == Some("http") && config.proxy_url.is_none() {
-        config.root_cert.get_or_insert_default();
-    }
-    let builder = ClientBuilder::try_from(config).context("cannot connect to the Kubernetes API")?;
-    Ok(match token {
-        Some(token) => {
-            builder.with_layer(&MapRequestLayer::new(move |request| token.authorize(request))).build()
-        }
-        None => builder.build(),
-    })
 }
 
 fn files() -> Vec<PathBuf> {
@@ -320,16 +305,20 @@ fn chosen(kubeconfig: &Kubeconfig) -> anyhow::Result<Config> {
     Ok(config)
 }
 
+/// The content of the field `NAME-data` of a cluster or a user, or else of the file in its field `NAME`.
+fn data_or_file(object: &impl Serialize, name: &str) -> anyhow::Result<Option<Vec<u8>>> {
+    let fields = serde_json::to_value(object)?;
+    let field = |name: &str| fields[name].as_str().filter(|text| !text.is_empty());
+    if let Some(data) = field(&format!("{name}-data")) {
+        return STANDARD.decode(data).map(Some).with_context(|| format!("{name}-data is not base64"));
+    }
+    field(name)
+        .map(|path| text::read(Path::new(path)).with_context(|| format!("cannot read {path}")))
+        .transpose()
+}
+
 fn authorities(cluster: &Cluster) -> anyhow::Result<Option<Vec<Vec<u8>>>> {
-    let pem = match (&cluster.certificate_authority_data, &cluster.certificate_authority) {
-        (Some(data), _) if !data.is_empty() => {
-            STANDARD.decode(data).context("certificate-authority-data is not base64")?
-        }
-        (_, Some(path)) if !path.is_empty() => {
-            text::read(Path::new(path)).with_context(|| format!("cannot read {path}"))?
-        }
-        _ => return Ok(None),
-    };
+    let Some(pem) = data_or_file(cluster, "certificate-authority")? else { return Ok(None) };
     let sections = text::pem::sections(&pem).context("the certificate authority")?;
     Ok(Some(
         sections.into_iter().filter(|section| section.is_certificate()).map(|section| section.der).collect(),
