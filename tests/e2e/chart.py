@@ -14,6 +14,7 @@ RELEASE = "zoobridge"
 RELEASE_0_2 = "9ae7ad1"
 RELEASE_0_3 = "de5a6436"
 RELEASE_0_4 = "ad2c2e5a"
+RELEASE_0_5 = "33a94289"
 CONTAINERS = ["zoobridge", "check", "passwords", "test", "backup", "maintenance"]
 
 

@@ -14,7 +14,7 @@ ON_MACHINES = [ENSEMBLE, "docs/server/migrate.md"]
 RECOVERY = "docs/server/recovery.md"
 # One section is for an installation with a single server; test_upgrade.py runs that.
 KUSTOMIZE = "docs/operations/deployment.md"
-# Its installation is then rolled back.
+# Its installation then gets a priority level.
 CHART_README = "deploy/chart/README.md"
 # Their commands run against `zoobridge demo`.
 DASHBOARD = "docs/operations/dashboard.md"

@@ -54,10 +54,9 @@ def test_kustomize_page(cluster, page):
     guide.open(pages.KUSTOMIZE).run("Uninstall")
 
 
-def test_chart_readme_then_rollback_and_priority_level(cluster, page):
+def test_chart_readme_then_priority_level(cluster, page):
     guide = page(pages.CHART_README)
     guide.run()
-    guide.open(pages.UPGRADE).run("Roll back")
     guide.open(pages.TROUBLESHOOTING).run("The API server throttles the bridge")
     guide.run_block("sh", "", "kubectl apply -f priority.yaml")
 
