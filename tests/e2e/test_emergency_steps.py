@@ -53,9 +53,7 @@ def test_hold_is_extended_while_the_bridge_is_down_and_the_repair_is_accepted(ow
     kubectl("delete", "replicasets", "-l", "app=zoobridge", namespace=NAMESPACE)
     eventually("the keepers renew the sessions", lambda: remaining_hours() == [1, 1])
 
-    _diagnosis, *extension = manual.open(pages.RUNBOOK).blocks("ZoobridgeKeeperActive")
-    for block in extension:
-        manual.run_block(*block)
+    manual.open(pages.KEEPER).run("Extend the hold")
     eventually("the hold is longer", lambda: remaining_hours() == [4, 4], 2 * TIMEOUT)
 
     manual.add_values("resources: {limits: {memory: 1Gi}}")
