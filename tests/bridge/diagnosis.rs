@@ -209,11 +209,15 @@ async fn a_large_installation_gets_the_same_answers_without_being_read() {
     let sides = with_orders().await;
     let client = &sides.client;
     let eye = session(sides.zookeeper()).await;
-    for path in ["/vms", "/vms/billing"] {
+    for path in ["/staging", "/vms", "/vms/billing"] {
         eye.create(path, "", Acl::open(), CreateMode::Persistent).await.unwrap();
     }
     eye.create("/vms/billing/10.3.0.1:80", "", Acl::open(), CreateMode::Ephemeral).await.unwrap();
-    let files = Files::with(&sides.kube, sides.zookeeper(), &format!("{RULES}\n{IMPORTS}"));
+    let files = Files::with(
+        &sides.kube,
+        sides.zookeeper(),
+        &format!("paths: {{staging: /staging}}\n{RULES}\n{IMPORTS}"),
+    );
     let bridge = files.bridge();
     until(&eye, DIRECTORY, &["10.0.0.1:8080"]).await;
     // Only the other Service in its directory explains why it is refused.
@@ -237,11 +241,11 @@ async fn a_large_installation_gets_the_same_answers_without_being_read() {
     }
     eventually(async || leaves(&eye, "/zoobridge/test/state/summary").await == ["counts", "refusals"]).await;
     let (_, mut full) = files.json(&["status", "--full"]).await;
-    // A tool that reads the whole registry now logs a warning, so that its output is not JSON.
+    // A tool that does not use the summary now logs a warning, so that its output is not JSON.
     let unreadable = vec![Acl::world(perms::ALL & !perms::READ)];
-    eye.create("/services/private", "", unreadable, CreateMode::Persistent).await.unwrap();
-    assert!(files.run(&["doctor", "--full"]).await.1.contains("/services/private"));
-    assert!(!files.run(&["doctor"]).await.1.contains("/services/private"));
+    eye.create("/staging/private", "", unreadable, CreateMode::Persistent).await.unwrap();
+    assert!(files.run(&["doctor", "--full"]).await.1.contains("/staging/private"));
+    assert!(!files.run(&["doctor"]).await.1.contains("/staging/private"));
     assert!(files.run(&["explain", "ordrs"]).await.1.contains("add --registered"));
     let (_, reported) = files.json(&["status"]).await;
     full["reportedByLeader"] = true.into();
@@ -264,7 +268,7 @@ async fn a_large_installation_gets_the_same_answers_without_being_read() {
     assert_eq!(files.run(&["doctor"]).await.0, 3);
 
     // The stored summary is now out of date: the conflict has ended, and a new endpoint is not written.
-    eye.delete("/services/private", -1).await.unwrap();
+    eye.delete("/staging/private", -1).await.unwrap();
     Api::<Service>::default_namespaced(client.clone())
         .delete("orders", &DeleteParams::default())
         .await

@@ -19,5 +19,6 @@ pub mod problem;
 pub mod publish;
 pub mod publisher;
 pub mod queue;
+pub mod read_scope;
 pub mod record;
 pub mod rules;

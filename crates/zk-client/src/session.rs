@@ -26,7 +26,7 @@ use crate::credentials::{Credentials, Permit};
 use crate::driver::{Driver, Submission};
 use crate::error::{AttachError, Lost, MultiFailure, RequestError};
 use crate::event::{EventSender, Events};
-use crate::fallback::{Fallback, OneTimeWatches, Support};
+use crate::fallback::{Fallback, OneTimeWatches, PathFilter, Support};
 use crate::handshake::handshake;
 use crate::options::{Auth, Opening, Options};
 use crate::sasl;
@@ -216,6 +216,15 @@ impl Session {
     #[must_use]
     pub fn support(&self) -> Support {
         self.support
+    }
+
+    /// Without persistent watches, each znode below a watched path costs a watch. This skips the znodes that `includes`
+    /// rejects, and their descendants. Call it before the first watch is added.
+    #[doc(hidden)]
+    pub fn limit_one_time_watches(&self, includes: impl Fn(&str) -> bool + Send + 'static) {
+        if let Some(watches) = &self.one_time_watches {
+            watches.set_filter(PathFilter(Box::new(includes)));
+        }
     }
 
     /// Waits for the events of all changes that earlier responses have shown. Only one-time watches lag behind those.

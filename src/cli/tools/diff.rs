@@ -13,7 +13,7 @@ use zoobridge_core::publish::{KeepReason, Refused};
 
 use super::bindings::{self, Bound};
 use super::kept::KeptZnode;
-use super::observed::ObservedState;
+use super::observed::{Holds, ObservedState};
 use super::output::count;
 use super::table::table;
 use super::terminal;
@@ -70,7 +70,8 @@ pub(in crate::cli) async fn run(args: SomeArgs) -> anyhow::Result<ExitCode> {
     let (client, namespace) = kubernetes().await?;
     let known = RefCell::new(BTreeSet::new());
     let of = async |config: &Config| {
-        let observed = ObservedState::read(config, &client, &namespace).await?;
+        let observed =
+            ObservedState::read_named(config, &client, &namespace, &args, Holds::Continued).await?;
         let ToolResult { what: bound, problems, .. } =
             bindings::read(config, &client, |object| args.is_about_object(object)).await;
         let mut known = known.borrow_mut();

@@ -1,6 +1,7 @@
 //! Reads Kubernetes and ZooKeeper for the tools.
 
 mod one;
+mod reader;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -17,26 +18,28 @@ use zk_client::{AttachError, Events, Opening, Options, Permit, RequestError, Ses
 use zk_wire::ids::SessionId;
 use zoobridge_controllers::publish::{DryRun, DryRunResult};
 use zoobridge_core::format::printable;
-use zoobridge_core::model::ZnodePath;
+use zoobridge_core::model::{ServiceKey, ZnodePath};
 use zoobridge_core::rules::Rules;
 use zoobridge_io::kubernetes::api_error::said;
 use zoobridge_io::kubernetes::{LeaseObject, Observation, PodMetadata, Store};
 use zoobridge_io::zookeeper::{AttemptError, Ensemble, LEADER, Records, Tree, read_state, stored_holds};
 
+use super::SomeArgs;
 use super::imports::{Imports, imports};
 use super::installation::Installation;
 use super::terminal::error_line;
 use crate::config::Config;
 pub(super) use one::objects_of;
+use reader::{RegistryReader, Selection, warn_of_unreadable};
 pub(super) use zoobridge_io::clock::now_ms;
 
 /// The state of Kubernetes and ZooKeeper, and what the bridge would do now.
 pub(super) struct ObservedState {
     pub(super) store: Store,
-    /// Empty if ZooKeeper cannot be read.
+    /// The staging root, and the directories that concern the Services. Empty if ZooKeeper cannot be read.
     pub(super) tree: Tree,
     pub(super) knows_zookeeper: bool,
-    /// Whether only the znodes of one Service were read.
+    /// Whether only the objects and records of one Service were read.
     pub(super) is_partial: bool,
     /// The sessions of the bridge's Secret.
     pub(super) ours: BTreeSet<SessionId>,
@@ -57,7 +60,8 @@ pub(super) struct Registry {
 }
 
 /// What a dry run assumes about the leader's holds.
-enum Holds {
+#[derive(Clone, Copy)]
+pub(super) enum Holds {
     Continued,
     Ended,
 }
@@ -79,7 +83,7 @@ impl ObservedState {
         client: &Client,
         namespace: &str,
     ) -> anyhow::Result<ObservedState> {
-        Self::read_all(config, client, namespace, Holds::Continued).await
+        Self::read_selected(config, client, namespace, Selection::All, Holds::Continued).await
     }
 
     /// Like [`ObservedState::read`], as if all holds had ended.
@@ -88,28 +92,36 @@ impl ObservedState {
         client: &Client,
         namespace: &str,
     ) -> anyhow::Result<ObservedState> {
-        Self::read_all(config, client, namespace, Holds::Ended).await
+        Self::read_selected(config, client, namespace, Selection::All, Holds::Ended).await
     }
 
-    /// Like [`ObservedState::read`], with less memory: `tree` lacks the bridge's own leaves. Returns their number for
-    /// each session instead.
+    /// Like [`ObservedState::read`]. If the command line names Services, only their plans are meaningful.
+    pub(super) async fn read_named(
+        config: &Config,
+        client: &Client,
+        namespace: &str,
+        args: &SomeArgs,
+        holds: Holds,
+    ) -> anyhow::Result<ObservedState> {
+        let keys: Vec<_> = args.named_keys().cloned().collect();
+        let selection = if args.services.is_empty() { Selection::All } else { Selection::Only(&keys) };
+        Self::read_selected(config, client, namespace, selection, holds).await
+    }
+
+    /// Like [`ObservedState::read`], and also returns the number of the bridge's leaves in each session.
     pub(super) async fn read_counting_leaves(
         config: &Config,
         client: &Client,
         namespace: &str,
     ) -> anyhow::Result<(ObservedState, BTreeMap<SessionId, usize>)> {
-        let (store, mut registry, imports) = both_sides(config, client, namespace).await?;
-        let whole = std::mem::take(&mut registry.tree);
+        let observed = Self::read(config, client, namespace).await?;
         let mut leaves = BTreeMap::new();
-        for (path, znode) in &whole.znodes {
-            if whole.is_leaf_of(&registry.ours, path) {
+        for (path, znode) in &observed.tree.znodes {
+            if observed.tree.is_leaf_of(&observed.ours, path) {
                 *leaves.entry(znode.stat.ephemeral_owner).or_default() += 1;
-            } else {
-                registry.tree.znodes.insert(path.clone(), znode.clone());
             }
         }
-        let observed = Self::plan_in(whole, config, store, Some(registry), Holds::Continued).await?;
-        Ok((ObservedState { imports, ..observed }, leaves))
+        Ok((observed, leaves))
     }
 
     /// Warns of holds that keep znodes published, for a report that ignores them. Returns whether there is one.
@@ -127,20 +139,39 @@ impl ObservedState {
 
     /// A completed dry run of publishing under other rules, without holds.
     pub(super) async fn dry_run_with(&self, config: &Config, rules: Rules) -> anyhow::Result<DryRun> {
-        let mut dry_run = dry_run(config, rules, self.tree.clone(), &self.tree, &self.ours, &self.records)?
-            .with_records(&self.records);
+        let mut dry_run =
+            dry_run(config, rules, &self.tree, &self.ours, &self.records)?.with_records(&self.records);
         dry_run.settle(&self.store).await;
         Ok(dry_run)
     }
 
-    async fn read_all(
+    async fn read_selected(
         config: &Config,
         client: &Client,
         namespace: &str,
+        selection: Selection<'_>,
         holds: Holds,
     ) -> anyhow::Result<ObservedState> {
-        let (store, registry, imports) = both_sides(config, client, namespace).await?;
-        Ok(ObservedState { imports, ..Self::plan(config, store, Some(registry), holds).await? })
+        let (store, (session, registry, namespace)) =
+            tokio::try_join!(services(config, client), own_state(config, client, namespace))?;
+        let mut observed =
+            RegistryReader::new(config, &session)?.plan(selection, store, registry, holds).await?;
+        // The session holds no znodes. If this request is lost, the session expires.
+        let _ = session.close().await;
+        let may_be_imported = |key: &ServiceKey| {
+            config.imports.iter().any(|import| import.may_write_to(&key.namespace))
+                || observed.store.service(key).is_none_or(|service| service.is_imported)
+        };
+        if !matches!(selection, Selection::Only(keys) if !keys.iter().any(may_be_imported)) {
+            observed.imports = imports(config, client, &namespace, &observed.ownership()).await?;
+        }
+        Ok(observed)
+    }
+
+    /// What imports need to recognize the bridge's own leaves.
+    fn ownership(&self) -> Registry {
+        let tree = Tree { statics: self.tree.statics.clone(), ..Tree::default() };
+        Registry { tree, ours: self.ours.clone(), ..Registry::default() }
     }
 
     /// Plans everything but the imports.
@@ -150,21 +181,9 @@ impl ObservedState {
         registry: Option<Registry>,
         holds: Holds,
     ) -> anyhow::Result<ObservedState> {
-        let simulated = registry.as_ref().map(|registry| registry.tree.clone()).unwrap_or_default();
-        Self::plan_in(simulated, config, store, registry, holds).await
-    }
-
-    /// The dry run writes to `simulated`.
-    async fn plan_in(
-        simulated: Tree,
-        config: &Config,
-        store: Store,
-        registry: Option<Registry>,
-        holds: Holds,
-    ) -> anyhow::Result<ObservedState> {
         let knows_zookeeper = registry.is_some();
         let Registry { tree, ours, records } = registry.unwrap_or_default();
-        let dry_run = dry_run(config, config.rules.clone(), simulated, &tree, &ours, &records)?;
+        let dry_run = dry_run(config, config.rules.clone(), &tree, &ours, &records)?;
         let mut dry_run = match holds {
             Holds::Continued => dry_run.with_holds(&records, now_ms()),
             Holds::Ended => dry_run.with_records(&records),
@@ -185,27 +204,14 @@ impl ObservedState {
     }
 }
 
-async fn both_sides(
-    config: &Config,
-    client: &Client,
-    namespace: &str,
-) -> anyhow::Result<(Store, Registry, Imports)> {
-    let (store, (registry, namespace)) =
-        tokio::try_join!(services(config, client), registry(config, client, namespace))?;
-    let imports = imports(config, client, &namespace, &registry).await?;
-    Ok((store, registry, imports))
-}
-
-/// `tree` needs only the znodes of other clients.
 fn dry_run(
     config: &Config,
     rules: Rules,
-    simulated: Tree,
     tree: &Tree,
     ours: &BTreeSet<SessionId>,
     records: &Records,
 ) -> anyhow::Result<DryRun> {
-    let dry_run = DryRun::new(rules, config.roots()?, simulated, ours.clone()).with_policy(config.policy);
+    let dry_run = DryRun::new(rules, config.roots()?, tree.clone(), ours.clone()).with_policy(config.policy);
     Ok(dry_run
         .with_exports(config.export_sources(), tree, records)
         .with_groups(config.groups_here(), now_ms()))
@@ -286,41 +292,48 @@ pub(super) fn refused(error: &kube::Error) -> anyhow::Error {
     }
 }
 
-/// Reads the znodes below the roots, which sessions belong to the bridge, and its state.
+/// Reads the providers of all clients at a limited rate, which sessions belong to the bridge, and its state.
 pub(super) async fn read_ensemble(
     config: &Config,
     client: &Client,
     namespace: &str,
 ) -> anyhow::Result<(Tree, BTreeSet<SessionId>, Records)> {
-    let (Registry { tree, ours, records }, _) = registry(config, client, namespace).await?;
+    let (session, Registry { ours, records, .. }, _) = own_state(config, client, namespace).await?;
+    let own = config.own()?;
+    let reader = RegistryReader::new(config, &session)?;
+    let tree = async { reader.read_all_providers().await?.with_statics(&session, &own).await };
+    let tree = tree.await.context("cannot read ZooKeeper")?;
+    let _ = session.close().await;
+    warn_of_unreadable(&tree);
     Ok((tree, ours, records))
 }
 
-/// Like [`read_ensemble`], and also returns the namespace in which the bridge was found.
+/// Reads which sessions and persistent leaves belong to the bridge. Also returns the namespace in which it was found.
 pub(super) async fn registry(
     config: &Config,
     client: &Client,
     namespace: &str,
 ) -> anyhow::Result<(Registry, String)> {
-    let groups = config.groups_here().0.into_iter().map(|group| group.path);
-    let roots = config.roots()?.0.into_values().chain(groups).chain(config.export_sources().staging);
-    let own = config.own()?;
+    let (session, mut registry, namespace) = own_state(config, client, namespace).await?;
+    RegistryReader::new(config, &session)?
+        .find_statics(&mut registry.tree)
+        .await
+        .context("cannot read ZooKeeper")?;
+    let _ = session.close().await;
+    Ok((registry, namespace))
+}
+
+/// Opens a session, and reads everything but the tree. Also returns the namespace in which the bridge was found.
+async fn own_state(
+    config: &Config,
+    client: &Client,
+    namespace: &str,
+) -> anyhow::Result<(Session, Registry, String)> {
     let session = session(config).await?;
     let installation = Installation::find(config, client, namespace, &session).await?;
     let ours = installation.sessions(config, client, &session).await?;
-    let tree = async { Tree::read(&session, roots).await?.with_statics(&session, &own).await };
-    let read = tokio::try_join!(tree, read_state(&session, &own, None));
-    let (tree, records) = read.context("cannot read ZooKeeper")?;
-    // The session holds no znodes. If this request is lost, the session expires.
-    let _ = session.close().await;
-    warn_of_unreadable(&tree);
-    Ok((Registry { tree, ours, records }, installation.namespace))
-}
-
-fn warn_of_unreadable(tree: &Tree) {
-    for path in &tree.unreadable {
-        tracing::warn!("no permission to read {path}; skipping its descendants");
-    }
+    let records = read_state(&session, &config.own()?, None).await.context("cannot read ZooKeeper")?;
+    Ok((session, Registry { tree: Tree::default(), ours, records }, installation.namespace))
 }
 
 /// The name of the leader replica, as recorded in an ensemble. `fence` is the directory of the fence.

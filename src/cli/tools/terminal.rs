@@ -8,6 +8,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use textwrap::{Options, WordSplitter};
 use tokio_util::task::AbortOnDropHandle;
 use zoobridge_core::format::printable;
+use zoobridge_io::zookeeper::Pace;
 
 const PROGRESS_AFTER: Duration = Duration::from_secs(1);
 const TICK: Duration = Duration::from_millis(100);
@@ -60,7 +61,7 @@ pub(super) fn style(verdict: &str) -> Style {
     }
 }
 
-/// Shows the elapsed time on standard error while `work` takes longer than a second.
+/// Shows the elapsed time and the number of reads on standard error while `work` takes longer than a second.
 pub(super) async fn with_progress<T>(work: impl Future<Output = T>) -> T {
     if !io::stderr().is_terminal() {
         return work.await;
@@ -68,11 +69,15 @@ pub(super) async fn with_progress<T>(work: impl Future<Output = T>) -> T {
     // Planning does not yield, so the spinner needs its own task.
     let spinner = AbortOnDropHandle::new(tokio::spawn(async {
         tokio::time::sleep(PROGRESS_AFTER).await;
-        let style = ProgressStyle::with_template("{spinner} working ({elapsed})");
+        let style = ProgressStyle::with_template("{spinner} working ({elapsed}){msg}");
         let bar =
             ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
         let bar = bar.with_elapsed(PROGRESS_AFTER).with_finish(ProgressFinish::AndClear);
         loop {
+            let reads = Pace::total_reads();
+            if reads > 0 {
+                bar.set_message(format!(", {reads} reads from ZooKeeper"));
+            }
             bar.tick();
             tokio::time::sleep(TICK).await;
         }

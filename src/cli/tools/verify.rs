@@ -20,7 +20,7 @@ use zoobridge_core::model::{RequiredContent, ServiceKey, SharedZnode, ZnodePath}
 use zoobridge_core::publish::{Reason, Roots};
 
 use super::confirm::known_holds;
-use super::observed::{LIST_TIMEOUT, ObservedState, session};
+use super::observed::{Holds, LIST_TIMEOUT, ObservedState, session};
 use super::output::count;
 use super::relay::Relay;
 use super::selection::Selected;
@@ -143,7 +143,7 @@ async fn verify_within(
             }
             PatchedPods::default()
         });
-        let observed = ObservedState::read_without_holds(config, client, namespace).await?;
+        let observed = ObservedState::read_named(config, client, namespace, &args.some, Holds::Ended).await?;
         let mut verified = verify(&args.some, config, &observed, &mut reader).await?;
         verified.extend(imports::verify(&args.some, config, client, &observed, &mut reader).await?);
         let unselected = patched.unselected(&observed);

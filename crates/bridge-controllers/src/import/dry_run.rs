@@ -158,7 +158,7 @@ impl ImportDryRun {
         session.sync("/").await?;
         planner.lead(Box::new(ours));
         if imports.iter().any(Import::has_dubbo_rules) {
-            planner.handle(RegistryEvent::Rules(Arc::new(read_rules(session).await?)));
+            planner.handle(RegistryEvent::Rules(Arc::new(read_rules(session, &imports).await?)));
         }
         let reading = Reading::new(session, 0);
         for (index, import) in imports.iter().enumerate() {

@@ -91,8 +91,8 @@ pub(super) async fn read_all(
     reading: &Reading<'_>,
     import: &Import,
 ) -> Result<Option<Finding>, RequestError> {
-    let children = match retried(|| reading.session.children(import.root.as_str())).await {
-        Ok(Some((children, _))) => children,
+    let children = match retried(|| children_of_root(reading.session, import)).await {
+        Ok(Some(children)) => children,
         Ok(None) | Err(RequestError::Refused(ErrorCode::NoAuth)) => return Ok(None),
         Err(error) => return Err(error),
     };
@@ -122,6 +122,16 @@ pub(super) async fn read_all(
         }
     }
     Ok(Some(Finding::Everything { directories, unreadable }))
+}
+
+/// The children that the import may want, which need not exist. The list of a large root has megabytes.
+async fn children_of_root(session: &Session, import: &Import) -> Result<Option<Vec<String>>, RequestError> {
+    let root = import.root.as_str();
+    Ok(match import.named_children() {
+        // Unlike `exists`, this needs the same permission as a list on all servers.
+        Some(names) => session.get(root).await?.map(|_| Vec::from_iter(names)),
+        None => session.children(root).await?.map(|(names, _)| names),
+    })
 }
 
 /// What was found at the path of a directory.

@@ -8,14 +8,17 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use zk_client::Support;
+use zk_wire::codes::AddWatchMode;
 use zk_wire::ids::Zxid;
-use zoobridge_core::import::{Backup, DubboRules, Finding, Import, RegistryEvent};
+use zoobridge_core::import::{Backup, DUBBO_MAPPING, DubboRules, Finding, Import, RegistryEvent};
 use zoobridge_core::model::ZnodePath;
+use zoobridge_core::read_scope::ReadScope;
 use zoobridge_io::zookeeper::watcher::{TreeEvent, TreeWatch, TreeWatcher, WatchError, WatchOptions};
 use zoobridge_io::zookeeper::{Ensemble, Pool};
 
 use super::read::{Reading, read_all, read_some};
-use super::read_rules::{concerns_rules, read_rules, rule_roots};
+use super::read_rules::{concerns_rules, mapped_interfaces, read_rules, rule_roots};
 
 /// What this process knew before the watcher started.
 pub(super) struct EarlierReads {
@@ -39,7 +42,8 @@ pub(super) async fn watch_registries(
     sender: mpsc::Sender<RegistryEvent>,
 ) {
     let roots = imports.iter().map(|import| import.root.clone()).chain(rule_roots(&imports)).collect();
-    let options = WatchOptions { resumes: true, audit: Some(audit), ..WatchOptions::default() };
+    let scope = ReadScope::Imports(imports.clone());
+    let options = WatchOptions { resumes: true, audit: Some(audit), scope, ..WatchOptions::default() };
     let mut watcher = TreeWatcher::new(ensemble, roots, options);
     loop {
         let Err(error) = match watcher.connect().await {
@@ -58,6 +62,7 @@ pub(super) async fn watch_registries(
                     sender: &sender,
                     rootless: BTreeSet::new(),
                     rules: Arc::default(),
+                    mappings: BTreeSet::new(),
                     revisions: Vec::new(),
                 }
                 .run()
@@ -87,6 +92,8 @@ struct Reader<'w> {
     rootless: BTreeSet<usize>,
     /// The rules as they were last read.
     rules: Arc<DubboRules>,
+    /// The mappings that have one-time watches.
+    mappings: BTreeSet<ZnodePath>,
     /// The revisions that were read and have not been reported yet.
     revisions: Vec<(ZnodePath, String)>,
 }
@@ -127,7 +134,7 @@ impl Reader<'_> {
 
     /// Reads these paths, and the registries whose root was missing.
     async fn reread(&mut self, paths: &BTreeSet<String>, since: Option<Duration>) -> Result<(), WatchError> {
-        if paths.iter().any(|path| concerns_rules(path, &self.rules)) {
+        if paths.iter().any(|path| concerns_rules(path, &self.rules, self.imports)) {
             self.read_rules().await?;
         }
         for (index, import) in self.imports.iter().enumerate() {
@@ -207,10 +214,31 @@ impl Reader<'_> {
 
     async fn read_rules(&mut self) -> Result<(), WatchError> {
         if self.imports.iter().any(Import::has_dubbo_rules) {
-            self.rules = Arc::new(read_rules(&self.watch.session).await?);
+            loop {
+                self.rules = Arc::new(read_rules(&self.watch.session, self.imports).await?);
+                if !self.watch_mappings().await? {
+                    break;
+                }
+            }
             self.send(RegistryEvent::Rules(Arc::clone(&self.rules))).await;
         }
         Ok(())
+    }
+
+    /// The rules decide which mappings are needed, so the scope of one-time watches has none. Returns whether a watch is
+    /// new, and therefore younger than the last read.
+    async fn watch_mappings(&mut self) -> Result<bool, WatchError> {
+        let session = &self.watch.session;
+        if session.support() == Support::Complete {
+            return Ok(false);
+        }
+        let known = self.mappings.len();
+        for interface in mapped_interfaces(&self.rules, self.imports) {
+            let Ok(path) = ZnodePath::new(&format!("{DUBBO_MAPPING}/{interface}")) else { continue };
+            session.add_watch(path.as_str(), AddWatchMode::PersistentRecursive).await?;
+            self.mappings.insert(path);
+        }
+        Ok(self.mappings.len() > known)
     }
 
     async fn send(&self, event: RegistryEvent) {

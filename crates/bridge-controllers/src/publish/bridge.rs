@@ -220,7 +220,7 @@ impl Bridge {
         driver.watch("pool", once(async move { Event::Failed(watched.ended().await.into()) }));
         driver.watch("zookeeper", received_together(events).map(Event::Pool));
         if let Some(roots) = sources.staging.as_ref().map(RegistrationRoots::staging) {
-            let scope = Scope { roots, ours: None };
+            let scope = Scope { roots, foreign: None };
             driver.watch("staging", watch_registrations(ensemble, scope, audit_interval).map(Event::Staged));
         }
         driver.watch("rules", changes(rules).map(Event::Rules));

@@ -1,6 +1,7 @@
 //! The controller of the leader. It passes events to the planner, and starts the writes and reads that it decides on.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use std::time::Duration;
 use futures::{Stream, StreamExt};
 use kube::Client;
 use kube::runtime::watcher::Event::InitDone;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use zoobridge_core::exports::{RegistrationRoots, UnselectedPods};
@@ -31,7 +33,7 @@ use super::history::Notes;
 use super::metrics::Instruments;
 use super::pods::list_pods;
 use super::queries::LeaderView;
-use super::registrations::{Scope, watch_registrations};
+use super::registrations::{Foreign, Scope, watch_registrations};
 use super::report::Reporter;
 use super::standby::Standby;
 use super::status::{STATUS_INTERVAL, Status};
@@ -53,8 +55,8 @@ struct Leader {
     pool: Pool,
     ensemble: Ensemble,
     client: Client,
-    /// Whether the registrations below the roots that consumers read are watched.
-    is_comparing: bool,
+    /// The addresses of the pods that may register themselves, while the roots that consumers read are watched.
+    searched: Option<watch::Sender<BTreeSet<IpAddr>>>,
     store: Store,
     planner: Planner,
     gates: Gates,
@@ -153,7 +155,7 @@ impl<O> WatchingLeader<O> {
             pool,
             ensemble,
             client,
-            is_comparing: false,
+            searched: None,
             store,
             planner,
             gates,
@@ -239,6 +241,7 @@ impl Leader {
             self.update_status(driver);
             // Expired gates and confirmed holds have queued Services.
             self.work(driver);
+            self.update_searched_addresses();
         }
         self.watch_self_registrations(driver);
     }
@@ -253,20 +256,32 @@ impl Leader {
     /// Watches the roots that consumers read, but only while endpoints of some Service register themselves.
     fn watch_self_registrations(&mut self, driver: &mut Driver<'_, Event>) {
         const NAME: &str = "self-registrations";
-        let is_needed = self.planner.needs_self_registrations();
-        match (std::mem::replace(&mut self.is_comparing, is_needed), is_needed) {
+        match (self.searched.is_some(), self.planner.needs_self_registrations()) {
             (false, true) => {
+                let (sender, addresses) = watch::channel(self.planner.refresh_addresses_to_search());
+                self.searched = Some(sender);
                 let roots = RegistrationRoots::real(self.planner.roots());
-                let scope = Scope { roots, ours: Some(self.pool.clone()) };
+                let scope = Scope { roots, foreign: Some(Foreign { pool: self.pool.clone(), addresses }) };
                 let events = watch_registrations(self.ensemble.clone(), scope, self.planner.audit_interval());
                 driver.watch(NAME, events.map(Event::SelfRegistered));
             }
             (true, false) => {
+                self.searched = None;
                 driver.watch(NAME, futures::stream::empty());
                 self.planner.forget_self_registrations();
             }
             _ => {}
         }
+    }
+
+    fn update_searched_addresses(&mut self) {
+        let Some(sender) = &self.searched else { return };
+        let addresses = self.planner.refresh_addresses_to_search();
+        sender.send_if_modified(|searched| {
+            let has_new = !addresses.is_subset(searched);
+            *searched = addresses;
+            has_new
+        });
     }
 
     fn apply_rules(&mut self, rules: &Rules, now: Duration) {

@@ -9,6 +9,7 @@
 //! terminates: each plan is applied at once, and failures are not retried.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use zk_wire::ids::SessionId;
@@ -123,6 +124,12 @@ impl DryRun {
         self.planner.self_registered(found);
         self.planner.self_registered(RegistrationEvent::Complete);
         self
+    }
+
+    /// The addresses of a Service's endpoints whose registrations the tree must have, in whichever directory.
+    #[doc(hidden)]
+    pub fn addresses_to_search(&self, key: &ServiceKey) -> BTreeSet<IpAddr> {
+        self.planner.addresses_to_search(key)
     }
 
     /// Queues Services that may have changed for a plan.

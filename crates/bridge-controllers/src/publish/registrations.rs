@@ -1,35 +1,55 @@
 //! Reads the registrations below some roots, and rereads the znodes that change. After a gap and at each audit it reads
 //! everything again.
+//!
+//! Without persistent watches, the roots that consumers read would need a watch for each provider in the registry. They
+//! are searched repeatedly instead.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::net::IpAddr;
+use std::num::NonZeroU32;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{iter, once, select};
 use futures::{Stream, StreamExt, TryStreamExt};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
-use zk_client::{Lost, RequestError, Session};
+use zk_client::{Lost, RequestError, Session, Support};
 use zk_wire::codes::ErrorCode;
 use zoobridge_core::exports::RegistrationRoots;
 use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publisher::RegistrationEvent;
+use zoobridge_core::queue::Backoff;
+use zoobridge_core::read_scope::ReadScope;
+use zoobridge_io::zookeeper::search::{Search, unless_hidden};
 use zoobridge_io::zookeeper::watcher::{TreeEvent, TreeWatch, TreeWatcher, WatchError, WatchOptions};
-use zoobridge_io::zookeeper::{Ensemble, Pool};
+use zoobridge_io::zookeeper::{Ensemble, Pace, Pool};
 
 use crate::driver::received;
 
 /// What the watcher reads.
 pub(super) struct Scope {
     pub(super) roots: RegistrationRoots,
-    /// For the roots that consumers read: the bridge's sessions, whose znodes are skipped. Only there, the metadata of
-    /// Dubbo 3 applications is read.
-    pub(super) ours: Option<Pool>,
+    /// Only for the roots that consumers read. Only there, the metadata of Dubbo 3 applications is read.
+    pub(super) foreign: Option<Foreign>,
 }
 
+/// Selects the registrations of pods that register themselves.
+pub(super) struct Foreign {
+    /// The bridge's sessions, whose znodes are skipped.
+    pub(super) pool: Pool,
+    /// The addresses of those pods. Only a new one is signalled as a change.
+    pub(super) addresses: watch::Receiver<BTreeSet<IpAddr>>,
+}
+
+/// The rate of a search, and the pause after it while no address is new.
+const SEARCH_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(2_000).expect("it is not zero");
+const SEARCH_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
 /// The number of directories that are read concurrently, and of znodes in each.
 const CONCURRENCY: usize = 32;
 
@@ -43,18 +63,65 @@ pub(super) fn watch_registrations(
     let scope = Arc::new(scope);
     let watching = async move {
         let paths = scope.roots.0.iter().map(|(_, root)| root.clone()).collect();
-        let options = WatchOptions { resumes: true, audit: Some(audit), ..WatchOptions::default() };
+        let options = WatchOptions {
+            resumes: true,
+            audit: Some(audit),
+            scope: ReadScope::Registrations(scope.roots.clone()),
+            ..WatchOptions::default()
+        };
         let mut watcher = TreeWatcher::new(ensemble, paths, options);
         loop {
-            let Err(error) = match watcher.connect().await {
-                Ok(watch) => follow(watch, &scope, &sender).await,
-                Err(error) => Err(error),
+            let Err(error) = match (watcher.connect().await, &scope.foreign) {
+                (Ok(watch), Some(foreign)) if watch.session.support() != Support::Complete => {
+                    search_repeatedly(watch, &scope.roots, foreign, &sender).await
+                }
+                (Ok(watch), _) => follow(watch, &scope, &sender).await,
+                (Err(error), _) => Err(error),
             };
             let pause = watcher.failed();
             tracing::warn!(?pause, "cannot read the registrations of pods; the known ones stay: {error}");
         }
     };
     select(received(receiver), once(watching))
+}
+
+async fn search_repeatedly(
+    mut watch: TreeWatch<'_>,
+    roots: &RegistrationRoots,
+    Foreign { pool, addresses }: &Foreign,
+    sender: &mpsc::Sender<RegistrationEvent>,
+) -> Result<Infallible, WatchError> {
+    // The receiver is dropped together with this future.
+    let send = |event| async { drop(sender.send(event).await) };
+    let session = Arc::clone(&watch.session);
+    let pace = Pace::new(SEARCH_READS_PER_SECOND);
+    let mut wanted = addresses.clone();
+    let mut searches = 0_u32;
+    loop {
+        let began = Instant::now();
+        let addresses = wanted.borrow_and_update().clone();
+        send(RegistrationEvent::Begin).await;
+        let search = Search { session: &session, roots, addresses: &addresses, pace: &pace };
+        let mut directories = search.start().await?;
+        while let Some(mut matches) = directories.try_next().await? {
+            matches.retain(|(_, registration)| !pool.owns(registration.session));
+            if !matches.is_empty() {
+                let found =
+                    matches.into_iter().map(|(path, registration)| (path, Some(registration))).collect();
+                send(RegistrationEvent::Found(found)).await;
+            }
+        }
+        send(RegistrationEvent::Searched(addresses.clone())).await;
+        searches = searches.saturating_add(1);
+        // However often pods start, the server is searched for at most half of the time.
+        sleep(began.elapsed()).await;
+        tokio::select! {
+            biased;
+            audit = watch.next() => drop(audit?),
+            Ok(()) = wanted.changed() => searches = 0,
+            () = sleep(SEARCH_BACKOFF.delay(searches)) => {}
+        }
+    }
 }
 
 async fn follow(
@@ -81,11 +148,10 @@ async fn follow(
                     send(RegistrationEvent::Unreadable(format, None, root)).await;
                     continue;
                 };
-                let reads = services.into_iter().map(|service| {
+                let reads = services.into_iter().filter_map(|service| {
                     let name = format.service_of(service.name()).unwrap_or_default();
-                    let directory =
-                        format.between().and_then(|name| service.child(name).ok()).unwrap_or(service);
-                    read_directory(Arc::clone(&session), Arc::clone(scope), format, name, directory)
+                    let directory = scope.roots.directory(format, &root, service.name())?;
+                    Some(read_directory(Arc::clone(&session), Arc::clone(scope), format, name, directory))
                 });
                 let mut reads = iter(reads).buffer_unordered(CONCURRENCY);
                 while let Some(found) = reads.try_next().await? {
@@ -125,14 +191,15 @@ async fn read(
     scope: &Scope,
     mut paths: Vec<ZnodePath>,
 ) -> Result<RegistrationEvent, RequestError> {
-    let Scope { roots, ours } = scope;
+    let Scope { roots, foreign } = scope;
     paths.retain(|path| roots.locate(path).is_some());
     let reads = paths.into_iter().map(|path| async move {
         let found = unless_hidden(session.get(path.as_str()).await, &path)?;
-        let found =
-            found.filter(|(_, stat)| !ours.as_ref().is_some_and(|pool| pool.owns(stat.ephemeral_owner)));
+        let found = found.filter(|(_, stat)| {
+            !foreign.as_ref().is_some_and(|Foreign { pool, .. }| pool.owns(stat.ephemeral_owner))
+        });
         let Some((data, stat)) = found else { return Ok((path, None)) };
-        let metadata = match ours.as_ref().and_then(|_| roots.metadata_of(&path, &data)) {
+        let metadata = match foreign.as_ref().and_then(|_| roots.metadata_of(&path, &data)) {
             Some(path) => unless_hidden(session.get(path.as_str()).await, &path)?,
             None => None,
         };
@@ -148,17 +215,4 @@ async fn children(session: &Session, path: &ZnodePath) -> Result<Option<Vec<Znod
     let is_readable = !matches!(listed, Err(RequestError::Refused(ErrorCode::NoAuth)));
     let (names, _) = unless_hidden(listed, path)?.unwrap_or_default();
     Ok(is_readable.then(|| names.iter().filter_map(|name| path.child(name).ok()).collect()))
-}
-
-/// A znode that the bridge may not read counts as absent.
-fn unless_hidden<T>(
-    read: Result<Option<T>, RequestError>,
-    path: &ZnodePath,
-) -> Result<Option<T>, RequestError> {
-    if matches!(read, Err(RequestError::Refused(ErrorCode::NoAuth))) {
-        let path = zoobridge_core::format::without_query(path.as_str());
-        tracing::warn!(%path, "no permission to read this znode; grant READ to an identity of the bridge");
-        return Ok(None);
-    }
-    read
 }

@@ -13,10 +13,11 @@ use zk_wire::codes::ErrorCode;
 use zk_wire::ids::SessionId;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::model::shared_znode::without;
+use zoobridge_core::read_scope::ReadScope;
 use zoobridge_io::zookeeper::own::created::{CreationRecord, Recorded, has_records};
 use zoobridge_io::zookeeper::own::members::{member, named};
 use zoobridge_io::zookeeper::own::{Own, history};
-use zoobridge_io::zookeeper::{Tree, Znode, record_key_at, stat};
+use zoobridge_io::zookeeper::{Pace, Tree, Znode, record_key_at, stat};
 
 /// The leftovers of one bridge.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -92,9 +93,9 @@ impl Leftovers {
         let about = recorded
             .iter()
             .flat_map(|recorded| [Some(recorded.record.path.clone()), recorded.record.leaves.clone()]);
-        let existing = Tree::read(session, about.flatten().collect::<BTreeSet<_>>()).await?;
-        tree.znodes.extend(existing.znodes);
-        tree.unreadable.extend(existing.unreadable);
+        let about: BTreeSet<_> = about.flatten().collect();
+        let scope = ReadScope::ChildrenOf(about.clone());
+        tree.extend(Tree::read_within(session, about, &scope, &Pace::of_tools()).await?);
         let mut above = own.root.parent();
         while let Some(path) = above.filter(|path| path.as_str() != "/") {
             if let Some(stat) = stat(session, &path).await? {

@@ -14,7 +14,13 @@ use crate::publish::{Desired, ExportProblem, Roots};
 #[derive(Debug, Default)]
 pub struct Comparison {
     /// The foreign registrations below the roots that consumers read.
-    pub registrations: Registrations,
+    registrations: Registrations,
+    /// The addresses for which `registrations` is complete; `None` if the roots are watched, which covers all.
+    searched: Option<BTreeSet<IpAddr>>,
+    /// The directories in which each address has had a registration since the last full read began.
+    directories: HashMap<IpAddr, BTreeSet<ZnodePath>>,
+    /// Those from before that read, until it is complete.
+    earlier_directories: HashMap<IpAddr, BTreeSet<ZnodePath>>,
     services: HashMap<ServiceKey, Listed>,
     /// The Services that have a self-registered endpoint at each address.
     addresses: BTreeSet<(IpAddr, ServiceKey)>,
@@ -55,8 +61,51 @@ impl Comparison {
         !self.services.is_empty()
     }
 
+    /// The addresses whose registrations matter. Any other one must be searched again if it returns, as another pod's.
+    pub fn refresh_addresses(&mut self) -> BTreeSet<IpAddr> {
+        let addresses: BTreeSet<_> = self.addresses.iter().map(|(ip, _)| *ip).collect();
+        if let Some(searched) = &mut self.searched {
+            searched.retain(|ip| addresses.contains(ip));
+        }
+        addresses
+    }
+
+    /// The addresses whose registrations matter for a Service.
+    pub(crate) fn addresses_of(&self, key: &ServiceKey) -> impl Iterator<Item = IpAddr> {
+        self.services.get(key).into_iter().flat_map(|listed| &listed.addresses).copied()
+    }
+
+    /// Whether a full read has looked for this address.
+    pub(crate) fn is_searched(&self, ip: IpAddr) -> bool {
+        self.registrations.is_complete()
+            && self.searched.as_ref().is_none_or(|searched| searched.contains(&ip))
+    }
+
+    /// The directories that have or recently had a registration at this address.
+    pub(crate) fn directories_at(&self, ip: IpAddr) -> impl Iterator<Item = &ZnodePath> {
+        self.directories.get(&ip).into_iter().chain(self.earlier_directories.get(&ip)).flatten()
+    }
+
+    /// A full read begins.
+    pub fn begin(&mut self) {
+        self.registrations.begin();
+        for (ip, directories) in std::mem::take(&mut self.directories) {
+            self.earlier_directories.entry(ip).or_default().extend(directories);
+        }
+    }
+
     /// Records what is at these paths now. Returns the Services to update.
     pub fn found(&mut self, found: Vec<(ZnodePath, Option<Registration>)>) -> BTreeSet<ServiceKey> {
+        let mut directory: Option<ZnodePath> = None;
+        for (path, registration) in &found {
+            let Some(registration) = registration else { continue };
+            // The addresses in one directory share its path.
+            let parent = path.parent();
+            if parent != directory {
+                directory = parent;
+            }
+            self.directories.entry(registration.ip).or_default().extend(directory.clone());
+        }
         let changed: BTreeSet<_> = found
             .into_iter()
             .flat_map(|(path, registration)| {
@@ -67,8 +116,10 @@ impl Comparison {
         changed.flat_map(|ip| self.services_at(ip)).cloned().collect()
     }
 
-    /// A full read is complete. Returns the Services to update.
-    pub fn complete(&mut self) -> BTreeSet<ServiceKey> {
+    /// A full read is complete, for these addresses or for all. Returns the Services to update.
+    pub fn complete(&mut self, searched: Option<BTreeSet<IpAddr>>) -> BTreeSet<ServiceKey> {
+        self.searched = searched;
+        self.earlier_directories = HashMap::new();
         self.registrations.complete();
         self.services.keys().cloned().collect()
     }
@@ -107,6 +158,9 @@ impl Comparison {
             {
                 self.addresses.insert((ip, key.clone()));
                 self.services.entry(key.clone()).or_default().addresses.insert(ip);
+                if !self.is_searched(ip) {
+                    continue;
+                }
                 let has_instance = self.registrations.unusable_at(ip).any(|one| match one.reason {
                     WhyUnusable::Application(port) => {
                         counts(&Export::new(Format::Dubbo3, one.name.clone(), port))
@@ -147,7 +201,7 @@ impl Comparison {
             self.services.insert(key.clone(), listed);
         }
         let mut differences = Differences::new();
-        for (ip, ours) in ours.iter().filter(|_| self.registrations.is_complete()) {
+        for (ip, ours) in ours.iter().filter(|(ip, _)| self.is_searched(**ip)) {
             self.compare(key, *ip, ours, &mut differences);
         }
         (message(&differences).map(ExportProblem::Differs), others)

@@ -23,8 +23,10 @@ pub struct RegistrationRoots(pub Vec<(Format, ZnodePath)>);
 /// The znode of a provider.
 #[derive(Debug)]
 pub struct Registration {
-    ip: IpAddr,
-    session: SessionId,
+    /// The address that it names.
+    pub ip: IpAddr,
+    /// Its ephemeral owner.
+    pub session: SessionId,
     modified: Zxid,
     exports: Result<Vec<Export>, Unusable>,
 }
@@ -102,6 +104,15 @@ impl RegistrationRoots {
         let formats = [Format::Dubbo, Format::Curator, Format::Spring, Format::Dubbo3].into_iter();
         let roots = formats.filter_map(|format| Some((format.structure(), roots.0.get(&format)?.clone())));
         RegistrationRoots(roots.collect::<BTreeSet<_>>().into_iter().collect())
+    }
+
+    /// The directory with the registrations below this child of a root; `None` for Dubbo's own directories.
+    pub fn directory(&self, format: Format, root: &ZnodePath, child: &str) -> Option<ZnodePath> {
+        if self.0.contains(&(Format::Dubbo, root.clone())) {
+            Format::Dubbo.service_of(child)?;
+        }
+        let service = root.child(child).ok()?;
+        format.between().and_then(|name| service.child(name).ok()).or(Some(service))
     }
 
     /// The format of the root and the service, if a registration can have this path.

@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::Import;
+use crate::format::Format;
 use crate::model::Host;
 
 /// The parent of the rules.
@@ -104,6 +106,15 @@ impl DubboRules {
     pub fn is_rule(name: &str) -> bool {
         let kind = name.rsplit_once('.').map_or("", |(_, kind)| kind);
         [CONFIGURATORS, TAG_ROUTER].contains(&kind) || OTHER_ROUTERS.contains(&kind)
+    }
+
+    /// Whether this child of [`DUBBO_RULES`] is a rule that may apply to the instances of an import. The name of a rule
+    /// for an interface does not show its applications, nor the reverse.
+    #[must_use]
+    pub fn may_apply(name: &str, import: &Import) -> bool {
+        let is_of_other_interface =
+            import.format == Format::Dubbo && name.contains(':') && !import.wants(interface(name));
+        import.has_dubbo_rules() && Self::is_rule(name) && !is_of_other_interface
     }
 
     /// Adds a rule. Its data is `None` if the bridge may not read it.

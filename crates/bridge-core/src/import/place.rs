@@ -6,6 +6,8 @@
 //! | Dubbo 3 | `<root>/<application>` |
 //! | others | `<root>/<path>`. Each directory at any depth is a service with this path as its name |
 
+use std::collections::BTreeSet;
+
 use super::Import;
 use crate::model::ZnodePath;
 
@@ -43,6 +45,18 @@ impl Import {
             None => child,
         };
         Some(Place { directory, service })
+    }
+
+    /// The children of the root that the import may want, if `names` shows them without a list of the root.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn named_children(&self) -> Option<BTreeSet<String>> {
+        let children = self.names.iter().map(|pattern| {
+            let child = pattern.text().split('/').next().filter(|child| !child.contains(['*', '?', '[']))?;
+            // Dubbo escapes some characters.
+            self.child(child).map(|place| place.service).filter(|service| service == child)
+        });
+        children.collect()
     }
 
     /// The directory of a znode in another directory, if the import wants something there.

@@ -1,5 +1,8 @@
 //! The events from ZooKeeper that the planner processes.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use zk_wire::ids::SessionId;
 use zk_wire::reply::WatcherEvent;
 
@@ -31,4 +34,6 @@ pub enum RegistrationEvent {
     Found(Vec<(ZnodePath, Option<Registration>)>),
     /// The full read is complete.
     Complete,
+    /// The full read is complete, but has looked only for these addresses.
+    Searched(BTreeSet<IpAddr>),
 }

@@ -91,7 +91,7 @@ impl Exports {
                 let services = addresses.into_iter().flat_map(|ip| self.tracker.changed(ip)).collect();
                 if self.tracker.registrations.is_complete() { services } else { Vec::new() }
             }
-            RegistrationEvent::Complete => {
+            RegistrationEvent::Complete | RegistrationEvent::Searched(_) => {
                 self.tracker.complete();
                 self.services()
             }

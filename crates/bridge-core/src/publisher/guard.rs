@@ -5,7 +5,7 @@
 //! - Endpoints that are lost in Kubernetes and may still serve: `planner/unready.rs` uses the state that is kept here.
 
 mod expiries;
-mod records;
+pub(super) mod records;
 mod revocations;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::further_directories::FurtherDirectories;
 use crate::guard::{
     ActiveHold, HeldEndpoints, Hold, HoldKind, NO_SLICES, NOT_READY, is_mass_deletion, ms_after, time_until,
 };
@@ -58,6 +59,8 @@ pub struct PublishGuard {
     expiries: Expiries,
     /// The previous leader's sizes of Services, until the planner takes them.
     pub(super) inherited_usage: Usage,
+    /// The records for the tools.
+    pub(super) further_directories: FurtherDirectories,
     /// Records that are to be stored.
     changed: BTreeMap<RecordKey, Option<Bytes>>,
 }
@@ -98,6 +101,7 @@ impl PublishGuard {
             timeout,
             began_ms,
             inherited_usage: Usage::stored(records, |key| last_good.contains_key(key)),
+            further_directories: FurtherDirectories::replacing(records),
             last_good,
             expiries: Expiries::new(records),
             applied: Applied::stored(records),
@@ -342,6 +346,7 @@ impl PublishGuard {
     /// Takes the records that have changed.
     pub(super) fn take_records(&mut self) -> BTreeMap<RecordKey, Option<Bytes>> {
         self.changed.extend(self.revocations.take_record());
+        self.changed.extend(self.further_directories.take_records());
         std::mem::take(&mut self.changed)
     }
 }

@@ -20,6 +20,7 @@ mod service_plan;
 mod unready;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -38,7 +39,7 @@ use super::limit::Limits;
 use super::outcome::{End, Outcome};
 use super::owned::{DirtyZnode, InheritedLeaves, LeafLists, ReadResult};
 use super::store::StoreView;
-use crate::exports::{Comparison, Registrations};
+use crate::exports::Comparison;
 use crate::groups::Groups;
 use crate::guard::Hold;
 use crate::model::{Host, Known, MemberSource, ServiceKey, ZnodePath};
@@ -272,17 +273,28 @@ impl Planner {
     /// Processes an event of the roots that consumers read.
     pub fn self_registered(&mut self, event: RegistrationEvent) {
         let services = match event {
-            RegistrationEvent::Begin => return self.comparison.registrations.begin(),
+            RegistrationEvent::Begin => return self.comparison.begin(),
             RegistrationEvent::Unreadable(..) => return,
             RegistrationEvent::Found(found) => self.comparison.found(found),
-            RegistrationEvent::Complete => self.comparison.complete(),
+            RegistrationEvent::Complete => self.comparison.complete(None),
+            RegistrationEvent::Searched(addresses) => self.comparison.complete(Some(addresses)),
         };
         services.into_iter().for_each(|key| self.ledger.push(Owner::Service(key)));
     }
 
-    /// The roots that consumers read are no longer watched.
+    /// The roots that consumers read are no longer watched, since no Service needs them.
     pub fn forget_self_registrations(&mut self) {
-        self.comparison.registrations = Registrations::default();
+        self.comparison = Comparison::default();
+    }
+
+    /// See [`Comparison::refresh_addresses`].
+    pub fn refresh_addresses_to_search(&mut self) -> BTreeSet<IpAddr> {
+        self.comparison.refresh_addresses()
+    }
+
+    /// The addresses of a Service's endpoints that register themselves, or may do so.
+    pub fn addresses_to_search(&self, key: &ServiceKey) -> BTreeSet<IpAddr> {
+        self.comparison.addresses_of(key).collect()
     }
 
     /// When the store is complete for the first time, queues all Services for a plan. Returns whether that
@@ -481,6 +493,7 @@ impl Planner {
         }
         let foreign = std::mem::take(&mut desired.theirs);
         let waits = desired.waits;
+        let requested = desired.companions.iter().map(|shared_znode| shared_znode.path.clone()).collect();
         let mut draft = self.ledger.diff(&owner, desired);
         // The leaves of a Service without slices are undetermined for a more specific reason.
         if owner.service().is_some_and(|key| self.guard.slices.is_waiting(key, now)) {
@@ -494,7 +507,13 @@ impl Planner {
             let counts = self.kept.entry(owner.clone()).or_default();
             kept.values().for_each(|reason| *counts.entry(*reason).or_default() += 1);
         }
-        Planned { owner, change: self.ledger.record(draft), foreign, waits, kept }
+        let undesired = kept.keys().chain(&draft.changes.gone).chain(&draft.changes.replaced);
+        self.guard.further_directories.planned(&owner, &requested, undesired);
+        let change = self.ledger.record(draft);
+        if change.is_none() {
+            self.guard.further_directories.update(&owner, &self.ledger, &self.comparison);
+        }
+        Planned { owner, change, foreign, waits, kept }
     }
 
     /// Processes the result of a write. `is_live` says which sessions are still in the pool.
@@ -513,6 +532,7 @@ impl Planner {
             refusals.iter().any(is_over_budget) && settled.values().any(|leaf| *leaf == Settled::Gone);
         listed.iter().for_each(|(directory, names)| self.ledger.directory_listed(directory, names));
         self.ledger.written(owner, shared_znodes, &settled, refusals, failed_at, is_live);
+        self.guard.further_directories.update(owner, &self.ledger, &self.comparison);
         self.observed(can_retry.then(|| owner.clone()));
         for (directory, names) in &listed {
             self.directories.listed(directory, names, |path| self.ledger.expects(path.as_str()));

@@ -241,19 +241,18 @@ async fn child_owners(
 }
 
 /// The shared znodes that any release of the bridge has created.
-async fn created_directories(
+///
+/// # Errors
+/// The connection was lost.
+pub async fn created_directories(
     reader: &Session,
     created: &ZnodePath,
 ) -> Result<BTreeSet<ZnodePath>, RequestError> {
-    let mut directories = BTreeSet::new();
-    for shard in children(reader, created).await?.unwrap_or_default() {
-        if !has_leaves(shard.name()) {
-            let places = children(reader, &shard).await?.unwrap_or_default();
-            directories
-                .extend(places.iter().filter_map(|place| Some(CreationRecord::read(place, b"")?.path)));
-        }
-    }
-    Ok(directories)
+    let mut shards = children(reader, created).await?.unwrap_or_default();
+    shards.retain(|shard| !has_leaves(shard.name()));
+    let lists = try_join_all(shards.iter().map(|shard| children(reader, shard))).await?;
+    let places = lists.into_iter().flatten().flatten();
+    Ok(places.filter_map(|place| Some(CreationRecord::read(&place, b"")?.path)).collect())
 }
 
 /// `None` if the directory may not be listed.

@@ -1,4 +1,4 @@
-//! Reads whole subtrees of ZooKeeper, as any client sees them.
+//! Reads subtrees of ZooKeeper, as any client sees them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +10,11 @@ use zk_wire::ids::SessionId;
 use zk_wire::stat::Stat;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publisher::{Inherited, Owned, unreadable_stat};
+use zoobridge_core::read_scope::ReadScope;
 
 use super::own::Own;
 use super::own::created::{CreationRecord, Recorded};
+use super::pace::Pace;
 use super::reads::stat;
 
 /// A set of znodes by path.
@@ -48,17 +50,27 @@ impl Tree {
         session: &Session,
         roots: impl IntoIterator<Item = ZnodePath>,
     ) -> Result<Tree, RequestError> {
+        Self::read_within(session, roots, &ReadScope::Subtrees, &Pace::unlimited()).await
+    }
+
+    /// Like [`Tree::read`], for the roots and the descendants that `scope` includes.
+    #[doc(hidden)]
+    pub async fn read_within(
+        session: &Session,
+        roots: impl IntoIterator<Item = ZnodePath>,
+        scope: &ReadScope,
+        pace: &Pace,
+    ) -> Result<Tree, RequestError> {
         session.sync("/").await?;
         let mut tree = Tree::default();
         let mut level: BTreeSet<ZnodePath> = roots.into_iter().collect();
         while !level.is_empty() {
-            let reads = level.into_iter().map(|path| read(session, path));
+            let reads = level.into_iter().map(|path| read(session, path, scope, pace));
             let found: Vec<_> = futures::stream::iter(reads).buffer_unordered(READS).try_collect().await?;
             level = BTreeSet::new();
             for (path, znode, children) in found.into_iter().flatten() {
                 match children {
-                    // ZooKeeper sends only valid names.
-                    Some(children) => level.extend(children.iter().filter_map(|name| path.child(name).ok())),
+                    Some(children) => level.extend(children),
                     None => drop(tree.unreadable.insert(path.clone())),
                 }
                 tree.znodes.insert(path, znode);
@@ -66,6 +78,13 @@ impl Tree {
             level.retain(|path| !tree.znodes.contains_key(path));
         }
         Ok(tree)
+    }
+
+    /// Adds the result of a later read.
+    #[doc(hidden)]
+    pub fn extend(&mut self, mut later: Tree) {
+        self.znodes.append(&mut later.znodes);
+        self.unreadable.append(&mut later.unreadable);
     }
 
     /// Finds the bridge's persistent leaves in this tree, by their records.
@@ -137,10 +156,16 @@ impl Znode {
     }
 }
 
-type ReadZnode = (ZnodePath, Znode, Option<Vec<String>>);
+type ReadZnode = (ZnodePath, Znode, Option<Vec<ZnodePath>>);
 
-/// Reads a znode and the names of its children. `None` if it does not exist.
-async fn read(session: &Session, path: ZnodePath) -> Result<Option<ReadZnode>, RequestError> {
+/// Reads a znode and the paths of its children in the scope. `None` if it does not exist.
+async fn read(
+    session: &Session,
+    path: ZnodePath,
+    scope: &ReadScope,
+    pace: &Pace,
+) -> Result<Option<ReadZnode>, RequestError> {
+    pace.wait().await;
     let found = match session.get(path.as_str()).await {
         Ok(found) => found.map(|(data, stat)| Znode { stat, data: Some(data) }),
         Err(RequestError::Refused(ErrorCode::NoAuth)) => {
@@ -149,13 +174,31 @@ async fn read(session: &Session, path: ZnodePath) -> Result<Option<ReadZnode>, R
         Err(error) => return Err(error),
     };
     let Some(znode) = found else { return Ok(None) };
+    pace.charge(znode.data.as_ref().map_or(0, Bytes::len));
     let children = match znode.stat.num_children {
         0 if !znode.is_hidden() => Some(Vec::new()),
-        _ => match session.children(path.as_str()).await {
-            Ok(children) => Some(children.map(|(names, _)| names).unwrap_or_default()),
-            Err(RequestError::Refused(ErrorCode::NoAuth)) => None,
-            Err(error) => return Err(error),
-        },
+        // A list needs the same permission as the data.
+        _ if !scope.lists(&path) => znode.data.is_some().then(Vec::new),
+        _ => children(session, &path, scope, pace).await?,
     };
     Ok(Some((path, znode, children)))
+}
+
+/// `None` if we may not list them.
+async fn children(
+    session: &Session,
+    path: &ZnodePath,
+    scope: &ReadScope,
+    pace: &Pace,
+) -> Result<Option<Vec<ZnodePath>>, RequestError> {
+    pace.wait().await;
+    let names = match session.children(path.as_str()).await {
+        Err(RequestError::Refused(ErrorCode::NoAuth)) => return Ok(None),
+        listed => listed?.unwrap_or_default().0,
+    };
+    pace.charge(names.iter().map(String::len).sum());
+    // ZooKeeper sends only valid names.
+    Ok(Some(
+        names.iter().filter_map(|name| path.child(name).ok()).filter(|child| scope.includes(child)).collect(),
+    ))
 }

@@ -22,6 +22,7 @@ use zk_wire::codes::AddWatchMode;
 use zk_wire::ids::Zxid;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::queue::Backoff;
+use zoobridge_core::read_scope::ReadScope;
 
 use super::ensemble::{AttemptError, Ensemble};
 use super::error::is_transient;
@@ -49,6 +50,8 @@ pub struct WatchOptions {
     pub audit: Option<Duration>,
     /// Causes a [`TreeEvent::Gap`].
     pub resync: Arc<Notify>,
+    /// The znodes whose changes must be reported. Persistent watches also report the others.
+    pub scope: ReadScope,
 }
 
 /// One connection of a [`TreeWatcher`].
@@ -95,7 +98,7 @@ const MAX_FRAME: usize = 64 << 20;
 const BATCH: usize = 1_024;
 
 impl TreeWatcher {
-    /// A watcher of these roots and everything below them. It is not connected yet.
+    /// A watcher of these roots. It is not connected yet.
     pub fn new(ensemble: Ensemble, roots: BTreeSet<ZnodePath>, options: WatchOptions) -> Self {
         let connector = ensemble.connector(0);
         let last_zxid = Zxid::ZERO;
@@ -123,6 +126,9 @@ impl TreeWatcher {
             self.credentials = None;
         }
         let (session, events) = attached?;
+        let scope = self.options.scope.clone();
+        session
+            .limit_one_time_watches(move |path| ZnodePath::new(path).is_ok_and(|path| scope.includes(&path)));
         let session = Arc::new(session);
         Ok(TreeWatch { watcher: self, session, events, is_established: false, next_audit: None })
     }

@@ -23,6 +23,7 @@ use zk_wire::reply::Response;
 use zk_wire::request::Request;
 
 pub(crate) use renewal::OneTimeWatches;
+pub(crate) use tree::PathFilter;
 
 /// What a server supports.
 #[doc(hidden)]

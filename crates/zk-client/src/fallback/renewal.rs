@@ -14,7 +14,7 @@ use zk_wire::reply::Response;
 use zk_wire::request::{Request, WatchedRead};
 
 use super::lock;
-use super::tree::{Found, Read, ReadKind, WatchedTrees};
+use super::tree::{Found, PathFilter, Read, ReadKind, WatchedTrees};
 use crate::error::RequestError;
 use crate::event::{Event, EventSender, Events};
 use crate::session::Session;
@@ -31,6 +31,10 @@ pub(crate) struct OneTimeWatches {
 }
 
 impl OneTimeWatches {
+    pub(crate) fn set_filter(&self, filter: PathFilter) {
+        lock(&self.trees).filter = Some(filter);
+    }
+
     /// Completes when all znodes of the tree are watched; never if the connection is lost.
     pub(crate) async fn add(&self, root: &str) {
         lock(&self.trees).add_root(root);

@@ -1,12 +1,13 @@
 //! Derives the events of persistent recursive watches from one-time watches. Pure.
 //!
-//! Each znode has a data watch, and each persistent one also a child watch. The read that renews a watch shows what has
+//! Each needed znode has a data watch, and each persistent one also a child watch. The read that renews a watch shows what has
 //! happened meanwhile, and only then is that reported. So the owner's next read is never older than the watch.
 //!
 //! A znode can be created and deleted between two lists of its parent. That matters only if the owner has seen it, so
 //! each znode in a response to the owner is watched too, or reported as deleted.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Bound;
 use std::time::Duration;
@@ -20,6 +21,7 @@ use zk_wire::stat::Stat;
 #[derive(Debug, Default)]
 pub(super) struct WatchedTrees {
     roots: BTreeSet<String>,
+    pub(super) filter: Option<PathFilter>,
     /// The roots whose owner waits for the first watches. It reads afterwards, and needs no event for existing znodes.
     starting: BTreeSet<String>,
     /// The mzxid at which each data watch was set, by a keyed hash of the path, since a Dubbo path has hundreds of bytes.
@@ -37,6 +39,9 @@ pub(super) struct WatchedTrees {
     /// For how many rounds the oldest event has waited.
     waited: u32,
 }
+
+/// Whether the owner needs a znode below a root, or one of its descendants.
+pub(crate) struct PathFilter(pub(crate) Box<dyn Fn(&str) -> bool + Send>);
 
 /// Why a znode is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -292,11 +297,19 @@ impl WatchedTrees {
     }
 
     fn covers(&self, path: &str) -> bool {
-        ancestors(path).any(|root| self.roots.contains(root))
+        self.roots.contains(path)
+            || ancestors(path).any(|root| self.roots.contains(root))
+                && self.filter.as_ref().is_none_or(|PathFilter(includes)| includes(path))
     }
 
     fn key(&self, path: &str) -> [u64; 2] {
         [0_u8, 1].map(|half| self.hasher.hash_one((half, path)))
+    }
+}
+
+impl fmt::Debug for PathFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PathFilter")
     }
 }
 

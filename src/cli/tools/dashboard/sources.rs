@@ -10,13 +10,12 @@ use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_dashboard::{Dashboard, Installation, Sources};
 use zoobridge_io::kubernetes::api_error::with_causes;
-use zoobridge_io::zookeeper::{Acls, Ensemble, IdentityFiles};
+use zoobridge_io::zookeeper::{Acls, Ensemble, IdentityFiles, Pace};
 
 use crate::cli::kubernetes::context_name;
 use crate::cli::tools::terminal::error_line;
 use crate::config::{Config, Paths, connect_string};
 
-const READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(5_000).expect("it is not zero");
 /// The session owns no znodes, so it need not outlive its connection for long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -82,7 +81,7 @@ impl RegistryOptions {
             own: paths.own()?,
             installation: None,
             kubernetes: client.map_err(|error| with_causes(error.as_ref())),
-            reads_per_second: self.reads_per_second.unwrap_or(READS_PER_SECOND),
+            reads_per_second: self.reads_per_second.unwrap_or(Pace::TOOLS),
         })
     }
 }

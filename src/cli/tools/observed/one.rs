@@ -1,23 +1,20 @@
 //! Reads only what concerns one Service, or one source of members, so that the cost does not grow with the cluster.
 
-use std::collections::BTreeSet;
-
 use anyhow::Context;
 use kube::api::ListParams;
 use kube::runtime::watcher::Event;
 use kube::{Api, Client};
 use zk_client::{RequestError, Session};
-use zoobridge_core::exports::RegistrationRoots;
 use zoobridge_core::guard::fingerprint;
-use zoobridge_core::model::{MemberSource, ServiceKey, ZnodePath, is_label};
+use zoobridge_core::model::{MemberSource, ServiceKey, is_label};
 use zoobridge_io::kubernetes::{LeaseObject, Observation, PodMetadata, Store};
-use zoobridge_io::zookeeper::own::created::has_leaves;
 use zoobridge_io::zookeeper::{Own, Records, Tree, record_key_at};
 
 use super::super::imports::import_of;
 use super::super::installation::{Installation, children};
 use super::super::size::current_summary;
-use super::{Holds, ObservedState, Registry, list, session, warn_of_unreadable};
+use super::reader::{RegistryReader, Selection};
+use super::{Holds, ObservedState, Registry, list, session};
 use crate::config::Config;
 
 impl ObservedState {
@@ -32,10 +29,13 @@ impl ObservedState {
     ) -> anyhow::Result<(ObservedState, Option<anyhow::Error>)> {
         let both = async {
             let session = session(config).await?;
-            let read = if !is_full && current_summary(config, &session).await?.is_some() {
+            let read = if is_full {
+                ObservedState::read(config, client, namespace).await
+            } else if current_summary(config, &session).await?.is_some() {
                 read_one(config, client, namespace, key, &session).await
             } else {
-                ObservedState::read(config, client, namespace).await
+                let selection = Selection::Only(std::slice::from_ref(key));
+                ObservedState::read_selected(config, client, namespace, selection, Holds::Continued).await
             };
             let _ = session.close().await;
             read
@@ -64,23 +64,12 @@ async fn read_one(
         installation.sessions(config, client, session),
         async { records_of(session, &own, key).await.context("cannot read ZooKeeper") },
     )?;
-    // A plan for an empty registry shows which znodes matter.
-    let empty = Registry { tree: Tree::default(), ours, records };
-    let ObservedState { store, ours, records, dry_run, .. } =
-        ObservedState::plan(config, store, Some(empty), Holds::Continued).await?;
-    let desired = dry_run.desired(&store, key);
-    let mut paths: BTreeSet<_> = desired.companions.into_iter().map(|znode| znode.path).collect();
-    paths.extend(dry_run.names(&store, key).into_iter().map(|(directory, _)| directory));
-    let roots = RegistrationRoots::real(&config.roots()?);
-    let tree = znodes(session, &own, &roots, paths).await.context("cannot read ZooKeeper")?;
-    warn_of_unreadable(&tree);
-    let registry = Registry { tree, ours, records };
-    let imports = import_of(config, client, &installation.namespace, &registry, key).await?;
-    Ok(ObservedState {
-        imports,
-        is_partial: true,
-        ..ObservedState::plan(config, store, Some(registry), Holds::Continued).await?
-    })
+    let registry = Registry { tree: Tree::default(), ours, records };
+    let observed = RegistryReader::new(config, session)?
+        .plan(Selection::Alone(key), store, registry, Holds::Continued)
+        .await?;
+    let imports = import_of(config, client, &installation.namespace, &observed.ownership(), key).await?;
+    Ok(ObservedState { imports, is_partial: true, ..observed })
 }
 
 /// A store with only the objects that the plan of `key` reads.
@@ -158,27 +147,4 @@ async fn records_of(session: &Session, own: &Own, key: &ServiceKey) -> Result<Re
     }
     let znodes = Tree::read(session, paths).await?.znodes.into_iter();
     Ok(znodes.filter_map(|(path, znode)| Some((record_key_at(&path, own)?, znode.data?))).collect())
-}
-
-/// These subtrees, the metadata of the Dubbo 3 instances in them, and the paths of the bridge's persistent leaves.
-async fn znodes(
-    session: &Session,
-    own: &Own,
-    roots: &RegistrationRoots,
-    paths: BTreeSet<ZnodePath>,
-) -> Result<Tree, RequestError> {
-    let mut tree = Tree::read(session, paths).await?;
-    let metadata =
-        tree.znodes.iter().filter_map(|(path, znode)| roots.metadata_of(path, znode.data.as_ref()?));
-    let metadata = Tree::read(session, metadata).await?;
-    tree.znodes.extend(metadata.znodes);
-    let shards = children(session, &own.created).await?;
-    let shards =
-        shards.iter().filter(|name| has_leaves(name)).filter_map(|name| own.created.child(name).ok());
-    for leaf in Tree::read(session, shards).await?.recorded(&own.created) {
-        if tree.znodes.get(&leaf.record.path).is_none_or(|znode| znode.stat.czxid == leaf.czxid) {
-            tree.statics.insert(leaf.record.path);
-        }
-    }
-    Ok(tree)
 }

@@ -55,7 +55,7 @@ impl AppliedBindings {
 }
 
 /// The prefix of the 16 directories with records of Services. One directory could become too large to list.
-pub(super) const SERVICES: &str = "services-";
+pub(in crate::publisher) const SERVICES: &str = "services-";
 
 impl Applied {
     pub(in crate::publisher) fn new(rules: &Rules, roots: &Roots) -> Self {
@@ -92,7 +92,7 @@ impl Applied {
 }
 
 /// The key of a Service's record, in one of the 16 directories with this prefix.
-pub(super) fn record_key(prefix: &str, key: &ServiceKey) -> RecordKey {
+pub(in crate::publisher) fn record_key(prefix: &str, key: &ServiceKey) -> RecordKey {
     // Namespaces have no dots.
     let name = format!("{}.{}", key.namespace, key.name);
     let directory = format!("{prefix}{}", &fingerprint([&name])[..1]);
@@ -100,7 +100,7 @@ pub(super) fn record_key(prefix: &str, key: &ServiceKey) -> RecordKey {
 }
 
 /// The stored records of Services in the directories with this prefix.
-pub(super) fn stored_by_service(records: &Records, prefix: &str) -> HashMap<ServiceKey, Bytes> {
+pub(in crate::publisher) fn stored_by_service(records: &Records, prefix: &str) -> HashMap<ServiceKey, Bytes> {
     let of_services = records.iter().filter(|(key, _)| key.directory.starts_with(prefix));
     let keyed = of_services.filter_map(|(key, data)| {
         let (namespace, name) = key.name.split_once('.').filter(|(namespace, _)| !namespace.is_empty())?;
@@ -109,6 +109,6 @@ pub(super) fn stored_by_service(records: &Records, prefix: &str) -> HashMap<Serv
     keyed.collect()
 }
 
-pub(super) fn json(value: &impl Serialize) -> Option<Bytes> {
+pub(in crate::publisher) fn json(value: &impl Serialize) -> Option<Bytes> {
     serde_json::to_vec(value).ok().map(|json| Bytes::copy_from_slice(&json))
 }

@@ -57,8 +57,15 @@ impl Ledger {
 
     /// The leaves that a Service has in ZooKeeper.
     pub(in crate::publisher) fn leaves_of(&self, key: &ServiceKey) -> impl Iterator<Item = ZnodePath> {
-        let leaves =
-            self.owners.get(&Owner::Service(key.clone())).into_iter().flat_map(|state| &state.leaves);
+        self.leaves_held_by(&Owner::Service(key.clone()))
+    }
+
+    /// The leaves that an owner has in ZooKeeper.
+    pub(in crate::publisher) fn leaves_held_by(
+        &self,
+        owner: &Owner,
+    ) -> impl Iterator<Item = ZnodePath> + use<'_> {
+        let leaves = self.owners.get(owner).into_iter().flat_map(|state| &state.leaves);
         leaves.filter(|path| self.owned(*path).is_some()).map(CompactPath::expand)
     }
 }
