@@ -32,7 +32,7 @@ groups:
         labels: {severity: critical}
         annotations: &missing
           summary: "Consumers cannot see {{ $value | humanizePercentage }} of the ready endpoints."
-          description: 'To see which ones: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge verify'
+          description: 'To see which ones: zoobridge verify --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgeendpointsmissing
           runbook_url: docs/runbook.md#zoobridgeendpointsmissing
       # The last condition keeps the first registration of a new installation from raising it an hour later.
@@ -56,7 +56,7 @@ groups:
         labels: {severity: critical}
         annotations: &late
           summary: "{{ $value | humanizePercentage }} of the changes take more than a second to reach consumers."
-          description: 'To see what waits: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge diff'
+          description: 'To see what waits: zoobridge diff --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgechangeslate
           runbook_url: docs/runbook.md#zoobridgechangeslate
       - alert: ZoobridgeChangesLate
@@ -108,7 +108,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The bridge has no connection to ZooKeeper. Znodes go after the session timeout."
-          description: 'To see what answers: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge status'
+          description: 'To see what answers: zoobridge status --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgesessionsaway
           runbook_url: docs/runbook.md#zoobridgesessionsaway
       # A new leader may find the sessions expired before its first scrape, which `increase` misses.
@@ -120,7 +120,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A session expired. Consumers missed its endpoints until they were written again."
-          description: 'To see what is still missing: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge verify'
+          description: 'To see what is still missing: zoobridge verify --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgesessionexpired
           runbook_url: docs/runbook.md#zoobridgesessionexpired
       - alert: ZoobridgeBehind
@@ -129,7 +129,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Changes have waited for ten minutes to be written."
-          description: 'To see them: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge diff'
+          description: 'To see them: zoobridge diff --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgebehind
           runbook_url: docs/runbook.md#zoobridgebehind
       - alert: ZoobridgeKubernetesAway
@@ -150,7 +150,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ or $labels.certificate $labels.key }} certificate at {{ or $labels.pod $labels.instance }}, or its CA, is valid until {{ $value | humanizeTimestamp }}."
-          description: 'To see which one: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
+          description: 'To see which one: zoobridge doctor --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgecertificateexpiring
           runbook_url: docs/runbook.md#zoobridgecertificateexpiring
       - alert: ZoobridgeConfigRefused
@@ -167,7 +167,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The deletion guard holds {{ $value }} deletions of kind {{ $labels.kind }}. Revert the cause, or confirm them."
-          description: 'To see the holds: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge confirm'
+          description: 'To see the holds: zoobridge confirm --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgedeletionsheld
           runbook_url: docs/runbook.md#zoobridgedeletionsheld
       - alert: ZoobridgeServicesRevoked
@@ -176,7 +176,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A rule change has unpublished {{ $value }} running Services."
-          description: 'To see which: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
+          description: 'To see which: zoobridge doctor --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgeservicesrevoked
           runbook_url: docs/runbook.md#zoobridgeservicesrevoked
       - alert: ZoobridgePodsNotSelected
@@ -185,7 +185,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Consumers cannot find {{ $value }} running pods, because no published Service selects them."
-          description: 'To see which: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
+          description: 'To see which: zoobridge doctor --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgepodsnotselected
           runbook_url: docs/runbook.md#zoobridgepodsnotselected
       - alert: ZoobridgeSessionsFilling
@@ -194,7 +194,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The ZooKeeper sessions are {{ $value | humanizePercentage }} full. At 100%, no further endpoint is published."
-          description: 'To see the settings: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
+          description: 'To see the settings: zoobridge doctor --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgesessionsfilling
           runbook_url: docs/runbook.md#zoobridgesessionsfilling
       - alert: ZoobridgeImportsStuck
@@ -205,7 +205,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Imported Services do not follow their registry."
-          description: 'To see why: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
+          description: 'To see why: zoobridge doctor --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgeimportsstuck
           runbook_url: docs/runbook.md#zoobridgeimportsstuck
       - alert: ZoobridgeBindingsStuck
@@ -216,7 +216,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} bindings are out of sync between Kubernetes and ZooKeeper."
-          description: 'To see which ones: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge status'
+          description: 'To see which ones: zoobridge status --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgebindingsstuck
           runbook_url: docs/runbook.md#zoobridgebindingsstuck
 
@@ -239,7 +239,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} voters are down or have no pod. One more failure may stop the ensemble."
-          description: 'To see which ones: kubectl -n {{ or $labels.namespace "zoobridge" }} exec deploy/zoobridge -- zoobridge doctor'
+          description: 'To see which ones: zoobridge doctor --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgevotermissing
           runbook_url: docs/runbook.md#zoobridgevotermissing
       - alert: ZoobridgeServerWithoutVote
