@@ -109,6 +109,15 @@ def wait_for_answers(processes, prefix, count):
     processes.wait("consumer", f"{pods} answer", answered)
 
 
+def release_again(tutorial, name):
+    """Afterwards, the previous revision is patched too. The page's deletion must leave the Service of such pods."""
+    kubectl("set", "env", f"deployment/{name}", "RELEASE=2", namespace="shop")
+    kubectl("rollout", "status", f"deployment/{name}", f"--timeout={4 * TIMEOUT}s", namespace="shop")
+    (deletion,) = (text for _, _, text in tutorial.remaining if "delete service" in text)
+    tutorial.page.run_block("sh", "exit 1", deletion)
+    kubectl("get", f"service/{name}-zk", namespace="shop")
+
+
 def test_dubbo_consumers_behave_alike_through_migration_and_rollback(zookeeper, processes, manual, capfd):
     serial = itertools.count()
 
@@ -158,12 +167,12 @@ def test_dubbo_consumers_behave_alike_through_migration_and_rollback(zookeeper, 
     original = verify(by_bridge=False)
     tutorial.run_through("Call the provider")
     assert verify(by_bridge=True) != original
-    tutorial.run_through("Roll back")
-    token = verify(by_bridge=False)
+    release_again(tutorial, "orders")
     tutorial.run_through()
-    for consumer in consumers:
-        consumer.wait_for_answers(ORDERS, pod_addresses())
-    assert [url["token"] for url in dubbo_urls(zookeeper)] == [token]
+    verify(by_bridge=False)
+    printed, shown = (yaml.safe_load((manual.directory / name).read_text()) for name in ("move-orders.yaml", "orders-zk.yaml"))
+    assert shown == printed
+    assert "zoobridge.io/" not in kubectl("get", "deployment/orders", "-o=jsonpath={.spec.template}", namespace="shop")
 
 
 def test_spring_cloud_client_finds_the_pods(zookeeper, processes, manual, capfd):
@@ -201,9 +210,12 @@ def test_spring_cloud_application_moves_and_drains_in_the_rollback(zookeeper, pr
     tutorial.run_through("Turn off self-registration")
     verify(by_bridge=True)
     moved = time.time()
-    tutorial.run_through()
+    release_again(tutorial, "stock")
+    tutorial.run_through("Roll back")
     verify(by_bridge=False)
     assert not consumer.failures("stock", moved)
+    tutorial.run_through()
+    verify(by_bridge=False)
 
 
 def start_node(cluster, network, processes, **machines):
