@@ -1,6 +1,7 @@
 """Endpoints outlive the bridge: with a keeper, or with a long session timeout. All parts are local processes."""
 
 import contextlib
+import itertools
 import json
 import signal
 import time
@@ -300,3 +301,28 @@ def test_long_session_timeout_delays_no_recovery(processes, api, fault):
     published.publish(3)
     assert published.first_znode() == published.first
     assert fault == "crash" or "session resumed" in processes.log("bridge")
+
+
+@LONG
+def test_bridge_and_keeper_at_the_connection_limit(processes, api, server):
+    relay = Relay(server.port)
+    published = Published(processes, api, server, connect=f"127.0.0.1:{relay.port}", sessionTimeout="20s")
+    published.start_keeper()
+    pods = [f"10.245.{number // 250}.{number % 250 + 1}" for number in range(3000)]
+
+    def publish(count):
+        api.ready(pods[:count])
+        published.wait_for_endpoints(count)
+        return published.client.exists(f"{ORDERS}/{pods[count - 1]}:8080").ephemeralOwner
+
+    # As at maxClientCnxns, the open connections stay.
+    relay.fault = "refuses"
+    assert publish(1950) == published.first.ephemeralOwner
+    assert "cannot open another session" in processes.log("bridge")
+    relay.heal()
+    counts = itertools.count(1951)
+    eventually("a second session is used", lambda: publish(next(counts)) != published.first.ephemeralOwner)
+
+    relay.fault = "refuses"
+    processes.end("bridge")
+    published.keeper_says("refuses more connections from this address")

@@ -1,4 +1,4 @@
-//! How many bytes of ephemeral paths a session may hold.
+//! How many ephemerals, and how many bytes of their paths, a session may hold.
 //!
 //! Closing a session is one transaction that lists the paths of all its ephemerals. If it exceeds
 //! `jute.maxbuffer` (1 MiB by default), it takes an Apache ensemble down (ZOOKEEPER-4306).
@@ -12,6 +12,10 @@ use super::shares::{DirectoryId, Share, Shares};
 
 /// The pool fills a session up to this size before it opens another one. In bytes of [`cost`].
 const PREFERRED: usize = 512 * 1024;
+/// It also opens another one at this number of znodes. Alibaba Cloud's MSE ZooKeeper allows 2,000 in a session.
+const PREFERRED_ZNODES: usize = 1_900;
+/// The number of znodes opens at most so many sessions, since servers also limit connections.
+const MAX_SESSIONS_BY_COUNT: usize = 20;
 /// From this number of sessions on, another is opened only when all are full. It is the default of `sessions.limit`, so
 /// that what fits in the default never needs more connections than servers allow by default.
 const PACK_FROM: usize = 50;
@@ -95,13 +99,20 @@ pub(super) fn cost(path: usize, chroot: usize) -> usize {
 pub(super) struct Room {
     /// Bytes reserved in it.
     pub(super) used: usize,
+    /// Paths reserved in it.
+    pub(super) znodes: usize,
     /// Whether the session is attached. A path placed in a detached session has to wait.
     pub(super) attached: bool,
 }
 
 impl Room {
-    /// Whether a path of this cost fits within the size that a pool of so many sessions prefers.
+    /// Whether a path of this cost fits within the size and the number of znodes that a pool of so many sessions prefers.
     pub(super) fn fits(self, cost: usize, sessions: usize) -> bool {
+        self.fits_bytes(cost, sessions)
+            && (self.znodes < PREFERRED_ZNODES || sessions > MAX_SESSIONS_BY_COUNT)
+    }
+
+    fn fits_bytes(self, cost: usize, sessions: usize) -> bool {
         self.used + cost <= if sessions < PACK_FROM { PREFERRED } else { SESSION_CAPACITY }
     }
 }
@@ -127,7 +138,8 @@ pub(super) enum Demand {
 }
 
 /// Chooses the first session with capacity within the preferred size, attached sessions first. Without one, asks for a
-/// new session; at the limit of sessions, chooses the emptiest one if it stays below the maximum size.
+/// new session; at the limit of sessions, chooses the emptiest one if it stays below the maximum size. The preferred
+/// number of znodes never makes a path wait for a detached session.
 pub(super) fn place(cost: usize, demand: Demand, rooms: &[Room], limit: usize) -> Placement {
     let needed = cost + rooms.iter().map(|room| room.used).sum::<usize>();
     let capacity = limit.max(rooms.len()).saturating_mul(SESSION_CAPACITY);
@@ -136,9 +148,12 @@ pub(super) fn place(cost: usize, demand: Demand, rooms: &[Room], limit: usize) -
         Demand::Growth { reserved } if needed + reserved > capacity => return Placement::Nowhere,
         Demand::Growth { .. } => SESSION_CAPACITY,
     };
-    let has_room = |room: &Room| room.fits(cost, rooms.len());
-    let attached = rooms.iter().position(|room| room.attached && has_room(room));
-    if let Some(index) = attached.or_else(|| rooms.iter().position(has_room)) {
+    let is_preferred = |room: &Room| room.fits(cost, rooms.len());
+    if rooms.len() < limit.min(MAX_SESSIONS_BY_COUNT) && !rooms.iter().any(is_preferred) {
+        return Placement::Open;
+    }
+    let candidates = rooms.iter().enumerate().filter(|(_, room)| room.fits_bytes(cost, rooms.len()));
+    if let Some((index, _)) = candidates.min_by_key(|(_, room)| (!room.attached, !is_preferred(room))) {
         return Placement::Into(index);
     }
     if rooms.len() < limit {
@@ -159,7 +174,7 @@ mod tests {
     const GROWTH: Demand = Demand::Growth { reserved: 0 };
 
     fn rooms(used: &[usize]) -> Vec<Room> {
-        used.iter().map(|&used| Room { used, attached: true }).collect()
+        used.iter().map(|&used| Room { used, znodes: 0, attached: true }).collect()
     }
 
     #[test]
@@ -184,6 +199,26 @@ mod tests {
     }
 
     #[test]
+    fn the_number_of_znodes_opens_at_most_twenty_sessions() {
+        let counts = |paths: usize, limit| {
+            let mut all = rooms(&[0]);
+            for _ in 0..paths {
+                if place(64, GROWTH, &all, limit) == Placement::Open {
+                    all.extend(rooms(&[0]));
+                }
+                let Placement::Into(index) = place(64, GROWTH, &all, limit) else { break };
+                all[index].used += 64;
+                all[index].znodes += 1;
+            }
+            Vec::from_iter(all.iter().map(|room| room.znodes))
+        };
+        assert_eq!(counts(2_400, 50), [1_900, 500]);
+        assert_eq!(counts(38_000, 50), [1_900; 20]);
+        assert_eq!(counts(50_000, 50).len(), 20);
+        assert_eq!(counts(30_000, 2), [SESSION_CAPACITY / 64; 2]);
+    }
+
+    #[test]
     fn more_sessions_than_the_default_limit_are_opened_only_when_all_are_full() {
         assert_eq!(place(1, GROWTH, &rooms(&[PREFERRED; 49]), 300), Placement::Open);
         assert_eq!(place(1, GROWTH, &rooms(&[SESSION_CAPACITY - 1; 50]), 300), Placement::Into(0));
@@ -201,8 +236,8 @@ mod tests {
 
     #[test]
     fn attached_sessions_are_preferred() {
-        let detached = Room { used: 0, attached: false };
-        let attached = Room { used: 100, attached: true };
+        let detached = Room { used: 0, znodes: 0, attached: false };
+        let attached = Room { used: 100, znodes: PREFERRED_ZNODES, attached: true };
         assert_eq!(place(10, GROWTH, &[detached, attached], 2), Placement::Into(1));
         assert_eq!(place(10, GROWTH, &[detached], 1), Placement::Into(0));
         assert_eq!(

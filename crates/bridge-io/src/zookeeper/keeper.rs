@@ -199,7 +199,7 @@ impl Keeper {
         let attempts =
             due.map(|(&id, renewal)| renewal.attempt(id, ensemble, permit(reader, own), *interval));
         let error = join_all(attempts).await.into_iter().find_map(Result::err)?;
-        Some(format!("cannot renew a session: {error}"))
+        Some(format!("cannot renew a session: {}", with_causes(error.as_ref())))
     }
 }
 

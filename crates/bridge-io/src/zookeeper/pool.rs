@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
@@ -135,6 +135,8 @@ pub struct Pool(pub(super) Arc<Shared>);
 /// The capacity of the event queue to the bridge. Further events wait in the clients, which report an overflow instead
 /// of storing them all.
 const EVENTS: usize = 1024;
+/// How many directories all writers list at a time. A server holds those responses in memory.
+const MAX_LISTS: usize = 64;
 /// How long placing an ephemeral may wait for a new session.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a failure to open a session, how long to wait before the next attempt.
@@ -210,6 +212,7 @@ impl Pool {
             credentials_changed: Notify::new(),
             watched: Mutex::default(),
             lister: Lister::default(),
+            listing: Semaphore::new(MAX_LISTS),
             index: DirectoryIndex::default(),
             statics: Mutex::default(),
             ever: Mutex::default(),
@@ -440,6 +443,25 @@ impl Pool {
         self.0.tasks.wait().await;
     }
 
+    /// Tries to open another session in the background, unless an attempt has failed lately.
+    fn retry_opening(&self) {
+        match &mut *lock(&self.0.not_opened) {
+            Some(failed) if failed.elapsed() >= RETRY_DELAY => *failed = Instant::now(),
+            _ => return,
+        }
+        let shared = Arc::clone(&self.0);
+        let attempt = async move {
+            let _one_at_a_time = shared.opening.lock().await;
+            let is_needed = lock(&shared.not_opened).is_some();
+            if is_needed
+                && matches!(tokio::time::timeout(OPEN_TIMEOUT, shared.open_another()).await, Ok(Ok(())))
+            {
+                *lock(&shared.not_opened) = None;
+            }
+        };
+        self.0.tasks.spawn(attempt.in_current_span());
+    }
+
     /// Reserves capacity without opening a session. The session of the last leaf is preferred, so that the leaves of
     /// one change share a transaction.
     fn try_place(&self, path: &ZnodePath, limit: usize) -> Result<SessionId, Placement> {
@@ -484,6 +506,13 @@ impl Sessions for Pool {
             Ok(session) => return Ok(session),
             Err(Placement::Nowhere) => return Err(full().into()),
             Err(_) => {}
+        }
+        // Servers that have refused one session will probably refuse the next, so no endpoint waits for that.
+        let was_refused = lock(&self.0.not_opened).is_some();
+        let open = lock(&self.0.slots).len();
+        if was_refused && let Ok(session) = self.try_place(path, open) {
+            self.retry_opening();
+            return Ok(session);
         }
         let _one_at_a_time = self.0.opening.lock().await;
         // A concurrent call may have opened one meanwhile.
@@ -537,6 +566,7 @@ impl Sessions for Pool {
             Found::Made => Ensured { wrote: true, names: Vec::new() },
             Found::Childless => Ensured::default(),
             Found::Filled => {
+                let _permit = self.0.listing.acquire().await;
                 self.0.search_directory(&shared_znode.path).await?;
                 Ensured { wrote: false, names: self.0.list(&shared_znode.path).await? }
             }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -65,6 +65,8 @@ pub(super) struct Shared {
     pub(super) credentials_changed: Notify,
     pub(super) watched: Mutex<BTreeSet<ZnodePath>>,
     pub(super) lister: Lister,
+    /// A permit for each existing directory that a writer reads.
+    pub(super) listing: Semaphore,
     pub(super) index: DirectoryIndex,
     /// The persistent leaves that are ours or are being written.
     pub(super) statics: Mutex<BTreeSet<CompactPath>>,
@@ -131,7 +133,12 @@ impl Slot {
     }
 
     pub(super) fn room(&self) -> Room {
-        Room { used: lock(&self.tenant).budget.used(), attached: self.session.borrow().is_some() }
+        let tenant = lock(&self.tenant);
+        Room {
+            used: tenant.budget.used(),
+            znodes: tenant.budget.paths(),
+            attached: self.session.borrow().is_some(),
+        }
     }
 }
 
