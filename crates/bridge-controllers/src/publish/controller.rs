@@ -535,6 +535,7 @@ impl Leader {
         if self.planner.is_synced() && now >= self.next_scan {
             self.next_scan = now + SCAN_INTERVAL;
             self.pool.store_shares();
+            self.pool.store_watch_count();
             self.pool.state().set_directory(NAMESPACE_SHARES, self.planner.namespace_shares());
             self.report_unselected_pods();
         }

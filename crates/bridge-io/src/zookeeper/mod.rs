@@ -54,6 +54,7 @@ mod survey;
 mod take_over;
 mod tree;
 mod vacancies;
+mod watch_count;
 pub mod watcher;
 
 pub use acls::only_the_bridge;
@@ -85,6 +86,7 @@ pub use rotation::WrittenTree;
 pub use state::{read_state, record_key_at};
 pub use survey::Access;
 pub use tree::{Tree, Znode};
+pub use watch_count::stored_watch_count;
 pub use zoobridge_core::publisher::{
     DirtyZnode, ForeignZnode, Inherited, InheritedLeaves, LeafLists, Owned, PoolEvent, ReadResult,
 };

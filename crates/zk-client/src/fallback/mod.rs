@@ -64,6 +64,11 @@ impl Fallback {
         self.has_basic_server.load(Ordering::Relaxed)
     }
 
+    /// The number of znodes with a one-time watch, summed over all connections.
+    pub fn watched_znodes(&self) -> usize {
+        lock(&self.watches).iter().filter_map(Weak::upgrade).map(|watches| watches.watched_znodes()).sum()
+    }
+
     pub(crate) fn record(&self, support: Support) {
         self.has_basic_server.fetch_or(support == Support::Basic, Ordering::Relaxed);
         if support != Support::Complete && !self.is_needed.swap(true, Ordering::Relaxed) {

@@ -48,6 +48,10 @@ impl OneTimeWatches {
         self.has_work.notify_one();
     }
 
+    pub(super) fn watched_znodes(&self) -> usize {
+        lock(&self.trees).watched_znodes()
+    }
+
     /// Returns whether the tree was watched.
     pub(crate) fn remove(&self, root: &str) -> bool {
         lock(&self.trees).remove_root(root)

@@ -124,6 +124,10 @@ impl WatchedTrees {
         self.roots.remove(root)
     }
 
+    pub(super) fn watched_znodes(&self) -> usize {
+        self.watched.len()
+    }
+
     pub(super) fn is_starting(&self, root: &str) -> bool {
         self.starting.contains(root)
     }

@@ -108,6 +108,8 @@ pub(super) struct Needs {
     pub(super) sessions: usize,
     /// Connections of a replica other than those of sessions that hold endpoints.
     pub(super) extra_connections: usize,
+    /// The standbys and keepers, each of which has one connection.
+    pub(super) other_pods: usize,
 }
 
 /// One server.
@@ -147,6 +149,8 @@ pub(super) struct SessionFacts {
     pub(super) holds: Vec<Hold>,
     pub(super) revocations: Revocations,
     pub(super) capacity: Option<CapacityWarning>,
+    /// The leader's count of the znodes with its one-time watches, if there are many.
+    pub(super) watched_znodes: Option<usize>,
     /// The servers' responses to writes that keep failing.
     pub(super) failures: Vec<String>,
     /// Whether the leader postpones all deletions until the API server responds to it.

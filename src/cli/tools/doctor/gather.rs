@@ -22,7 +22,9 @@ use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publisher::{Postponed, Revocations};
 use zoobridge_core::rules::Policy;
 use zoobridge_io::kubernetes::api_error::{said, with_causes};
-use zoobridge_io::zookeeper::{Access, CapacityWarning, read_failures, read_holds, read_state};
+use zoobridge_io::zookeeper::{
+    Access, CapacityWarning, read_failures, read_holds, read_state, stored_watch_count,
+};
 
 use super::super::history::last_expiry;
 use super::super::installation::{Installation, children};
@@ -174,8 +176,8 @@ pub(super) async fn ensemble(
         session_timeout: config.zookeeper.session_timeout,
         lease_duration: config.lease_duration(),
         sessions: config.sessions.limit,
-        extra_connections: EXTRA_CONNECTIONS
-            + usize::from(config.imports.iter().any(|import| import.ensemble == config.ensemble)),
+        extra_connections: extra_connections(config),
+        other_pods: 0,
     };
     Ok(EnsembleFacts {
         servers,
@@ -189,6 +191,16 @@ pub(super) async fn ensemble(
         namespace,
         is_in_other_cluster,
     })
+}
+
+/// The leader's connections, other than those of the sessions that hold endpoints.
+fn extra_connections(config: &Config) -> usize {
+    let has_imports = config.imports.iter().any(|import| import.ensemble == config.ensemble);
+    let has_bindings = config.bound().next().is_some() || config.rules.binds_by_label();
+    let has_staging = config.export_sources().staging.is_some();
+    let reads_self_registrations = has_staging || config.rules.list.iter().any(|rule| rule.shared);
+    let readers = [has_imports, has_bindings, has_staging, reads_self_registrations];
+    EXTRA_CONNECTIONS + readers.into_iter().map(usize::from).sum::<usize>()
 }
 
 async fn servers(config: &Config) -> anyhow::Result<Vec<Server>> {
@@ -239,6 +251,7 @@ async fn open(config: &Config) -> Known<(zk_client::Session, SessionFacts)> {
         expired,
         holds,
         capacity: CapacityWarning::stored(&capacity),
+        watched_znodes: stored_watch_count(&capacity),
         revocations: Revocations::stored(&deletions),
         failures,
         awaits_api_server,

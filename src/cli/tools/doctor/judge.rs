@@ -1,6 +1,7 @@
 //! Evaluates the facts: a verdict for each check, and a remedy where one is needed. Pure.
 
 mod capacity;
+mod connections;
 mod revocations;
 mod unselected;
 mod watches;
@@ -160,7 +161,7 @@ pub(super) fn ensemble(ensemble: &EnsembleFacts) -> Vec<Check> {
     let mut checks: Vec<_> = servers.iter().map(|one| server(one, is_unavailable)).collect();
     checks.extend(members.iter().flat_map(voters));
     checks.extend(member_lists(servers));
-    checks.extend(watches::check(servers));
+    checks.extend(watches::check(servers, session.as_ref().ok().and_then(|session| session.watched_znodes)));
     checks.extend(ensemble.server_pods.foreign.iter().map(foreign_pods));
     checks.extend(ensemble.server_pods.unready.iter().map(unready_pod));
     checks.extend(ensemble.shared_nodes.iter().map(shared_node));
@@ -189,7 +190,7 @@ pub(super) fn ensemble(ensemble: &EnsembleFacts) -> Vec<Check> {
     if let Some(ahead) = known.map(|known| known.servers_ahead_ms).filter(|&ahead| ahead > MAX_SKEW_MS) {
         checks.push(clock("clock of ZooKeeper", "ZooKeeper's", Some(-ahead)));
     }
-    checks.push(connections(servers, known.map(|known| known.sessions), needs));
+    checks.push(connections::check(servers, known.map(|known| known.sessions), needs));
     checks.extend(publishing(published));
     checks
 }
@@ -442,7 +443,8 @@ fn failing_writes(answers: &[String]) -> Option<Check> {
     let named: Vec<_> = answers.iter().take(EXAMPLES).map(|answer| printable(answer)).collect();
     (!named.is_empty()).then(|| {
         Check::new("failing writes", Verdict::Problem, examples(named, answers.len())).remedy(
-            "fix the ACL, RBAC rule, quota or webhook that refuses the write; the bridge retries automatically",
+            "fix the ACL, RBAC rule, quota or webhook that refuses the write; the bridge retries automatically. With the \
+             chart, list the namespace of a removed import in importNamespaces",
         )
     })
 }
@@ -537,34 +539,6 @@ fn records(readers: &RecordReaders, directories: &[Directory]) -> Check {
 
 fn is_world_readable(acl: &[Acl]) -> bool {
     acl.iter().any(|entry| entry.id.scheme == "world" && entry.perms & perms::READ != 0)
-}
-
-/// All connections of a replica come from one address, and in the worst case go to one server.
-fn connections(servers: &[Server], sessions: Option<usize>, needs: &Needs) -> Check {
-    let check = "maxClientCnxns";
-    let limits =
-        servers.iter().filter_map(|one| value(one.conf.as_ref()?, "maxClientCnxns=")?.parse::<usize>().ok());
-    let maximum = needs.sessions + needs.extra_connections;
-    let Some(limit) = limits.map(|limit| if limit == 0 { usize::MAX } else { limit }).min() else {
-        let found = format!("no server reports its limit; the bridge may need {maximum}");
-        return Check::new(check, Verdict::CannotTell, found).remedy(
-            "compare it with zoo.cfg, where it is 60 by default, or add conf to 4lw.commands.whitelist",
-        );
-    };
-    let now = sessions.unwrap_or(1) + needs.extra_connections;
-    let remedy = format!("set maxClientCnxns of the servers to {maximum} or more, or lower sessions.limit");
-    match limit {
-        usize::MAX => Check::ok(check, "the servers have no limit"),
-        _ if limit < now => {
-            Check::new(check, Verdict::Problem, format!("{limit}, and the bridge needs {now}")).remedy(remedy)
-        }
-        _ if limit < maximum => {
-            let found =
-                format!("{limit}; the bridge needs {now} now, and up to {maximum} with more endpoints");
-            Check::new(check, Verdict::Warning, found).remedy(remedy)
-        }
-        _ => Check::ok(check, format!("{limit}; the bridge needs {now} now, and up to {maximum}")),
-    }
 }
 
 fn publishing(published: &Known<Published>) -> Vec<Check> {

@@ -79,7 +79,8 @@ pub(in crate::cli) async fn run(Args { common: args, full }: Args) -> anyhow::Re
             );
             checks.extend(of_keepers.into_iter().chain(of_servers));
             let is_alone = config.ensembles.is_empty();
-            for ((config, facts), certificates) in ensembles.iter().zip(of_ensembles).zip(certificates) {
+            for ((config, mut facts), certificates) in ensembles.iter().zip(of_ensembles).zip(certificates) {
+                facts.needs.other_pods = pods.of("bridge").skip(1).chain(pods.of("keeper")).count();
                 let name = (!is_alone).then(|| config.ensemble.to_string());
                 checks.extend(
                     judge::ensemble(&facts)

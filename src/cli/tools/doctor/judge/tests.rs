@@ -26,6 +26,7 @@ fn healthy() -> EnsembleFacts {
             expired: None,
             holds: Vec::new(),
             capacity: None,
+            watched_znodes: None,
             revocations: Default::default(),
             failures: Vec::new(),
             awaits_api_server: false,
@@ -44,6 +45,7 @@ fn healthy() -> EnsembleFacts {
             lease_duration: Duration::from_secs(10),
             sessions: 50,
             extra_connections: 3,
+            other_pods: 0,
         },
     }
 }
