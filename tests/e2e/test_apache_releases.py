@@ -7,10 +7,12 @@ import signal
 import pytest
 
 from e2e.applications import NAMESPACE, ORDERS, Consumer, deploy, dubbo, start_zookeeper
+from framework.aged_registry import AgedRegistry
 from framework.installation import Installation
 from framework.kubernetes import ready_set
 from framework.process import attempt, eventually, run
 from framework.programs import zoobridge
+from framework.small_installation import IMPORT, SEARCH_RECORD
 from framework.zookeeper import Ensemble, children, connect
 
 LOGINS = 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_bridge="secret"; };\n'
@@ -60,8 +62,9 @@ class Shop(Installation):
 
     namespace = NAMESPACE
 
-    def __init__(self, processes, zookeeper):
+    def __init__(self, processes, zookeeper, keys=KEYS):
         super().__init__(processes, zookeeper, "imports", "bindings")
+        self.keys = keys
         self.client, self.releases = connect(zookeeper, timeout=40), 0
         self.client.create("/machines/stock/10.99.0.1:80", ephemeral=True, makepath=True)
         self.connect_to(zookeeper)
@@ -79,7 +82,7 @@ class Shop(Installation):
     def connect_to(self, zookeeper):
         """Applies to the replicas that start from now on."""
         self.zookeeper = zookeeper
-        self.configure(RULE, zookeeper=f"sessionTimeout: 40s, saslFile: {self.directory}/sasl", more=KEYS)
+        self.configure(RULE, zookeeper=f"sessionTimeout: 40s, saslFile: {self.directory}/sasl", more=self.keys)
 
     def release(self):
         """Rolls out a provider, and returns the address of its pod."""
@@ -188,3 +191,39 @@ def test_members_are_upgraded_one_by_one(cluster, processes, login, version):
     shop.change_everything()
     assert ("one-time watches" in shop.check_and_uninstall()) == (version < "3.6")
     assert not shop.logged("expired|violated the protocol|another writer")
+
+
+@LONG
+def test_old_members_with_half_full_heaps_serve_beside_an_import_and_a_slow_pod(cluster, processes, login):
+    ensemble = OldEnsemble(processes, ["apache"] * 3, "tickTime=2000", SASL, version="3.4.14", properties=[login])
+    for member in ensemble.members:
+        AgedRegistry(applications=200).write_snapshot(member.data)
+        # Such servers usually run on Java 8, which has no compact strings.
+        member.launch("env", "_JAVA_OPTIONS=-Xmx256m -XX:-CompactStrings")
+    ensemble.leader()
+
+    def live_megabytes():
+        histograms = (run("jcmd", processes.running[member.name].pid, "GC.class_histogram") for member in ensemble.members)
+        return max(int(histogram.split()[-1]) >> 20 for histogram in histograms)
+
+    def total(name):
+        return sum(int(member.fields("mntr")[name]) for member in ensemble.members)
+
+    heap, elections = live_megabytes(), ensemble.elections()
+    assert heap > 120
+    keys = KEYS.replace("imports: [", f"paths: {{staging: /staging}}\nimports: [{json.dumps(IMPORT | {'namespace': NAMESPACE})}, ")
+    shop = Shop(processes, ensemble.address, keys)
+    eventually("both imports have their Services", lambda: len(shop.items("services", "zoobridge.io/cluster")) == 2)
+    metadata = {"name": "slow", "annotations": {"zoobridge.io/exports": "registration", "zoobridge.io/dubbo": ""}}
+    slow = SERVICE | {"metadata": metadata, "spec": {"selector": {"app": "slow"}, "ports": [{"port": 20880}]}}
+    shop.kubectl("apply", "-f", "-", stdin=json.dumps(slow))
+    deploy("slow", ["sleep", "infinity"])
+    listing = (zoobridge(), "zk", "ls", "/zoobridge/test/state", "--config", shop.config)
+    eventually("the bridge has searched the registry", lambda: SEARCH_RECORD in run(*listing))
+    shop.change_everything()
+
+    watches, later_heap = total("zk_watch_count"), live_megabytes()
+    print(f"{watches} watches, {total('zk_packets_received')} requests, live heap from {heap} to {later_heap} MB")
+    shop.consumer.wait_for_answers(ORDERS, shop.pods)
+    assert watches < 200 and later_heap < heap * 1.1
+    assert ensemble.elections() == elections and not shop.logged("lost the connection")

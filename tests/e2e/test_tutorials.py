@@ -28,6 +28,7 @@ from e2e.applications import (
 )
 from e2e.moving import Caller, Provider
 from e2e.registry import DUBBO, dubbo_urls
+from framework.aged_registry import AgedRegistry
 from framework.kubernetes import items, kubectl
 from framework.network import ip, listens
 from framework.process import TIMEOUT, eventually, run
@@ -92,7 +93,8 @@ class Tutorial:
 
 @pytest.fixture
 def zookeeper(own_zookeeper, manual):
-    """A client of zookeeper.example, which pods can reach. Also creates the namespace `shop`."""
+    """A client of zookeeper.example, which pods can reach. Also creates the namespace `shop`, and other teams' znodes."""
+    AgedRegistry().write(own_zookeeper)
     kubectl("create", "namespace", "shop")
     return own_zookeeper
 
