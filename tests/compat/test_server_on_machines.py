@@ -132,6 +132,26 @@ def test_the_compose_example_forms_an_ensemble(network, processes, tmp_path):
     assert "differs from myid" in processes.log("zoo2") and "ZOO_ENABLE_AUTH" in processes.log("zoo2")
 
 
+def test_variables_that_differ_from_the_official_image_are_reported(network, processes, tmp_path):
+    def command(*variables):
+        return ("env", f"ZOO_DATA_DIR={tmp_path}", f"ZOO_DATA_LOG_DIR={tmp_path}", *variables, zoobridge(), "server")
+
+    for name, extra, port in [("ignored", "zookeeper.skipACL=yes", 2181), ("corrected", "# The old port\nclientPort=2182", 2182)]:
+        processes.start(name, *command("ZOO_PORT=2182", f"ZOO_CFG_EXTRA={extra}"))
+        processes.wait(name, "it listens", lambda port=port: listens(port))
+        processes.end(name)
+        for warning in ("add clientPort=2182 to ZOO_CFG_EXTRA", "image ignores this key"):
+            assert (warning in processes.log(name)) == (name == "ignored")
+    assert "KEY=VALUE in a comment" in attempt(*command("ZOO_CFG_EXTRA=# skipACL=yes"), "--check").stderr
+
+
+def test_zoo_my_id_is_written_beside_a_mounted_file(network, processes):
+    server = Server(processes, "ours", *(f"server.{myid}=127.0.0.1:288{myid}:388{myid}" for myid in (1, 2, 3)))
+    server.launch("env", "ZOO_MY_ID=2")
+    processes.wait(server.name, "it takes part in elections", lambda: listens(3882))
+    assert (server.data / "myid").read_text() == "2\n"
+
+
 # Stands in for systemd, with the user and the command of the unit.
 SYSTEMCTL = """#!/bin/sh
 case "$1 $3" in

@@ -146,7 +146,7 @@ fn messages_about_a_key_are_accurate_and_not_repeated() {
     let (found, said) = read("multiAddress.enabled=true\nserver.2=b:1:2");
     assert!(found.is_ok() && said.contains("supports one address per member"), "{said}");
     // Apache ZooKeeper accepts this value.
-    let (found, said) = read("jute.maxbuffer=100");
+    let (found, said) = read("clientPort=2181\njute.maxbuffer=100");
     assert!(found.is_ok() && said.contains("using the default") && !said.contains("Apache"), "{said}");
 }
 

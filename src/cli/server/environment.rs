@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use zab::ServerConfig;
@@ -52,10 +52,8 @@ pub(super) fn load() -> anyhow::Result<ServerConfig> {
         .map(|(name, key, default)| format!("{key}={}", variable(name).as_deref().unwrap_or(default)))
         .to_vec();
     for name in LINES {
-        for line in variable(name).unwrap_or_default().split_whitespace() {
-            // The word may be part of a password, so the error leaves it out.
-            ensure!(line.contains('='), "{name} must have KEY=VALUE pairs, separated by spaces");
-            settings.push(line.to_owned());
+        for line in variable(name).unwrap_or_default().lines() {
+            settings.extend(pairs(name, line)?);
         }
     }
     let mut config = ServerConfig::load(None, &settings)
@@ -64,23 +62,66 @@ pub(super) fn load() -> anyhow::Result<ServerConfig> {
     if !config.security.plain_port && !settings.iter().any(|line| line.starts_with("server.")) {
         config.security.closed_port = Some(config.client_address.port());
     }
+    let port = config.client_address.port();
+    if let Some(wanted) =
+        variable("ZOO_PORT").and_then(|text| text.parse::<u16>().ok()).filter(|wanted| *wanted != port)
+    {
+        tracing::warn!(
+            port,
+            "ZOO_PORT does not change the client port: add clientPort={wanted} to ZOO_CFG_EXTRA"
+        );
+    }
     Ok(config)
 }
 
+/// The settings in a line of this variable. A word may be part of a password, so errors leave it out.
+fn pairs(name: &str, line: &str) -> anyhow::Result<Vec<String>> {
+    let mut words = line.split_whitespace();
+    let mut pairs = Vec::new();
+    while let Some(word) = words.next() {
+        let Some((key, _)) = word.split_once('=') else {
+            ensure!(word.starts_with('#'), "{name} must have KEY=VALUE pairs, separated by spaces");
+            // That image writes each word as a line of its own.
+            ensure!(
+                words.all(|word| !word.contains('=')),
+                "{name} has a KEY=VALUE in a comment, which ZooKeeper's image would apply: remove it, or the comment"
+            );
+            break;
+        };
+        if key.starts_with("zookeeper.") {
+            tracing::warn!(
+                key,
+                "ZooKeeper's image ignores this key in {name}, and this server does not: remove it, or write it without \
+                 `zookeeper.`"
+            );
+        }
+        pairs.push(word.to_owned());
+    }
+    Ok(pairs)
+}
+
+/// The path of `myid` if the variables configure the server.
+pub(super) fn myid_path() -> PathBuf {
+    Path::new(variable("ZOO_DATA_DIR").as_deref().unwrap_or(DATA_DIR)).join("myid")
+}
+
+/// Whether `ZOO_MY_ID` is set.
+pub(super) fn has_id() -> bool {
+    variable(MY_ID).is_some()
+}
+
 /// Writes `ZOO_MY_ID` to `myid`, unless that exists: the data belong to the member that it names.
-pub(super) fn create_myid() -> anyhow::Result<()> {
+pub(super) fn create_myid(path: &Path) -> anyhow::Result<()> {
     let Some(id) = variable(MY_ID) else { return Ok(()) };
     let id: i64 =
         id.trim().parse().with_context(|| format!("{MY_ID} must be the N of this server's server.N"))?;
-    let dir = variable("ZOO_DATA_DIR").unwrap_or_else(|| DATA_DIR.to_owned());
-    let path = Path::new(&dir).join("myid");
-    match fs::read_to_string(&path) {
+    match fs::read_to_string(path) {
         Ok(stored) if stored.trim().parse() == Ok(id) => {}
         Ok(stored) => tracing::warn!(
             path = %path.display(), stored = stored.trim(), id,
             "{MY_ID} differs from myid, and has no effect: correct it, or mount this server's own volume"
         ),
-        Err(_) => write_new(Path::new(&dir), &path, id).with_context(|| {
+        Err(_) => write_new(path, id).with_context(|| {
             format!("cannot create {}: mount a volume that this user can write to", path.display())
         })?,
     }
@@ -88,7 +129,8 @@ pub(super) fn create_myid() -> anyhow::Result<()> {
 }
 
 /// A crash must not leave an empty file, which would never be replaced.
-fn write_new(dir: &Path, path: &Path, id: i64) -> io::Result<()> {
+fn write_new(path: &Path, id: i64) -> io::Result<()> {
+    let dir = path.parent().unwrap_or(Path::new("."));
     let mut file = tempfile::Builder::new().make_in(dir, |path| File::create_new(path))?;
     writeln!(file, "{id}")?;
     file.as_file().sync_all()?;

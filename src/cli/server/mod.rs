@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use admin_server::AdminServer;
 use anyhow::{Context, bail, ensure};
-use zab::{AdminConfig, Server, ServerConfig};
+use zab::{AdminConfig, ConfigError, Server, ServerConfig};
 
 use crate::cli::help::examples;
 use crate::http::HttpServer;
@@ -59,10 +59,20 @@ impl Args {
 
     fn load(&self) -> anyhow::Result<ServerConfig> {
         if self.config.is_some() || !self.overrides.is_empty() || !environment::is_set() {
-            return Ok(ServerConfig::load(self.config.as_deref(), &self.overrides)?);
+            let load = || ServerConfig::load(self.config.as_deref(), &self.overrides);
+            return match load() {
+                // ZooKeeper's image also writes `myid` beside a mounted zoo.cfg.
+                Err(ConfigError::MyId { path, .. })
+                    if !self.check && environment::has_id() && !path.exists() =>
+                {
+                    environment::create_myid(&path)?;
+                    Ok(load()?)
+                }
+                loaded => Ok(loaded?),
+            };
         }
         if !self.check {
-            environment::create_myid()?;
+            environment::create_myid(&environment::myid_path())?;
         }
         environment::load()
     }
@@ -82,6 +92,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     if let Some(port) = config.security.closed_port {
         tracing::warn!("{}", closed_port_message(port));
     }
+    warn_about_admin_address(&config, args.check);
     if args.check {
         return tokio::task::spawn_blocking(move || check(&config, lacks_flags)).await?;
     }
@@ -117,9 +128,30 @@ fn check(config: &ServerConfig, lacks_flags: bool) -> anyhow::Result<()> {
         bail!(closed_port_message(port));
     }
     ensure!(!lacks_flags, "some JVM flags would not be in force: add the keys in the warning to zoo.cfg");
-    ensure!(data.mismatches == 0, "the data differ from their digests: run `zoobridge server tool verify`");
+    if data.mismatches > 0 {
+        // The log of a member has the digests of its leader, whose tree may be the wrong one.
+        ensure!(
+            config.ensemble.is_some(),
+            "the data differ from their digests: run `zoobridge server tool verify`"
+        );
+        tracing::warn!(
+            mismatches = data.mismatches,
+            "this member can start, but its data have differed from its leader's: see docs/server/recovery.md#diverged-data"
+        );
+    }
     let mode = if config.ensemble.is_some() { "member" } else { "standalone" };
     Ok(writeln!(io::stdout(), "good mode={mode} last={} znodes={}", data.last, data.znodes)?)
+}
+
+/// A configuration that does not mention the AdminServer gets this warning only from `--check`.
+fn warn_about_admin_address(config: &ServerConfig, is_check: bool) {
+    let has_address = config.initial.iter().any(|(key, _)| key.ends_with("admin.serverAddress"));
+    if !has_address && config.admin.as_ref().is_some_and(|admin| admin.is_asked_for || is_check) {
+        tracing::warn!(
+            "the AdminServer listens only on the loopback, and that of Apache ZooKeeper on all addresses: set \
+             admin.serverAddress to 0.0.0.0 or 127.0.0.1"
+        );
+    }
 }
 
 /// The port is not simply opened, because an installation may rely on its being closed.

@@ -40,10 +40,27 @@ pub fn warn_about_jvm_flags(config: &ServerConfig, file: Option<&Path>) -> bool 
 /// `configured` has the keys and values in force, with secrets masked.
 fn not_in_force(script: &str, configured: &[(String, String)]) -> BTreeSet<String> {
     let script = script.replace("\\\n", "");
-    let lines = script.lines().filter(|line| !line.contains("CLIENT_JVMFLAGS="));
+    let lines = without_client_flags(&script);
     let words = lines.flat_map(|line| line.split_whitespace().take_while(|word| !word.starts_with('#')));
     let is_missing = |flag: &Setting| has_effect(flag) && !is_configured(flag, configured);
     words.filter_map(parse_flag).filter(is_missing).map(|flag| flag.name().to_owned()).collect()
+}
+
+/// The lines outside of assignments to `CLIENT_JVMFLAGS`, whose quoted value may span several lines.
+fn without_client_flags(script: &str) -> impl Iterator<Item = &str> {
+    let mut open_quote: Option<char> = None;
+    script.lines().filter(move |line| {
+        let has_odd_count = |text: &str, quote: char| text.matches(quote).count() % 2 == 1;
+        if let Some(quote) = open_quote {
+            open_quote = Some(quote).filter(|_| !has_odd_count(line, quote));
+            return false;
+        }
+        let Some((before, value)) = line.split_once("CLIENT_JVMFLAGS=") else { return true };
+        open_quote = ['"', '\'']
+            .into_iter()
+            .find(|quote| !before.contains('#') && value.starts_with(*quote) && has_odd_count(value, *quote));
+        false
+    })
 }
 
 fn parse_flag(word: &str) -> Option<Setting> {
@@ -94,6 +111,8 @@ mod tests {
             ("-Dzookeeper.snapCount=${COUNT}", &[]),
             ("#JVMFLAGS=-Djute.maxbuffer=9\nA=1 # -Djute.maxbuffer=9", &[]),
             ("CLIENT_JVMFLAGS=\"-Xmx1g \\\n -Djute.maxbuffer=9\"", &[]),
+            ("CLIENT_JVMFLAGS=\"\n-Djute.maxbuffer=9\"\nA=-Dzookeeper.skipACL=yes", &["skipACL"]),
+            ("#CLIENT_JVMFLAGS=\"\nA=-Dzookeeper.skipACL=yes", &["skipACL"]),
         ] {
             assert_eq!(Vec::from_iter(not_in_force(script, &configured)), expected, "{script}");
         }

@@ -173,6 +173,11 @@ impl Ensemble {
         self.servers.iter().find(is_mine)?.client.as_ref()
     }
 
+    /// Whether the line that `myid` selects has a client port. Apache ZooKeeper reads no other.
+    pub(super) fn has_own_client_port(&self, data_dir: &Path) -> bool {
+        self.my_id(data_dir).is_ok() && self.client(data_dir).is_some()
+    }
+
     /// # Errors
     /// One of several members has no address, or no member votes.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
@@ -208,6 +213,12 @@ impl Ensemble {
             return Ok(None);
         }
         if self.servers.len() < 2 && !may_grow {
+            if !self.is_standalone && !self.servers.is_empty() {
+                tracing::warn!(
+                    "standaloneEnabled=false has no effect, and the quorum and election ports stay closed: to run an \
+                     ensemble of one, as Apache ZooKeeper would, set reconfigEnabled=true"
+                );
+            }
             return Ok(None);
         }
         let me = self.my_id(data_dir)?;

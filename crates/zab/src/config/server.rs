@@ -205,6 +205,9 @@ impl ServerConfig {
             config.serve_at(client, settings)?;
             config.security.closed_port = (!config.security.plain_port).then(|| config.client_address.port());
         }
+        if config.security.plain_port && !ensemble.has_own_client_port(&config.data_dir) {
+            warn_without_client_port(settings, config.client_address.port());
+        }
         config = config.with_derived_timeouts();
         let min = config.min_session_timeout_ms;
         let max = config.max_session_timeout_ms;
@@ -301,6 +304,23 @@ impl ServerConfig {
     #[must_use]
     pub fn word_is_allowed(&self, word: &str) -> bool {
         word == "srvr" || self.words.iter().any(|allowed| allowed == "*" || allowed == word)
+    }
+}
+
+/// Apache ZooKeeper has no default for `clientPort`, and takes 0 as none. Options without a member list were not
+/// written for it.
+fn warn_without_client_port(settings: &[Setting], port: u16) {
+    let is_for_apache = |setting: &Setting| !setting.is_option() || setting.name().starts_with("server.");
+    let differs = match settings.iter().find(|setting| setting.name() == "clientPort") {
+        Some(setting) => port == 0 && !setting.is_option(),
+        None => settings.iter().any(is_for_apache),
+    };
+    if differs {
+        tracing::warn!(
+            port,
+            "this server opens a plaintext client port, and Apache ZooKeeper would open none: set clientPort to the \
+             port that you want"
+        );
     }
 }
 
