@@ -76,8 +76,14 @@ pub(crate) async fn server_at(client_address: SocketAddr, dir: &Path) -> Server 
 pub(crate) async fn restore_without_sessions(server: Server, from: &Path, last: Zxid, to: &Path) -> Server {
     let address = server.client_address();
     server.stop().await.unwrap();
-    let target =
-        RestoreTarget { data_dir: to, log_dir: to, at: Moment::At(last), replace: false, end_sessions: true };
+    let target = RestoreTarget {
+        data_dir: to,
+        log_dir: to,
+        at: Moment::At(last),
+        replace: false,
+        end_sessions: true,
+        accept_mismatches: false,
+    };
     let scratch = tempfile::tempdir().unwrap();
     let backup = scratch.path().join("backup");
     Archive::open(from, from).back_up(&backup, Depth::History).unwrap();

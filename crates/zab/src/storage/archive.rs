@@ -270,7 +270,7 @@ impl Archive {
                 first.get_or_insert(header.time_ms);
                 // Clocks may go backwards, so this finds the last transaction with an early enough timestamp.
                 if header.time_ms <= time_ms {
-                    found = Some(record.zxid);
+                    found = found.max(Some(record.zxid));
                 }
                 Ok(())
             })?;

@@ -48,6 +48,15 @@ pub struct Backup {
     pub last: Zxid,
     /// The number of znodes after that transaction. A stream is written without loading the tree, so it has none.
     pub znodes: Option<usize>,
+    /// The number of digests that do not match the tree. Those of a stream are not compared.
+    pub mismatches: u64,
+}
+
+/// The state that a server would load.
+pub(super) struct LoadedState {
+    pub(super) last: Zxid,
+    pub(super) znodes: usize,
+    pub(super) mismatches: u64,
 }
 
 /// A file of a backup.
@@ -80,7 +89,10 @@ pub enum BackupError {
     #[error("{} has changed since the backup: restore another backup", .0.display())]
     Altered(PathBuf),
     /// The digests in the backup do not match its tree.
-    #[error("{0} digests do not match the tree: use another backup, or back up another member")]
+    #[error(
+        "{0} digests do not match the tree: use another backup, or back up another member. To restore these data as \
+         they are, pass --accept-digest-mismatches"
+    )]
     Mismatches(u64),
     /// A fuzzy snapshot without all of the transactions whose effects it holds.
     #[error(
@@ -148,9 +160,10 @@ impl Archive {
         let files = parts.iter().map(|part| part.copy_to(&self.files, &directories.snapshots));
         let files = files.collect::<Result<Vec<_>, _>>()?;
         self.files.sync_dir(&directories.snapshots)?;
-        let (last, znodes) = Archive { directories, ..self.clone() }.check(Moment::Now)?;
+        let LoadedState { last, znodes, mismatches } =
+            Archive { directories, ..self.clone() }.check(Moment::Now)?;
         self.files.replace(dest, LIST, &manifest(&files, last))?;
-        Ok(Backup { files, last, znodes: Some(znodes) })
+        Ok(Backup { files, last, znodes: Some(znodes), mismatches })
     }
 
     /// Writes the files of [`back_up`](Self::back_up) as a tar archive. It verifies checksums and that no transaction
@@ -168,7 +181,7 @@ impl Archive {
             tar::end(out, part.bytes).map_err(BackupError::Write)?;
         }
         tar::finish(out, LIST, manifest(&files, last).as_bytes()).map_err(BackupError::Write)?;
-        Ok(Backup { files, last, znodes: None })
+        Ok(Backup { files, last, znodes: None, mismatches: 0 })
     }
 
     /// Whether a backup in this directory was completed. An error that hides the manifest is no proof that it was not.
@@ -249,8 +262,11 @@ impl Archive {
     pub(super) fn log_until(&self, path: &Path, until: Zxid) -> Result<Option<Part>, StorageError> {
         let file = self.files.open_to_read(path)?;
         let mut end = None;
+        let mut is_passed = false;
         read_log(&self.files, path, self.options.entry_limit(), &mut |record| {
-            if record.zxid <= until {
+            // Repeats of earlier transactions may follow a later one.
+            is_passed |= record.zxid > until;
+            if !is_passed {
                 end = Some(record.end);
             }
             Ok(())
@@ -272,20 +288,17 @@ impl Archive {
         }
     }
 
-    /// Reads a state as a server would and verifies all digests. Returns its last zxid and znode count.
-    pub(super) fn check(&self, moment: Moment) -> Result<(Zxid, usize), BackupError> {
+    /// Reads a state as a server would, and compares all digests.
+    pub(super) fn check(&self, moment: Moment) -> Result<LoadedState, BackupError> {
         let mut restoring = Restoring::default();
         let last = self.restore(moment, &mut restoring)?;
         let (tree, mismatches) = restoring.finish();
-        if mismatches > 0 {
-            return Err(BackupError::Mismatches(mismatches));
-        }
         if moment == Moment::Now {
             for snapshot in self.directories.snapshots(&self.files)? {
                 self.refuse_incomplete(&snapshot, last)?;
             }
         }
-        Ok((last, tree.len()))
+        Ok(LoadedState { last, znodes: tree.len(), mismatches })
     }
 
     /// The files in the manifest.

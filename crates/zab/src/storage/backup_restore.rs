@@ -7,7 +7,7 @@ use std::path::Path;
 use zk_wire::ids::Zxid;
 
 use super::archive::{Archive, Moment};
-use super::backup::{Backup, BackupError, LIST, Part, is_data_file};
+use super::backup::{Backup, BackupError, LIST, LoadedState, Part, is_data_file};
 use super::claim::Claim;
 use super::directory::Directories;
 use super::notes::Notes;
@@ -29,6 +29,8 @@ pub struct RestoreTarget<'a> {
     pub replace: bool,
     /// Whether all sessions of the backup are closed, so that their clients learn of the restore.
     pub end_sessions: bool,
+    /// Whether a state is restored although its digests do not match its tree.
+    pub accept_mismatches: bool,
 }
 
 /// What a restore writes. Files are ordered from the oldest on.
@@ -71,8 +73,9 @@ impl RestoreTarget<'_> {
             copied.push(snapshot.copy_to(files, &directories.snapshots)?);
         }
         files.sync_dir(&directories.snapshots)?;
-        let (_, znodes) = Archive::open(self.data_dir, self.log_dir).check(Moment::Now)?;
-        Ok(Backup { files: copied, last, znodes: Some(znodes) })
+        let copy = Archive::open(self.data_dir, self.log_dir).check(Moment::Now)?;
+        self.refuse_mismatches(&copy)?;
+        Ok(Backup { files: copied, last, znodes: Some(copy.znodes), mismatches: copy.mismatches })
     }
 
     /// Restores a backup from a tar archive. It is unpacked in `dataDir` first, so it needs twice its size.
@@ -105,10 +108,18 @@ impl RestoreTarget<'_> {
         if self.data_dir == self.log_dir { existing.refuse_without_logs() } else { Ok(()) }
     }
 
+    fn refuse_mismatches(&self, state: &LoadedState) -> Result<(), BackupError> {
+        if state.mismatches > 0 && !self.accept_mismatches {
+            return Err(BackupError::Mismatches(state.mismatches));
+        }
+        Ok(())
+    }
+
     /// Verifies the backup, and selects the state to restore.
     fn plan(&self, backup: &Archive) -> Result<RestorePlan, BackupError> {
         let listed = backup.unaltered_files()?;
-        let (last, _) = backup.check(Moment::Now)?;
+        let newest = backup.check(Moment::Now)?;
+        let last = newest.last;
         let until = backup.resolve(self.at)?;
         match self.at {
             Moment::At(wanted) if wanted > last => return Err(BackupError::TooLate { last, wanted }),
@@ -117,7 +128,9 @@ impl RestoreTarget<'_> {
             ),
             _ => {}
         }
-        let until = if until < last { backup.check(self.at)?.0 } else { last };
+        let state = if until < last { backup.check(self.at)? } else { newest };
+        self.refuse_mismatches(&state)?;
+        let until = state.last;
         let is_listed = |path: &Path| listed.iter().any(|file| path.ends_with(&file.name));
         let mut logs = Vec::new();
         let mut snapshots = Vec::new();

@@ -2,6 +2,8 @@
 
 use zk_wire::ids::Zxid;
 
+use super::repeats::Occurrence;
+
 /// Tracks the zxids of a replay and detects gaps where possible: within an epoch the counter increases by one, and an
 /// epoch starts with counter one. A missing tail of an earlier epoch cannot be detected.
 #[derive(Debug)]
@@ -18,11 +20,11 @@ pub(super) struct Continuity {
 /// What to do with a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReplayStep {
-    /// The snapshot already contains it.
+    /// The snapshot or an earlier record already contains it.
     Skip,
     /// It is the next one.
     Apply,
-    /// An earlier transaction is missing.
+    /// An earlier transaction is missing, or contradicts it.
     Gap,
     /// It is the first remaining transaction, but not the very first.
     NotTheBeginning,
@@ -43,6 +45,17 @@ impl Continuity {
     /// if the immediately following zxid comes next.
     pub(super) fn interrupted(&mut self) {
         self.strict = self.base.is_none_or(|base| self.last > base);
+    }
+
+    /// Checks the next record of a log, which may repeat an earlier one.
+    pub(super) fn step_record(&mut self, zxid: Zxid, occurrence: Occurrence) -> ReplayStep {
+        match occurrence {
+            Occurrence::First => self.step(zxid),
+            Occurrence::Repeat => ReplayStep::Skip,
+            Occurrence::Unmatched if Some(zxid) <= self.base => ReplayStep::Skip,
+            Occurrence::Conflict if Some(self.last) == self.base => ReplayStep::Skip,
+            Occurrence::Unmatched | Occurrence::Conflict => ReplayStep::Gap,
+        }
     }
 
     /// Checks the next transaction.

@@ -283,11 +283,12 @@ pub enum StorageError {
         /// Why it cannot be decoded.
         source: DecodeError,
     },
-    /// There is a gap between two logged transactions.
+    /// There is a gap between two logged transactions, or the log returns to an earlier zxid with other content.
     #[error(
         "{} continues with {found} at byte {offset}, but the last transaction before it is {last}: \
-         transactions between them are missing; {REPLACE}",
-        path.display()
+         {}; {REPLACE}",
+        path.display(),
+        if found > last { "transactions between them are missing" } else { "it equals no earlier transaction" }
     )]
     Gap {
         /// The log.

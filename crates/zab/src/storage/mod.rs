@@ -42,6 +42,7 @@ mod purge;
 mod reclaim;
 mod record;
 mod recovery;
+mod repeats;
 mod search;
 mod session_ends;
 mod slow_removal;

@@ -14,8 +14,9 @@ use super::directory::Directories;
 use super::disk::Files;
 use super::error::StorageError;
 use super::log_entry::without_span;
-use super::log_file::{not_io, unknown_txn, zxid_of};
+use super::log_file::{not_io, read_log, unknown_txn, zxid_of};
 use super::recovery::from_base;
+use super::repeats::{Occurrence, Repeats};
 use crate::quorum::command::LogSearch;
 
 /// Read-only access to the logs of a storage.
@@ -55,7 +56,24 @@ impl Proposals {
         });
         read?;
         let reached = order.map_or(common, |order| Some(order.last()));
-        Ok(common.filter(|_| reached >= Some(durable)))
+        let Some(common) = common.filter(|_| reached >= Some(durable)) else { return Ok(None) };
+        // A log of repeats may end before the log that it repeats. At the end of an epoch, the zxids do not show that.
+        let may_skip = common.epoch() < durable.epoch() && self.begins_with_repeats(last)?;
+        Ok((!may_skip).then_some(common))
+    }
+
+    /// Whether the log with which a visit from this zxid begins overlaps the one before it.
+    fn begins_with_repeats(&self, from: Zxid) -> Result<bool, StorageError> {
+        let logs = self.directories.logs(&self.files)?;
+        let [.., older, first] = &logs[..logs.partition_point(|log| log.zxid <= from)] else {
+            return Ok(false);
+        };
+        let mut overlaps = false;
+        let read = read_log(&self.files, &older.path, self.limit, &mut |record| {
+            overlaps |= record.zxid > first.zxid;
+            Ok(())
+        });
+        Ok(overlaps || read.is_err())
     }
 
     /// Passes each transaction after `from`, up to `until`, to `each`, as members send it. `each` returns whether to
@@ -73,7 +91,7 @@ impl Proposals {
         let mut last = from;
         let mut is_wanted = true;
         self.visit(from, &mut |zxid, entry| {
-            // Apache ZooKeeper's logs may contain a transaction twice.
+            // Apache ZooKeeper's logs may use a zxid twice.
             if zxid <= last {
                 return Ok(true);
             }
@@ -87,7 +105,7 @@ impl Proposals {
         if is_wanted && last != until { Err(StorageError::NoSuchTxn { zxid: until }) } else { Ok(()) }
     }
 
-    /// Visits entries, starting slightly before `from`, until `visit` returns false or a gap may follow.
+    /// Visits each entry once, starting slightly before `from`, until `visit` returns false or a gap may follow.
     ///
     /// The zxids do not reveal a gap at the end of an epoch. An unreadable record, a purged log, or a snapshot whose last
     /// transaction is in no log is evidence of one.
@@ -97,6 +115,7 @@ impl Proposals {
         let snapshots = self.directories.snapshots(&self.files)?;
         let mut is_interrupted = logs.iter().chain(&snapshots).all(|file| file.zxid > from);
         let mut previous = from;
+        let mut repeats = Repeats::default();
         for log in from_base(&logs, Some(from)) {
             let file = self.files.open_to_read(&log.path)?;
             let input = BufReader::with_capacity(READ_AHEAD, file.stream(FileHeader::LENGTH as u64));
@@ -115,6 +134,12 @@ impl Proposals {
                 };
                 let wrong = |source| unknown_txn(&log.path, offset, source);
                 let zxid = zxid_of(entry).map_err(wrong)?;
+                match repeats.classify(zxid, entry) {
+                    Occurrence::First => {}
+                    Occurrence::Repeat => continue,
+                    Occurrence::Unmatched if zxid <= from => continue,
+                    Occurrence::Unmatched | Occurrence::Conflict => return Ok(()),
+                }
                 let skips_snapshot = || snapshots.iter().any(|file| previous < file.zxid && file.zxid < zxid);
                 let may_follow_gap =
                     zxid > from && previous.next() != Some(zxid) && (is_interrupted || skips_snapshot());

@@ -21,6 +21,7 @@ use super::disk::Files;
 use super::error::{Operation, StorageError};
 use super::log_entry::decode;
 use super::log_file::{LogEnd, LogRecord, Torn, read_log, unknown_txn};
+use super::repeats::{Occurrence, Repeats};
 use super::snapshot::{check_snapshot, longest_znode, restore_snapshot};
 use super::{Restore, StorageOptions, record};
 
@@ -116,8 +117,15 @@ pub(super) fn replay(
     }
     let base = snapshot.map(|snapshot| snapshot.zxid);
     let order = Continuity::new(base, options.trust_empty);
-    let mut replay =
-        Replay { order, limit, until, repair_tail: TailRepair::default(), epoch_starts: Vec::new(), restore };
+    let mut replay = Replay {
+        order,
+        repeats: Repeats::default(),
+        limit,
+        until,
+        repair_tail: TailRepair::default(),
+        epoch_starts: Vec::new(),
+        restore,
+    };
     for log in from_base(logs, base).iter().filter(|log| log.zxid <= until) {
         replay.log(files, &log.path)?;
     }
@@ -193,6 +201,7 @@ fn refuse_if_too_long(files: &Files, file: &ZxidFile, reason: &SnapshotError) ->
 
 struct Replay<'a> {
     order: Continuity,
+    repeats: Repeats,
     limit: usize,
     /// The last transaction to replay.
     until: Zxid,
@@ -204,6 +213,7 @@ struct Replay<'a> {
 impl Replay<'_> {
     fn log(&mut self, files: &Files, path: &Path) -> Result<(), StorageError> {
         let order = &mut self.order;
+        let repeats = &mut self.repeats;
         let restore = &mut *self.restore;
         let repair_tail = &mut self.repair_tail;
         let epoch_starts = &mut self.epoch_starts;
@@ -222,7 +232,7 @@ impl Replay<'_> {
             if found.epoch() > last.epoch() {
                 epoch_starts.push(EpochStart { path: path.to_owned(), offset: record.offset, last, found });
             }
-            replay_record(path, &record, limit, order, restore)
+            replay_record(path, &record, repeats.classify(found, record.entry), limit, order, restore)
         })?;
         if end.torn.is_some() {
             self.order.interrupted();
@@ -235,12 +245,13 @@ impl Replay<'_> {
 fn replay_record(
     path: &Path,
     record: &LogRecord<'_>,
+    occurrence: Occurrence,
     limit: usize,
     order: &mut Continuity,
     restore: &mut dyn Restore,
 ) -> Result<(), StorageError> {
     let last = order.last();
-    match order.step(record.zxid) {
+    match order.step_record(record.zxid, occurrence) {
         ReplayStep::Skip => Ok(()),
         ReplayStep::Apply => {
             let txn =

@@ -88,9 +88,11 @@ fn successor(zxid: Zxid) -> Zxid {
 /// The time of the last logged transaction up to this one. An earlier time would mislead a later `restore --at`.
 fn time_of(backup: &Archive, zxid: Zxid) -> Result<Option<i64>, StorageError> {
     let mut time_ms = None;
+    let mut highest = Zxid::ZERO;
     if let Some(log) = backup.logs()?.iter().rfind(|log| log.zxid <= zxid) {
         backup.read_log(&log.path, &mut |record| {
-            if record.txn.header.zxid <= zxid {
+            if (highest..=zxid).contains(&record.txn.header.zxid) {
+                highest = record.txn.header.zxid;
                 time_ms = Some(record.txn.header.time_ms);
             }
         })?;

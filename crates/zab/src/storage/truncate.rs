@@ -10,6 +10,7 @@ use super::directory::{Directories, ZxidFile};
 use super::disk::Files;
 use super::error::StorageError;
 use super::log_file::read_log;
+use super::recovery::from_base;
 use super::snapshot::check_snapshot;
 
 /// Truncates the logs after `zxid`, and removes later snapshots. All removed data are set aside.
@@ -30,8 +31,12 @@ pub(super) fn truncate(
     if !found && !has_snapshot(files, directories, zxid, limit)? {
         return Err(StorageError::NoSuchTxn { zxid });
     }
-    let set = AsideSet::begin(files, directories, AsideReason::Truncated, zxid)?;
     let snapshots = directories.snapshots(files)?;
+    if is_exceeded_by_an_older_log(files, kept, &snapshots, zxid, limit)? {
+        // The member then requests a snapshot, which replaces all logs.
+        return Err(StorageError::NoSuchTxn { zxid });
+    }
+    let set = AsideSet::begin(files, directories, AsideReason::Truncated, zxid)?;
     for file in snapshots.iter().filter(|snapshot| snapshot.zxid > zxid).chain(dropped.iter().rev()) {
         set.take(files, &file.path)?;
     }
@@ -44,6 +49,30 @@ pub(super) fn truncate(
     info!(%zxid, "truncated the log after this transaction");
     set.report(directories);
     Ok(())
+}
+
+/// Whether transactions after `zxid` would remain in another log than the last of `kept`. Logs overlap if Apache
+/// ZooKeeper has begun one with repeats. This reads the logs that recovery needs, and the one before them.
+fn is_exceeded_by_an_older_log(
+    files: &Files,
+    kept: &[ZxidFile],
+    snapshots: &[ZxidFile],
+    zxid: Zxid,
+    limit: usize,
+) -> Result<bool, StorageError> {
+    let base = snapshots.iter().map(|snapshot| snapshot.zxid).find(|base| *base <= zxid);
+    let mut is_exceeded = false;
+    for log in kept.iter().rev().skip(1).take(from_base(kept, base).len()) {
+        let read = read_log(files, &log.path, limit, &mut |record| {
+            is_exceeded |= record.zxid > zxid;
+            Ok(())
+        });
+        // A log that recovery does not need may be damaged or purged.
+        if matches!(read, Err(StorageError::Io { .. })) && files.exists(&log.path) {
+            read?;
+        }
+    }
+    Ok(is_exceeded)
 }
 
 /// Copies the records after the truncation point into a separate log.
@@ -97,8 +126,10 @@ fn find_truncation_point<'a>(
     };
     let mut cut: Option<Cut<'a>> = None;
     read_log(files, &log.path, limit, &mut |record| {
-        if record.zxid <= zxid {
-            cut = Some(Cut { log, offset: record.end, found: record.zxid == zxid, tail: None });
+        // What follows the first later transaction is later too, or a repeat.
+        if record.zxid <= zxid && cut.as_ref().is_none_or(|cut| cut.tail.is_none()) {
+            let found = record.zxid == zxid || cut.as_ref().is_some_and(|cut| cut.found);
+            cut = Some(Cut { log, offset: record.end, found, tail: None });
         } else if let Some(cut) = &mut cut {
             cut.tail = Some((cut.tail.map_or(record.zxid, |(first, _)| first), record.end));
         }

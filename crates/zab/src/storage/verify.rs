@@ -111,7 +111,7 @@ impl Archive {
         let end = self.read_log(&file.path, &mut |record| {
             let zxid = record.txn.header.zxid;
             txns += 1;
-            range = Some((range.map_or(zxid, |(first, _)| first), zxid));
+            range = Some(range.map_or((zxid, zxid), |(first, last)| (first, zxid.max(last))));
         })?;
         Ok(Verdict::Log { txns, range, torn: end.torn })
     }

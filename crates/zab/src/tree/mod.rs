@@ -97,17 +97,22 @@ impl Tree {
     #[must_use]
     pub fn new() -> Self {
         let mut tree = Tree::empty();
-        let config_acl = tree.acls.intern(&[Acl::world(perms::READ)]);
-        let config_stat = StatPersisted { aversion: -1, ..StatPersisted::default() };
-        for (path, acl, stat) in [
-            (ROOT, OPEN_ACL, StatPersisted::default()),
-            ("/zookeeper", OPEN_ACL, StatPersisted::default()),
-            (CONFIG, config_acl, config_stat),
-            ("/zookeeper/quota", OPEN_ACL, StatPersisted::default()),
-        ] {
-            tree.put(tree.nodes.key(path), Some(&[]), acl, &stat, tree.parent(path));
+        for path in [ROOT, "/zookeeper"] {
+            tree.put(tree.key(path), Some(&[]), OPEN_ACL, &StatPersisted::default(), tree.parent(path));
         }
+        tree.add_config();
+        let path = quota::QUOTA;
+        tree.put(tree.key(path), Some(&[]), OPEN_ACL, &StatPersisted::default(), tree.parent(path));
         tree
+    }
+
+    /// Adds [`CONFIG`] if it is missing, as in data of ZooKeeper 3.4 (`DataTree.addConfigNode`). The digest stays.
+    fn add_config(&mut self) {
+        if let (None, Some(parent)) = (self.find(CONFIG), self.parent(CONFIG)) {
+            let acl = self.acls.intern(&[Acl::world(perms::READ)]);
+            let stat = StatPersisted { aversion: -1, ..StatPersisted::default() };
+            self.put(self.key(CONFIG), Some(&[]), acl, &stat, Some(parent));
+        }
     }
 
     fn empty() -> Self {

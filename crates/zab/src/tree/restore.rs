@@ -134,10 +134,13 @@ impl Restoring {
         self.differs = self.is_unproven;
         if !agrees && !self.is_unproven {
             self.mismatches += 1;
-            tracing::error!(
-                %zxid, ?expected, found = ?self.tree.digest(),
-                "the digest of the tree differs from that in the log; the data may be corrupt"
-            );
+            // One difference usually makes all later digests differ.
+            if self.mismatches == 1 {
+                tracing::error!(
+                    %zxid, ?expected, found = ?self.tree.digest(),
+                    "the digest of the tree differs from that in the log; the data may be corrupt"
+                );
+            }
         }
     }
 
@@ -198,6 +201,7 @@ impl Restore for Restoring {
         for id in std::mem::take(&mut self.acls) {
             self.tree.acls.release(id);
         }
+        self.tree.add_config();
         self.tree.find_quotas();
         self.tree.last_zxid = zxid;
         match digest {

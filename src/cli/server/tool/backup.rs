@@ -12,6 +12,9 @@ use zab::storage::{Backup, Depth, Moment, RestoreTarget};
 use super::line::{Line, Lines};
 use super::{Dirs, print_next_steps, retention, running, time};
 
+const RESET_THE_OTHERS: &str = "before any member starts, run `zoobridge server tool reset` on every other one. If a voter \
+                                is missing, or with db.autocreate=false, repeat this restore there instead";
+
 /// The command line of `backup`.
 #[derive(Debug, clap::Args)]
 pub(super) struct BackupArgs {
@@ -50,6 +53,9 @@ pub(super) struct RestoreArgs {
     /// Recommended, unless you move a stopped server.
     #[arg(long)]
     end_sessions: bool,
+    /// Restore the backup even if its digests do not match its znodes, as when its member differed from the leader.
+    #[arg(long)]
+    accept_digest_mismatches: bool,
 }
 
 impl BackupArgs {
@@ -78,19 +84,26 @@ pub(super) fn back_up(args: &BackupArgs, lines: &mut Lines) -> anyhow::Result<()
     } else {
         archive.back_up(&args.to, depth)?
     };
+    if made.mismatches > 0 {
+        tracing::warn!(
+            "the digests do not match the tree, so `restore` needs --accept-digest-mismatches: back up another member \
+             too, and see docs/server/recovery.md#diverged-data"
+        );
+    }
     // The backup is complete. A purge may interrupt this second look at the files, which must not make it fail.
     let since = args.history.then(|| archive.earliest_time().ok().flatten()).flatten();
     print(&made, "backup", since, lines)
 }
 
 pub(super) fn restore(args: &RestoreArgs, lines: &mut Lines) -> anyhow::Result<()> {
-    let RestoreArgs { dirs, from, at, replace, end_sessions } = args;
+    let RestoreArgs { dirs, from, at, replace, end_sessions, accept_digest_mismatches } = args;
     let target = RestoreTarget {
         data_dir: &dirs.dir,
         log_dir: dirs.log_dir(),
         at: *at,
         replace: *replace,
         end_sessions: *end_sessions,
+        accept_mismatches: *accept_digest_mismatches,
     };
     let restored = if from == Path::new("-") {
         ensure!(!io::stdin().is_terminal(), "standard input is a terminal: redirect it from a backup");
@@ -111,7 +124,7 @@ pub(super) fn restore(args: &RestoreArgs, lines: &mut Lines) -> anyhow::Result<(
         return print_next_steps(
             lines,
             &[
-                "on every other member, restore the same backup with --end-sessions, or run `zoobridge server tool reset`",
+                RESET_THE_OTHERS,
                 "start all members; their clients then find that their sessions have expired",
             ],
         );
@@ -123,7 +136,7 @@ pub(super) fn restore(args: &RestoreArgs, lines: &mut Lines) -> anyhow::Result<(
     print_next_steps(
         lines,
         &[
-            "on every other member, restore the same backup or run `zoobridge server tool reset`",
+            RESET_THE_OTHERS,
             "start all members",
             "restart all clients except the bridge: they can resume restored sessions without noticing that their locks \
              and registrations are gone",
@@ -166,6 +179,7 @@ fn print(backup: &Backup, what: &str, since: Option<i64>, lines: &mut Lines) -> 
         &Line::of(what)
             .with("last", backup.last.to_string())
             .with_some("znodes", backup.znodes)
+            .with_some("mismatches", Some(backup.mismatches).filter(|count| *count > 0))
             .with_some("since", since.map(time)),
     )
 }

@@ -27,20 +27,45 @@ pub(super) fn run(servers: &[String], lines: &mut Lines) -> anyhow::Result<()> {
     let Some((zxid, found)) = last.filter(|(_, found)| found.len() > 1) else {
         anyhow::bail!(
             "the servers have no digest of the same transaction: each keeps one per 128 transactions since startup; \
-             retry after some writes"
+             retry after some writes. Apache ZooKeeper before 3.6 keeps none, and cannot be compared"
         );
     };
     for (server, digest) in found {
         lines.print(&Line::of("member").with("server", *server).with("digest", &**digest))?;
+    }
+    for server in servers.iter().filter(|server| found.iter().all(|(compared, _)| compared != server)) {
+        tracing::warn!(
+            server,
+            "this server has no digest of that transaction, and is not compared: retry after 128 writes"
+        );
     }
     let is_good = found.iter().all(|(_, digest)| *digest == found[0].1);
     let verdict = Line::of(if is_good { "good" } else { "bad" });
     lines.print(&verdict.with("zxid", format!("{zxid:#x}")).with("members", found.len()))?;
     anyhow::ensure!(
         is_good,
-        "the trees differ: replace the data of the server whose digest matches no other; see docs/server/ensemble.md"
+        "the trees differ: {}; see docs/server/recovery.md#diverged-data",
+        remedy(found, servers.len())
     );
     Ok(())
+}
+
+/// The whole minority is stopped first. Otherwise one of it may lead, and send its data to a member that was reset.
+fn remedy(digests: &[(&str, String)], servers: usize) -> String {
+    let is_of_majority =
+        |digest: &String| 2 * digests.iter().filter(|(_, other)| other == digest).count() > servers;
+    let minority: Vec<&str> =
+        digests.iter().filter(|(_, digest)| !is_of_majority(digest)).map(|(server, _)| *server).collect();
+    if minority.len() == digests.len() {
+        return "no majority of these servers has the same digest, so you must choose the data to keep"
+            .to_owned();
+    }
+    format!(
+        "if these are all voters, stop the minority ({}), even if it includes the leader. Then run `zoobridge server \
+         tool reset` on each of them, and start them. That discards what only they have, and a member that has loaded \
+         the leader's snapshot agrees with it even if it is wrong: back them up, and compare the trees first",
+        minority.join(", ")
+    )
 }
 
 fn query_server(server: &str) -> anyhow::Result<String> {

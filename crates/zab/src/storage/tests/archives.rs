@@ -27,7 +27,14 @@ fn archive(place: &Place) -> Archive {
 }
 
 fn into(dir: &Path) -> RestoreTarget<'_> {
-    RestoreTarget { data_dir: dir, log_dir: dir, at: Moment::Now, replace: false, end_sessions: false }
+    RestoreTarget {
+        data_dir: dir,
+        log_dir: dir,
+        at: Moment::Now,
+        replace: false,
+        end_sessions: false,
+        accept_mismatches: false,
+    }
 }
 
 fn tree_at(archive: &Archive, moment: Moment) -> Result<Tree, ArchiveError> {

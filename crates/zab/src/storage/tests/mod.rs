@@ -12,5 +12,6 @@ mod proposals;
 mod purging;
 mod recorded;
 mod refusals;
+mod repeats;
 mod snapshots;
 mod truncation;
