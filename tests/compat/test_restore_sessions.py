@@ -5,7 +5,7 @@ import time
 import pytest
 from kazoo.client import KazooState
 
-from framework.membership import THREE, started
+from framework.membership import THREE, follow, started
 from framework.process import eventually, run
 from framework.programs import zoobridge
 from framework.zookeeper import Server, connect, disconnect
@@ -85,6 +85,51 @@ def test_the_holder_of_a_lock_learns_of_a_restore_only_if_sessions_are_ended(pro
     assert has_expired(states) and has_expired(rival_states)
     [(last, resumed)] = restores(rival)
     assert last < lost < resumed
+
+
+def with_two_backups(processes, tmp_path, voters):
+    """A stopped ensemble, and what each backup has."""
+    members = started(processes, voters=voters)
+    written = {}
+    for name in ("older", "newer"):
+        members.serve(1)
+        members.stop(1)
+        tool("backup", "--dir", members[1].data, "--to", tmp_path / name)
+        written[name] = set(members.written)
+        members.start(1)
+    members.stop(*voters)
+    return members, written
+
+
+def test_a_member_with_another_backup_does_not_stop_the_majority(processes, tmp_path):
+    voters = (1, 2, 3, 4, 5)
+    members, written = with_two_backups(processes, tmp_path, voters)
+    for myid in voters:
+        backup = tmp_path / ("newer" if myid == 5 else "older")
+        tool("restore", "--from", backup, "--dir", members[myid].data, "--replace", "--end-sessions")
+    members.written = set(written["older"])
+    members.start(5, 4)
+    advice = members.logged(5, "their backups or options differ")
+    members.start(1, 2, 3)
+    members.serve(1, 2, 3, 4)
+    assert not members[5].mode()
+    follow(members, 5, advice, "reset")
+    members.start(5)
+    members.serve(5)
+    assert not members.write(5) & written["newer"] - written["older"]
+
+
+def test_backups_of_one_history_join_while_a_voter_is_missing(processes, tmp_path):
+    members, written = with_two_backups(processes, tmp_path, THREE)
+    for myid in (1, 2):
+        members.configure(myid, THREE, "db.autocreate=false")
+    for first, options in [("older", []), ("newer", ["--end-sessions"])]:
+        for myid, name in {1: first, 2: "newer"}.items():
+            tool("restore", "--from", tmp_path / name, "--dir", members[myid].data, "--replace", *options)
+        members.written = set(written["newer"])
+        members.start(1, 2)
+        members.serve(1, 2)
+        members.stop(1, 2)
 
 
 @pytest.mark.parametrize("successor", ["ours", pytest.param("0.4", marks=pytest.mark.long(name="members")), "apache"])

@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import signal
 import struct
 import subprocess
 import zlib
@@ -10,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from framework import doctor
-from framework.membership import THREE, Members, follow, rescue, started
+from framework.membership import THREE, Members, follow, last_option, started
 from framework.process import TIMEOUT, attempt, eventually, run
 from framework.programs import zoobridge
 from framework.zookeeper import Server, connect, disconnect
@@ -77,32 +78,16 @@ def set_key(server, key, value):
 # Trees that differ
 
 
-def with_data(processes, *settings, voters=THREE):
-    members = started(processes, *settings, voters=voters)
+def with_wrong_member(processes, wrong, *followers):
+    """Member 3 leads. One member lacks `/data`, and has another znode instead."""
+    members = started(processes)
     create(members[1], "/data", b"right")
-    members.serve(*voters)
+    members.serve(*THREE)
+    members.stop(*THREE)
+    rewrite(members[wrong].data, b"/data", lambda entry: entry.replace(b"/data", b"/lost"))
+    members.lead(3, *followers)
+    members.serve(3, *followers)
     return members
-
-
-def alter(members, myid, old=b"right", new=b"wrong"):
-    members.stop(myid)
-    rewrite(members[myid].data, old, lambda entry: entry.replace(old, new))
-
-
-def favor(members, myid, epoch):
-    """Lets a stopped member win the next election."""
-    for name in ("acceptedEpoch", "currentEpoch"):
-        (members[myid].data / "version-2" / name).write_text(str(epoch))
-
-
-def mislead(members, leader, followers, *, is_leader_wrong=True):
-    """Starts only these members, of which one has another tree, and lets the followers notice."""
-    members.stop(*members.running())
-    alter(members, leader if is_leader_wrong else followers[0])
-    favor(members, leader, 100)
-    members.start(leader, *followers)
-    eventually("all serve", lambda: all(members[myid].mode() for myid in members.running()))
-    members.write(leader)
 
 
 def assert_right(members, *ids):
@@ -110,66 +95,113 @@ def assert_right(members, *ids):
     assert [read(members[myid], "/data") for myid in ids] == [b"right"] * len(ids)
 
 
-def test_follower_differs_while_a_voter_is_down(processes):
-    members = with_data(processes)
-    mislead(members, 3, [1], is_leader_wrong=False)
-    assert "If the data here are wrong, start the missing voters" in members.logged(1, "no leader without this member")
+def compare(members):
+    """The result of `verify --server` for all members that run."""
+    client = connect(members[3].address)
+    for request in [client.set_async("/", b"") for _ in range(128)]:
+        request.get()
+    disconnect(client)
+    members.serve(*members.running())
+    servers = ",".join(members[myid].address for myid in members.running())
+    return attempt(zoobridge(), "server", "tool", "verify", "--server", servers)
+
+
+def test_follower_that_differs_is_repaired_only_when_a_majority_agrees(processes):
+    members = with_wrong_member(processes, 1, 1)
+    assert "no majority of these servers" in compare(members).stderr
     members.start(2)
+    members.serve(2)
+    members.logged(1, "the tree differs from that of a majority")
     assert_right(members, *THREE)
+    (archive,) = members[1].data.glob("version-2/diverged.*")
+    assert "/lost" in members.tool("tree", "--dir", archive).stdout
 
 
-def test_leader_differs_while_a_voter_is_down(processes):
-    members = with_data(processes)
-    mislead(members, 3, [1])
-    advice = members.logged(1, "no leader without this member")
+def test_leader_that_lacks_a_znode_is_reset(processes):
+    members = with_wrong_member(processes, 3, 1, 2)
+    assert "`zoobridge server tool verify --server`" in members.logged(1, "differs from the leader's")
+    run(zoobridge(), "server", "--config", members[2].config, "--check")
+    members.start(2)
+    assert_right(members, 1, 2)
+    advice = compare(members).stderr
+    assert members[1].log().count("differs from the leader's") < 10 < int(members[1].fields("mntr")["zk_digest_mismatches_count"])
+    assert f"stop the minority ({members[3].address})" in advice
     follow(members, 3, advice, "reset")
-    assert "then restart all other members" in advice
     members.start(3)
-    members.start(1, 2)
+    assert_right(members, *THREE)
+    assert compare(members).returncode == 0
+    # The digests of the former leader raise no alert after a restart.
+    for myid in (1, 2):
+        verify = (zoobridge(), "server", "tool", "verify", "--dir", members[myid].data)
+        eventually("it has taken a snapshot", lambda verify=verify: attempt(*verify).returncode == 0)
+
+
+def test_copy_of_a_wrong_leader_does_not_outvote_the_last_good_member(processes):
+    members = with_wrong_member(processes, 3, 1)
+    # Member 2 falls so far behind that it needs a snapshot.
+    for _ in range(5):
+        compare(members)
+    members.start(2)
+    members.logged(3, "sending a learner a snapshot")
+    members.serve(2)
+    assert "compare the trees first" in compare(members).stderr
+    # Only member 2 can answer the pings of this sync. Any order to repair precedes the next write.
+    members[1].signal(signal.SIGSTOP)
+    assert read(members[2], "/lost") == b"right"
+    members[1].signal(signal.SIGCONT)
+    assert_right(members, 1)
+
+
+def test_leader_from_which_all_followers_differ_is_repaired_after_a_stop(processes):
+    members = with_wrong_member(processes, 3, 1, 2)
+    members.stop(3)
+    members.serve(1, 2)
+    members.start(3)
+    members.serve(3)
+    members.logged(3, "the tree differs from that of a majority")
     assert_right(members, *THREE)
 
 
-def test_leader_differs_and_a_voter_is_lost(processes):
-    members = with_data(processes)
-    mislead(members, 3, [1])
-    steps = rescue(members, 1, members.logged(1, "no leader without this member"))
+def test_data_are_chosen_without_a_majority(processes):
+    members = with_wrong_member(processes, 3, 1)
+    assert "you must choose the data to keep" in compare(members).stderr
+    members.stop(1, 3)
+    rescue = ("rescue", "--config", members[1].config)
+    steps = members.tool(*rescue, *last_option(members.tool(*rescue).stderr)).stderr
     follow(members, 3, steps, "reset")
     members.start(1, 3)
     assert_right(members, 1, 3)
 
 
-def test_majority_differs_from_its_leader(processes):
-    # With four voters, the first follower that notices ends the term, and gets no snapshot from it.
-    members = with_data(processes, "initLimit=8", voters=(1, 2, 3, 4))
-    mislead(members, 4, [1, 2])
-    for myid in (1, 2):
-        members.logged(myid, "the digest of the tree differs")
-    members.start(3)
-    for myid in (1, 2):
-        advice = members.logged(myid, "the leader sends it no snapshot")
-    follow(members, 4, advice, "reset")
-    assert "then restart the other members" in advice
-    members.start(4)
-    for myid in THREE:
-        members.start(myid)
-    assert_right(members, 1, 2, 3, 4)
+def test_member_that_differs_is_backed_up_and_restored(processes, tmp_path):
+    members = with_wrong_member(processes, 3, 1)
+    good = tmp_path / "backups/20200101T000000Z"
+    members.tool("backup", "--dir", members[2].data, "--to", good)
+    made = members.tool("backup", "--dir", members[1].data, "--to", good.parent, "--keep", 1)
+    assert "mismatches=" in made.stdout and "--accept-digest-mismatches" in made.stderr and good.exists()
+    restored = Server(processes)
+    restore = ("restore", "--from", max(good.parent.glob("2*")), "--dir", restored.data, "--end-sessions")
+    assert "pass --accept-digest-mismatches" in members.tool_refusal(*restore) and not [*restored.data.iterdir()]
+    members.tool(*restore, "--accept-digest-mismatches")
+    assert read(restored.start(), "/data") == b"right"
 
 
-def test_member_that_differs_twice_stays_out_until_a_reset(processes):
-    members = with_data(processes)
-    for epoch, old, new in [(100, b"right", b"wrong"), (200, b"wrong", b"right")]:
-        for myid in (2, 3):
-            alter(members, myid, old, new)
-        favor(members, 3, epoch)
-        members.start(3)
-        eventually("member 3 leads", members[3].mode)
-        members.start(2)
-        members.serve(2, 3)
-        if new == b"wrong":
-            members.serve(1)
-    follow(members, 1, members.logged(1, "as it did before it received the leader's snapshot"), "reset")
-    members.start(1)
+def test_member_that_differs_again_serves_until_a_reset(processes):
+    members = with_wrong_member(processes, 1, 1, 2)
+    members.logged(1, "the tree differs from that of a majority")
     assert_right(members, *THREE)
+    members.stop(2, 3)
+    for myid in (2, 3):
+        rewrite(members[myid].data, b"right", lambda entry: entry.replace(b"right", b"other"))
+    members[1].signal(signal.SIGSTOP)
+    members.start(2, 3)
+    members.serve(2, 3)
+    members[1].signal(signal.SIGCONT)
+    assert_right(members, 1)
+    follow(members, 1, members.logged(1, "again after a repair"), "reset")
+    members.start(1)
+    members.serve(1)
+    assert read(members[1], "/data") == b"other"
 
 
 # Damaged files
@@ -476,7 +508,11 @@ def test_another_member_is_backed_up(processes, tmp_path, damage, cause):
     members = filled_member(processes)
     members.tool("backup", "--dir", members[3].data, "--to", tmp_path / "earlier")
     damaged = damage(members[3].data) or members[3].data
-    advice = members.tool_refusal("backup", "--dir", damaged, "--to", tmp_path / "damaged")
+    command = ("backup", "--dir", damaged, "--to", tmp_path / "damaged")
+    if damage is change_a_value:
+        members.tool(*command)
+        command = ("restore", "--from", tmp_path / "damaged", "--dir", tmp_path / "restored")
+    advice = members.tool_refusal(*command)
     assert cause in advice and "use another backup, or back up another member" in advice
     members.serve(1)
     members.tool("backup", "--dir", members[1].data, "--to", tmp_path / "other")

@@ -76,6 +76,20 @@ class Members:
     def wipe(self, myid: int) -> None:
         shutil.rmtree(self[myid].data / "version-2")
 
+    def lead(self, leader: int, *followers: int) -> None:
+        """Restarts only these members, with this leader, which must have all writes."""
+        self.stop(*self.running())
+        directory = self[leader].data / "version-2"
+        epoch = int((directory / "acceptedEpoch").read_text()) + 10
+        for name in ("acceptedEpoch", "currentEpoch"):
+            (directory / name).write_text(str(epoch))
+        # Without the leader, these are no majority.
+        first = len(self.servers) // 2
+        self.start(leader, *followers[:first])
+        eventually(f"member {leader} leads", lambda: self[leader].mode() == "leader")
+        self.start(*followers[first:])
+        eventually("all serve", lambda: all(self[myid].mode() for myid in followers))
+
     def running(self) -> list[int]:
         return [myid for myid, server in self.servers.items() if server.is_running()]
 

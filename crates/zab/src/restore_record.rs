@@ -29,6 +29,12 @@ pub(crate) fn min_epoch(tree: &Tree, wall_ms: i64) -> Option<u32> {
     is_pending(tree).then(|| of_clock.max(tree.last_zxid().epoch() + 1))
 }
 
+/// The last zxid of the backup, if no leader has completed its restore.
+pub(crate) fn pending(tree: &Tree) -> Option<Zxid> {
+    let digits = text(tree).rsplit('\n').next()?.strip_prefix("0x")?;
+    i64::from_str_radix(digits, 16).ok().map(Zxid)
+}
+
 fn is_pending(tree: &Tree) -> bool {
     text(tree).starts_with("0x") && !text(tree).ends_with('\n')
 }

@@ -1,7 +1,7 @@
 //! Tracks sessions: the connection and the expiry time of each (`SessionTrackerImpl`). Pure: time is passed in as a
 //! duration since the server started.
 //!
-//! Sessions expire in buckets of one tick, so at most one tick late and never early. A restarted server gives
+//! Sessions expire in buckets of one tick, so they are due at most one tick late, and never early. A restarted server gives
 //! every session its full timeout again.
 
 use std::collections::hash_map::Entry;
@@ -273,17 +273,16 @@ impl Sessions {
         session.connection
     }
 
-    /// Sessions that have expired. Each is returned once, and is closing from then on.
-    pub fn expired(&mut self, now: Duration) -> Vec<SessionId> {
-        let mut expired = Vec::new();
-        while let Some(entry) = self.buckets.first_entry() {
-            if *entry.key() > now {
-                break;
+    /// The next session that has expired. It is closing from then on; until then, its client can still renew it.
+    pub fn next_expired(&mut self, now: Duration) -> Option<SessionId> {
+        loop {
+            let (&bucket, ids) = self.buckets.first_key_value().filter(|(bucket, _)| **bucket <= now)?;
+            let id = *ids.first()?;
+            self.leave_bucket(id, bucket);
+            if self.begin_close(id) {
+                return Some(id);
             }
-            expired.extend(entry.remove());
         }
-        expired.retain(|&id| self.begin_close(id));
-        expired
     }
 
     /// On a learner: the local sessions that have expired. Only the leader expires global sessions.
@@ -445,13 +444,13 @@ mod tests {
         let mut sessions = sessions();
         let id = sessions.new_id();
         sessions.track(secs(0), id, secs(10), Some(A));
-        assert_eq!(sessions.expired(secs(10)), []);
+        assert_eq!(sessions.next_expired(secs(10)), None);
         assert!(sessions.touch(secs(5), id));
         assert_eq!(sessions.next_expiry(), Some(secs(16)));
-        assert_eq!(sessions.expired(secs(15)), []);
-        assert_eq!(sessions.expired(secs(16)), [id]);
+        assert_eq!(sessions.next_expired(secs(15)), None);
+        assert_eq!(sessions.next_expired(secs(16)), Some(id));
         assert!(!sessions.is_live(id) && !sessions.touch(secs(16), id));
-        assert_eq!(sessions.expired(secs(99)), []);
+        assert_eq!(sessions.next_expired(secs(99)), None);
         assert_eq!(sessions.end(id), Some(A));
         assert!(sessions.is_empty());
     }

@@ -28,6 +28,7 @@ use crate::quorum::identity::EnsembleId;
 use crate::quorum::members::Members;
 use crate::quorum::tally::Tally;
 use crate::quorum::{Quorum, Timing};
+use crate::restore_record;
 use crate::server::audit;
 use crate::server::core::Core;
 use crate::server::now::Now;
@@ -392,6 +393,8 @@ pub(crate) fn open(
                 quorum
                     .with_record(record, ensemble.members.clone(), unused_id())
                     .with_origin(recovery.and_then(|recovery| recovery.origin(epochs.current)))
+                    .with_sessions_ended_after(restore_record::pending(&tree))
+                    .with_mismatches(mismatches > 0)
                     .with_empty_vote(empty_vote),
             )
         }

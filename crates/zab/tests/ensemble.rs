@@ -340,7 +340,7 @@ async fn a_restarted_follower_syncs_from_the_log_or_a_snapshot() {
         session.create(&format!("/{n}"), vec![0; 2000], Acl::open(), CreateMode::Persistent).await.unwrap();
     }
     for (round, message) in
-        ["the log on disk", "sending a learner a snapshot", "the digest of the tree differs"]
+        ["the log on disk", "sending a learner a snapshot", "the tree differs from that of a majority"]
             .into_iter()
             .enumerate()
     {

@@ -97,7 +97,7 @@ pub enum Packet {
     LeaderInfo {
         /// The epoch.
         epoch: u32,
-        /// [`PROTOCOL`].
+        /// [`PROTOCOL`], or a higher version between zoobridge servers.
         protocol: i32,
         /// The maximum packet size that the leader accepts, in bytes, if it is a zoobridge server. Apache ZooKeeper's
         /// learners ignore this field, and its leaders do not send it.

@@ -38,7 +38,7 @@
   "extendedTypesEnabled" true
   "reconfigEnabled" true
   "DigestAuthenticationProvider.superFile" "/data/superuser"
-  "4lw.commands.whitelist" "srvr,ruok,mntr,conf"
+  "4lw.commands.whitelist" "srvr,ruok,mntr,conf,hash"
   "metricsProvider.className" "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
   "metricsProvider.httpPort" 7000 }}
 {{- if $server.logStorage }}

@@ -254,7 +254,9 @@ impl Member {
         let core = match &mut config.ensemble {
             Some(ensemble) => {
                 ensemble.members = members.clone();
-                Core::of_ensemble(config, tree, quorum, clock).with_snapshot_chunks(SNAPSHOT_PART)
+                Core::of_ensemble(config, tree, quorum, clock)
+                    .with_snapshot_chunks(SNAPSHOT_PART)
+                    .with_close_batches(1)
             }
             None => Core::new(config, tree, clock),
         };

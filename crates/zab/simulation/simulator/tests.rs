@@ -115,19 +115,19 @@ fn is_found(bug: &'static str, first: u64, run: impl Fn(u64) -> Option<Violation
 fn old_bugs_of_apache_zookeeper_are_found() {
     for (bug, first) in [
         // A log that a crash has left empty prevents startup.
-        ("zookeeper-2332", 65),
+        ("zookeeper-2332", 147),
         // The vote has the last zxid of the tree instead of that of the log.
-        ("zookeeper-2845", 63),
+        ("zookeeper-2845", 99),
         // An incomplete snapshot is installed as if it were complete.
-        ("zookeeper-2872", 65),
+        ("zookeeper-2872", 68),
         // A snapshot is reported as installed before it is on disk.
-        ("zookeeper-3642", 8),
+        ("zookeeper-3642", 11),
         // `NEWLEADER` is acknowledged while the proposals of a DIFF are only in memory.
-        ("zookeeper-3911", 70),
+        ("zookeeper-3911", 75),
         // Uncommitted proposals are dropped at `NEWLEADER`.
         ("zookeeper-4394", 0),
         // `currentEpoch` is written before the transactions that precede it.
-        ("zookeeper-4643", 49),
+        ("zookeeper-4643", 50),
         // Transactions are acknowledged before they are synced.
         ("zookeeper-4646", 0),
         // The transactions of a DIFF go through a queue of their own, and `currentEpoch` does not wait for it.
@@ -145,17 +145,17 @@ fn old_bugs_of_apache_zookeeper_are_found() {
 fn old_bugs_of_this_server_are_found() {
     for (bug, first) in [
         // A disk of another ensemble, or an older one with a later epoch, deposes the leader and replaces all data.
-        ("foreign-disk-wins", 104),
+        ("foreign-disk-wins", 128),
         // A member that has lost its data votes, and the member that has the writes drops them.
-        ("empty-member-votes", 88),
+        ("empty-member-votes", 132),
         // A member whose disk hangs is treated as in sync.
-        ("hung-disk-serves", 131),
+        ("hung-disk-serves", 164),
         // The directory of a member starts as a standalone server, and later drops what it has acknowledged alone.
-        ("member-starts-alone", 24),
+        ("member-starts-alone", 49),
         // Each member counts by the list in its own file.
-        ("changed-list-applies-at-once", 49),
+        ("changed-list-applies-at-once", 53),
         // A member that nobody reaches wins every election.
-        ("unreachable-winner-wins", 1),
+        ("unreachable-winner-wins", 58),
         // A leader lets a learner resume one of its local sessions. The learner treats it as a global one.
         ("local-session-moves", 23),
     ] {
@@ -179,7 +179,7 @@ fn members_that_differ_in_reconfig_enabled_survive_reconfigurations() {
     for what in ["reconfigurations beside a static member", "writes: reconfig is disabled"] {
         assert!(counts.get(what) > 0, "{counts}");
     }
-    is_found("static-learner-ignores-reconfig", 6, |seed| World::run_with_mixed_modes(seed).err());
+    is_found("static-learner-ignores-reconfig", 18, |seed| World::run_with_mixed_modes(seed).err());
 }
 
 /// The bug: an observer serves a resumed session while writes of its earlier connection are not committed.

@@ -99,6 +99,9 @@ impl Driver {
             // The timer is never reached while inputs keep coming, so the time is checked here too.
             if now.uptime >= self.core.next_tick() {
                 self.core.handle(now, Input::Tick);
+                // In a mass expiry each completion causes a tick, and that the next completion, which has priority.
+                let room = MAX_BATCH - batch.len();
+                batch.extend(std::iter::from_fn(|| self.inputs.try_recv().ok()).take(room));
             }
             for event in events.drain(..) {
                 self.core.handle(now, Input::Quorum(event));

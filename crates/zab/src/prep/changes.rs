@@ -34,6 +34,8 @@ pub struct Changes {
     records: Numbered<ChangeRecord>,
     /// The numbers of the records by the hash of their path. A table of whole records would not stay in the CPU's cache.
     by_path: HashTable<u32>,
+    /// The records of znodes that will have an `ephemeralOwner`, by that owner.
+    by_owner: BTreeSet<(i64, u32)>,
     /// The records that each proposal changes, in order and once each.
     touched: VecDeque<(Zxid, u32)>,
     digest: Digest,
@@ -55,6 +57,12 @@ struct ProposedState {
     node: Option<FutureNode>,
 }
 
+impl ProposedState {
+    fn owner(&self) -> Option<i64> {
+        self.node.as_ref().map(|node| node.stat.ephemeral_owner).filter(|owner| *owner != 0)
+    }
+}
+
 /// What the last proposal with changes has replaced.
 #[derive(Debug, Default)]
 struct Undo {
@@ -70,6 +78,7 @@ impl Changes {
         Changes {
             records: Numbered::default(),
             by_path: HashTable::new(),
+            by_owner: BTreeSet::new(),
             touched: VecDeque::new(),
             digest: tree.digest(),
             undo: Undo::default(),
@@ -142,9 +151,11 @@ impl Changes {
         let hash = key.hash();
         let state = ProposedState { zxid, node };
         let (number, replaced) = match self.find(key) {
-            Some(number) => (number, Some(std::mem::replace(&mut self.records[number].state, state))),
+            Some(number) => (number, Some(self.replace_state(number, state))),
             None => {
+                let owner = state.owner();
                 let number = self.records.add(ChangeRecord { path: key.path().into(), hash, state });
+                self.change_owner(number, None, owner);
                 self.by_path.insert_unique(hash, number, |number| self.records[*number].hash);
                 (number, None)
             }
@@ -160,7 +171,7 @@ impl Changes {
         while let Some((_, number)) = self.touched.pop_back_if(|(by, _)| *by == zxid) {
             self.digest = self.undo.digest;
             match self.undo.states.pop().flatten() {
-                Some(state) => self.records[number].state = state,
+                Some(state) => drop(self.replace_state(number, state)),
                 None => self.remove(number),
             }
         }
@@ -175,25 +186,38 @@ impl Changes {
         }
     }
 
+    fn replace_state(&mut self, number: u32, state: ProposedState) -> ProposedState {
+        self.change_owner(number, self.records[number].state.owner(), state.owner());
+        std::mem::replace(&mut self.records[number].state, state)
+    }
+
+    fn change_owner(&mut self, number: u32, before: Option<i64>, after: Option<i64>) {
+        if let Some(owner) = before {
+            self.by_owner.remove(&(owner, number));
+        }
+        if let Some(owner) = after {
+            self.by_owner.insert((owner, number));
+        }
+    }
+
     fn remove(&mut self, number: u32) {
+        self.change_owner(number, self.records[number].state.owner(), None);
         if let Ok(entry) = self.by_path.find_entry(self.records.take(number).hash, |found| *found == number) {
             entry.remove();
         }
     }
 
-    /// The ephemerals that a session will own, in order.
+    /// The ephemerals that a session will own, in order. The time does not depend on the changes of other sessions.
     #[must_use]
     pub fn ephemerals(&self, tree: &Tree, session: SessionId) -> BTreeSet<String> {
-        let mut paths: BTreeSet<String> = tree.ephemerals(session).map(|path| path.to_string()).collect();
-        for ChangeRecord { path, state, .. } in self.by_path.iter().map(|number| &self.records[*number]) {
-            let owned = state.node.as_ref().and_then(|node| tree.owner(node.stat.ephemeral_owner).session());
-            if owned == Some(session) {
-                paths.insert(path.to_string());
-            } else {
-                paths.remove(&**path);
-            }
-        }
-        paths
+        let unchanged =
+            tree.ephemerals(session).map(|path| &**path).filter(|path| self.find(tree.key(path)).is_none());
+        let changed = self
+            .by_owner
+            .range((session.0, 0)..=(session.0, u32::MAX))
+            .filter(|(owner, _)| tree.owner(*owner).session() == Some(session))
+            .map(|(_, number)| &*self.records[*number].path);
+        unchanged.chain(changed).map(str::to_owned).collect()
     }
 }
 
@@ -218,7 +242,8 @@ mod tests {
                 for (index, value) in writes {
                     let key = tree.key(PATHS[index]);
                     let children = value.unwrap_or_default();
-                    let node = FutureNode { children, ..changes.get(&tree, tree.key("/")).unwrap() };
+                    let stat = StatPersisted { ephemeral_owner: (children % 3) as i64, ..StatPersisted::default() };
+                    let node = FutureNode { children, stat, ..changes.get(&tree, tree.key("/")).unwrap() };
                     match value {
                         Some(_) => changes.put(zxid, key, node, None),
                         None => changes.delete(zxid, key, &node),
@@ -236,6 +261,8 @@ mod tests {
                     let last = expected.iter().rfind(|change| change.1 == path).map(|change| change.2);
                     prop_assert_eq!(changes.find(tree.key(path)).is_some(), last.is_some());
                     prop_assert_eq!(changes.get(&tree, tree.key(path)).map(|node| node.children), last.flatten());
+                    let is_owned = last.flatten().is_some_and(|children| children % 3 == 1);
+                    prop_assert_eq!(changes.ephemerals(&tree, SessionId(1)).contains(path), is_owned);
                 }
             }
         }

@@ -19,9 +19,9 @@ use std::time::Duration;
 use zk_wire::election::{MemberState, Notification};
 use zk_wire::ids::Zxid;
 
+use super::RESCUE;
 use super::members::{Members, Sid};
 use super::tally::Tally;
-use super::{RESCUE, RESET};
 
 /// How long a member whose proposal has a quorum waits for a better one from the remaining voters. It only prevents
 /// futile attempts to lead, so it is shorter than in Apache ZooKeeper (`finalizeWait`, 200 ms).
@@ -135,8 +135,6 @@ pub struct Election {
     empty_vote: EmptyVote,
     /// The last proposal of each voter on its current connection, from any round; `None` if it abstains.
     proposals: BTreeMap<Sid, Option<Vote>>,
-    /// Whether this member votes as if it had no data, because its tree differs from its last leader's.
-    differs: bool,
     /// Whether the reason for having no leader has been logged since it last served.
     has_warned: bool,
     answered: BTreeMap<Sid, Duration>,
@@ -161,7 +159,6 @@ impl Election {
             not_before: Duration::ZERO,
             empty_vote: EmptyVote::default(),
             proposals: BTreeMap::new(),
-            differs: false,
             has_warned: false,
             answered: BTreeMap::new(),
         }
@@ -170,11 +167,6 @@ impl Election {
     /// Sets when this member votes while it has no data.
     pub fn set_empty_vote(&mut self, empty_vote: EmptyVote) {
         self.empty_vote = empty_vote;
-    }
-
-    /// Sets whether this member's tree differs from its last leader's.
-    pub(super) fn set_differs(&mut self, differs: bool) {
-        self.differs = differs;
     }
 
     /// Lets no proposal win before this time.
@@ -343,11 +335,7 @@ impl Election {
         let Some(cause) = self.cause_of_wait(tally).filter(|_| is_due) else { return };
         self.has_warned = true;
         let missing = self.missing_voters(tally);
-        if abstains && self.differs {
-            tracing::error!(?missing, "{cause}");
-        } else {
-            tracing::warn!(voters = ?tally.voters(), ?missing, "{cause}");
-        }
+        tracing::warn!(voters = ?tally.voters(), ?missing, "{cause}");
     }
 
     /// The cause that has been logged, as long as it applies.
@@ -375,12 +363,6 @@ impl Election {
             });
         }
         Some(match self.empty_vote {
-            _ if self.differs => format!(
-                "there is no leader without this member, whose tree differs from the last leader's. If the data here \
-                 are wrong, start the missing voters. If the leader's are: on the leader, {RESET}; then restart all \
-                 other members. If the missing voters are lost, stop all members, run `zoobridge server tool rescue` on \
-                 the one whose data are right, and follow its steps"
-            ),
             EmptyVote::Never => format!(
                 "this member has no data and db.autocreate is false: it waits for a leader that the others elect. \
                  {INITIALIZE}"

@@ -14,7 +14,7 @@ use std::str::FromStr;
 
 use zk_wire::codes::OpCode;
 use zk_wire::election::Notification;
-use zk_wire::ids::SessionId;
+use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::quorum::{Forwarded, Packet};
 
 /// The protocol version of a learner that exchanges ids. Other leaders only check that it is not below
@@ -83,6 +83,35 @@ impl FromStr for Origin {
 
     fn from_str(text: &str) -> Result<Self, ()> {
         u32::from_str_radix(text.strip_prefix("origin=").ok_or(())?, 16).map(Origin).map_err(drop)
+    }
+}
+
+/// How data were restored or forked. Two members can synchronize by their zxids only if this is equal:
+/// `restore --end-sessions` adds transactions under the zxids that a later backup has for other writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Restored {
+    /// The last zxid of the backup, if such transactions follow it.
+    pub(super) sessions_ended_after: Option<Zxid>,
+}
+
+impl fmt::Display for Restored {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.sessions_ended_after {
+            Some(last) => write!(f, "restored={:x}", last.0),
+            None => f.write_str("restored=unchanged"),
+        }
+    }
+}
+
+impl FromStr for Restored {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let sessions_ended_after = match text.strip_prefix("restored=").ok_or(())? {
+            "unchanged" => None,
+            digits => Some(Zxid(i64::from_str_radix(digits, 16).map_err(drop)?)),
+        };
+        Ok(Restored { sessions_ended_after })
     }
 }
 

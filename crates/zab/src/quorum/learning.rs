@@ -22,6 +22,7 @@ use zk_wire::quorum::{ACCEPTED_BEFORE, LearnerInfo, Packet};
 
 use super::adoption::Offer;
 use super::command::{Command, DiskRequest, Local, OldData, PeerRequest, Serving};
+use super::divergence::{self, DigestNote, Repair};
 use super::entry::Entry;
 use super::event::{Done, Incoming};
 use super::identity::{self, Identity};
@@ -54,6 +55,10 @@ pub(super) struct Learning {
     epoch: u32,
     /// Whether the leader is a zoobridge server.
     leader_is_zoobridge: bool,
+    /// Whether the leader accepts reports about digests.
+    reports_digests: bool,
+    /// The last such report.
+    reported_digest: Option<DigestNote>,
     observes: bool,
     /// The maximum packet size that the leader accepts, in bytes, if it reports one.
     longest: usize,
@@ -104,6 +109,8 @@ impl Learning {
             phase: LearnerPhase::Calling,
             epoch: 0,
             leader_is_zoobridge: false,
+            reports_digests: false,
+            reported_digest: None,
             observes: member.observes(),
             longest: usize::MAX,
             committed: Zxid::ZERO,
@@ -142,8 +149,29 @@ impl Learning {
         }
     }
 
-    pub(super) fn leader_is_zoobridge(&self) -> bool {
-        self.leader_is_zoobridge
+    /// Reports the result of a comparison of digests to the leader, if it has changed.
+    pub(super) fn report_digest(&mut self, matches: bool, commands: &mut Vec<Command>) {
+        let note = if matches { DigestNote::Matches } else { DigestNote::Differs };
+        if self.reports_digests && self.is_serving() && self.reported_digest.replace(note) != Some(note) {
+            self.send(identity::packet_with(&note), commands);
+        }
+    }
+
+    /// Handles the leader's order to replace this member's tree.
+    fn begin_repair(&self, member: &mut LocalMember) -> Result<(), Left> {
+        if member.repair == Repair::Done {
+            tracing::error!(
+                "this member differs from a majority again after a repair, and serves its own data: check its memory \
+                 and its disk; then {RESET}"
+            );
+        } else if member.differs {
+            tracing::warn!(
+                "a majority has the leader's digest: archiving this member's data, and loading the leader's"
+            );
+            member.repair = Repair::Ordered(self.epoch);
+            return Err("the tree differs from that of a majority");
+        }
+        Ok(())
     }
 
     pub(super) fn is_serving(&self) -> bool {
@@ -311,10 +339,14 @@ impl Learning {
         if let Some(voters) = identity::noted(&packet) {
             return self.receive_voters(member, voters, commands);
         }
+        if identity::noted(&packet) == Some(DigestNote::Repair) {
+            return self.begin_repair(member);
+        }
         match (self.phase, packet) {
-            (LearnerPhase::Introduced, Packet::LeaderInfo { epoch, longest, .. }) => {
+            (LearnerPhase::Introduced, Packet::LeaderInfo { epoch, longest, protocol }) => {
                 self.epoch = epoch;
                 self.leader_is_zoobridge = longest.is_some();
+                self.reports_digests = self.leader_is_zoobridge && protocol >= divergence::PROTOCOL;
                 self.longest = longest.map_or(usize::MAX, |longest| longest as usize);
                 if epoch > member.epochs.accepted {
                     self.phase = LearnerPhase::Accepting;
@@ -536,7 +568,7 @@ impl Learning {
     fn old_data(&self, member: &LocalMember, snapshot: Zxid) -> OldData {
         let id = member.record.ensemble.established();
         let has_same_id = id.is_some() && id == self.identity.and_then(Identity::established);
-        if member.history.last() > snapshot || member.differed > 0 {
+        if member.history.last() > snapshot || (member.differs && self.leader_is_zoobridge) {
             OldData::Diverged
         } else if has_same_id || member.source == Some((self.leader, self.epoch)) {
             OldData::Behind
@@ -635,7 +667,8 @@ impl Learning {
         let epoch = if self.has_outdated_voters(member) { ACCEPTED_BEFORE } else { epoch };
         // A failed truncation must not delay the acceptance of a later epoch: without this member there may be no
         // quorum for it.
-        self.requests_snapshot = member.needs_snapshot && (epoch == ACCEPTED_BEFORE || member.differed > 0);
+        self.requests_snapshot = epoch == ACCEPTED_BEFORE
+            && (member.needs_snapshot || member.repair == Repair::Ordered(self.epoch));
         let position = if self.requests_snapshot {
             Packet::AckEpoch { last: Zxid::ZERO, epoch: ACCEPTED_BEFORE }
         } else {

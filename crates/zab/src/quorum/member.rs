@@ -7,9 +7,10 @@ use zk_wire::ids::Zxid;
 
 use super::adoption::{self, Adoption, Offer};
 use super::command::{Command, DiskRequest};
+use super::divergence::Repair;
 use super::entry::Entry;
 use super::history::History;
-use super::identity::{self, EnsembleId, Identity, Origin};
+use super::identity::{self, EnsembleId, Identity, Origin, Restored};
 use super::members::{MemberKind, Members, Sid};
 use super::progress::Progress;
 use super::record::Record;
@@ -17,10 +18,6 @@ use super::tally::Tally;
 use super::voters::Voters;
 use super::{Epochs, Left, MAX_BACKLOG, RESET, Timing};
 
-/// A member whose tree has differed this many times stays out of the ensemble.
-const OUT: u32 = 2;
-/// After this many failed synchronizations, a member whose tree differs raises an alarm.
-const STUCK: u32 = 2;
 /// The backoff after the second consecutive failed synchronization. It doubles up to `initLimit`.
 const FIRST_BACKOFF: Duration = Duration::from_millis(250);
 
@@ -34,7 +31,7 @@ pub(super) struct LocalMember {
     /// The lowest epoch that it proposes as a leader.
     pub(super) min_epoch: u32,
     pub(super) history: History,
-    /// Whether only a snapshot can help: `TRUNC` failed, or the tree differs from the leader's.
+    /// Whether only a snapshot can help, because `TRUNC` failed.
     pub(super) needs_snapshot: bool,
     /// Whether the tree is from a fuzzy snapshot, and may include parts of transactions not yet received.
     pub(super) is_torn: bool,
@@ -42,8 +39,9 @@ pub(super) struct LocalMember {
     pub(super) has_new_members: bool,
     /// The leader designated by the last reconfiguration. It is followed without an election.
     pub(super) successor: Option<Sid>,
-    /// How often the tree has differed from that of a zoobridge leader.
-    pub(super) differed: u32,
+    /// Whether the last comparison of the tree with a transaction's digest has failed.
+    pub(super) differs: bool,
+    pub(super) repair: Repair,
     /// The leader with which the last synchronizations have failed, and how many in a row.
     pub(super) failures: Option<(Sid, u32)>,
     /// The leader and the epoch with which this process has last synchronized its data.
@@ -58,6 +56,8 @@ pub(super) struct LocalMember {
     pub(super) stored_voters: i64,
     /// Where its data are from, if they were restored or forked.
     pub(super) origin: Option<Origin>,
+    /// The end of the backup, if its data were restored with `--end-sessions` and had not been served at startup.
+    pub(super) sessions_ended_after: Option<Zxid>,
     /// Whether `zoo.cfg` has changed addresses of the dynamic configuration, which must be stored.
     is_readdressed: bool,
     /// The id that this member proposes if it leads an ensemble without one, and the nonce of its terms.
@@ -79,7 +79,8 @@ impl LocalMember {
             is_torn: false,
             has_new_members: false,
             successor: None,
-            differed: 0,
+            differs: false,
+            repair: Repair::NotOrdered,
             failures: None,
             source: None,
             record,
@@ -87,6 +88,7 @@ impl LocalMember {
             stored_identity: Identity::Unknown,
             stored_voters: 0,
             origin: None,
+            sessions_ended_after: None,
             is_readdressed: false,
             unused_id: EnsembleId(me.0.cast_unsigned()),
         }
@@ -206,6 +208,12 @@ impl LocalMember {
             && self.record.configured.voters().any(|sid| sid != self.me)
     }
 
+    /// How its data were restored or forked, until they belong to an ensemble.
+    pub(super) fn restored(&self) -> Option<Restored> {
+        let is_new = self.origin.is_some() && self.record.ensemble.established().is_none();
+        is_new.then_some(Restored { sessions_ended_after: self.sessions_ended_after })
+    }
+
     /// The id that it proposes for an ensemble without one.
     pub(super) fn new_ensemble_id(&self) -> EnsembleId {
         self.origin.map_or(self.unused_id, |origin| origin.id(self.unused_id))
@@ -268,7 +276,7 @@ impl LocalMember {
 
     /// Whether it neither serves nor votes until an operator intervenes.
     pub(super) fn stays_out(&self) -> bool {
-        self.differed >= OUT || self.record.is_diverged
+        self.record.is_diverged
     }
 
     /// Logs why it stays out, and what to do.
@@ -280,19 +288,12 @@ impl LocalMember {
                  To join it, {RESET}"
             );
         }
-        if self.record.is_diverged {
-            tracing::error!(
-                committed = %self.record.committed,
-                "this server stays out of the ensemble: a leader asked it to truncate committed transactions. If the \
-                 leader's data are right, {RESET}. If these data are right, stop all members, run `zoobridge \
-                 server tool rescue` here, and follow its steps"
-            )
-        } else {
-            tracing::error!(
-                "this server stays out of the ensemble: its tree differs from the leader's, as it did before it \
-                 received the leader's snapshot. To set its data aside for a report, {RESET}"
-            )
-        }
+        tracing::error!(
+            committed = %self.record.committed,
+            "this server stays out of the ensemble: a leader asked it to truncate committed transactions. If the \
+             leader's data are right, {RESET}. If these data are right, stop all members, run `zoobridge \
+             server tool rescue` here, and follow its steps"
+        );
     }
 
     /// A member whose log does not keep up must not serve.
@@ -318,22 +319,6 @@ impl LocalMember {
         let attempts = before.saturating_add(1);
         self.failures = Some((leader, attempts));
         tracing::warn!(%leader, why, attempts, backoff = ?self.backoff(leader), "cannot synchronize with the leader");
-        if attempts == STUCK && self.is_stuck() {
-            tracing::error!(
-                %leader,
-                "this member's tree differs from the leader's, and the leader sends it no snapshot. If a majority of \
-                 the members logs this, it is the leader's data that diverged: on the leader, {RESET}; then restart \
-                 the other members"
-            );
-        }
-    }
-
-    /// Whether it repeatedly fails to get the snapshot that replaces its differing tree. Such members are in no quorum,
-    /// so there is no leader while they are the majority. Only an operator knows whose data are right then.
-    pub(super) fn is_stuck(&self) -> bool {
-        self.needs_snapshot
-            && self.differed > 0
-            && self.failures.is_some_and(|(_, attempts)| attempts >= STUCK)
     }
 
     /// The backoff before connecting to this leader. Each attempt may cost the leader a snapshot.

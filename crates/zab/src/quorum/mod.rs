@@ -22,6 +22,7 @@
 
 mod adoption;
 pub mod command;
+mod divergence;
 pub mod election;
 pub mod entry;
 pub mod event;
@@ -55,6 +56,7 @@ use zk_wire::request::ReconfigRequest;
 
 use adoption::Offer;
 use command::{Command, DiskRequest, Local, PeerRequest, Serving};
+use divergence::Repair;
 use election::{Election, EmptyVote, Outcome};
 use entry::Entry;
 use event::{Done, Event, Port};
@@ -214,6 +216,18 @@ impl Quorum {
     #[must_use]
     pub fn with_origin(mut self, origin: Option<Origin>) -> Self {
         self.member.origin = origin;
+        self
+    }
+
+    /// Sets whether the recovered tree differs from digests in the log.
+    pub(crate) fn with_mismatches(mut self, differs: bool) -> Self {
+        self.member.differs = differs;
+        self
+    }
+
+    /// Sets the end of the backup, if a restore has ended its sessions and no leader has served it since.
+    pub(crate) fn with_sessions_ended_after(mut self, last: Option<Zxid>) -> Self {
+        self.member.sessions_ended_after = last;
         self
     }
 
@@ -412,25 +426,30 @@ impl Quorum {
         }
     }
 
-    /// Handles a digest mismatch with the leader. Apache ZooKeeper counts it and continues, and so does this server
-    /// under an Apache leader: it is unknown which tree is right. Under a zoobridge leader this member gets a snapshot;
-    /// if its tree then differs again, it stays out of the ensemble.
-    pub fn differs(&mut self, now: Duration, commands: &mut Vec<Command>) {
-        if !matches!(&self.role, Role::Learning(learning) if learning.leader_is_zoobridge()) {
-            return;
+    /// Records whether the tree has the digest of the transaction that was just applied.
+    pub(crate) fn digest_compared(&mut self, matches: bool, commands: &mut Vec<Command>) {
+        self.member.differs = !matches;
+        if let Role::Learning(learning) = &mut self.role {
+            learning.report_digest(matches, commands);
         }
-        self.member.needs_snapshot = true;
-        self.member.differed += 1;
-        self.start_election(now, "the tree differs from the leader's", commands);
     }
 
-    /// Whether this member stays out of the ensemble until an operator intervenes: its tree repeatedly differs from the
-    /// leader's or it gets no snapshot to replace it, it has refused to drop committed transactions, or its data belong
-    /// to another ensemble.
+    /// Whether the last comparison of digests has failed.
+    pub(crate) fn differs(&self) -> bool {
+        self.member.differs
+    }
+
+    /// Whether the requests of this learner's sessions may overtake each other. An Apache ZooKeeper follower before 3.6
+    /// hangs unless all its requests commit in order (`CommitProcessor`).
+    pub(crate) fn may_reorder_requests_of(&self, link: LinkId) -> bool {
+        matches!(&self.role, Role::Leading(leading) if leading.is_zoobridge(link))
+    }
+
+    /// Whether this member stays out of the ensemble until an operator intervenes: it has refused to drop committed
+    /// transactions, or its data belong to another ensemble.
     #[must_use]
     pub fn is_out(&self) -> bool {
         self.member.stays_out()
-            || self.member.is_stuck()
             || matches!(self.role, Role::Looking(_)) && self.vote_filter.is_foreign_here(&self.member)
     }
 
@@ -583,6 +602,9 @@ impl Quorum {
                 member.history.replace(zxid);
                 member.needs_snapshot = false;
                 member.is_torn = true;
+                if std::mem::take(&mut member.differs) && member.repair != Repair::NotOrdered {
+                    member.repair = Repair::Done;
+                }
             }
             Done::Logged(zxid) => member.history.logged(zxid),
             Done::Recorded(identity, voters) => {
@@ -747,11 +769,7 @@ impl Quorum {
 
     fn vote(&mut self, now: Duration) {
         let member = &self.member;
-        // A member whose tree is wrong must not lead.
-        let differs = member.needs_snapshot && member.differed > 0;
-        let (last, epoch) = if differs { (Zxid::ZERO, 0) } else { (member.logged(), member.epochs.current) };
-        self.election.set_differs(differs);
-        self.election.begin(now, last, epoch, &member.tally, &mut self.outcomes);
+        self.election.begin(now, member.logged(), member.epochs.current, &member.tally, &mut self.outcomes);
     }
 
     /// Executes the decisions of links and election, and changes the role if it has ended.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use zk_wire::election::{MemberState, Notification};
 
 use super::adoption::{Offer, VoteOffer};
-use super::identity::{self, EnsembleId, Identity, Origin, comments};
+use super::identity::{self, EnsembleId, Identity, Origin, Restored, comments};
 use super::members::{Members, Sid};
 use super::tally::Tally;
 use super::voters::Voters;
@@ -26,6 +26,7 @@ struct Sender {
     ensemble: Option<EnsembleId>,
     /// Where its data are from, if they were restored or forked and have no ensemble yet.
     origin: Option<Origin>,
+    restored: Option<Restored>,
     state: Option<MemberState>,
     /// Its configuration. In a static ensemble it is that of its `zoo.cfg`.
     configuration: Option<Members>,
@@ -47,6 +48,7 @@ impl VoteFilter {
         let sender = self.senders.entry(from).or_default();
         sender.ensemble = EnsembleId::of(notification);
         sender.origin = comments(notification).next();
+        sender.restored = comments(notification).next();
         sender.state = Some(notification.state);
         sender.configuration = notification.config.as_ref().and_then(|config| config.parse().ok());
         sender.voters = comments(notification).next();
@@ -61,6 +63,14 @@ impl VoteFilter {
         // A member without an ensemble id relays a vote for any candidate.
         let candidate = self.senders.get(&Sid(notification.leader));
         if candidate.is_some_and(|candidate| candidate.is_foreign_to(member)) {
+            return false;
+        }
+        // Only its own vote shows whether the candidate has another backup.
+        if is_looking
+            && member.restored().is_some()
+            && candidate.is_none()
+            && notification.leader != member.me.0
+        {
             return false;
         }
         // A member without data cannot tell which of two ensembles it belongs to, until one of them has a quorum.
@@ -143,7 +153,7 @@ impl Sender {
             (_, Some(theirs)) => {
                 member.origin.is_some_and(|origin| !(origin.led_to(theirs) && self.has_leader()))
             }
-            (_, None) => false,
+            (_, None) => member.restored().zip(self.restored).is_some_and(|(ours, theirs)| ours != theirs),
         };
         is_foreign && !identity::is_ignored()
     }

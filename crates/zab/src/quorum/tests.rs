@@ -2,6 +2,7 @@
 
 mod accidents;
 mod deadlines;
+mod divergence;
 mod learners;
 mod operations;
 

@@ -34,6 +34,7 @@ impl Quorum {
             (Identity::Unknown, Some(origin)) => add_comment(notification, &origin),
             _ => {}
         }
+        member.restored().iter().for_each(|restored| add_comment(notification, restored));
         member.record.replaces.iter().for_each(|replaced| add_comment(notification, replaced));
         member.tally.static_voters().into_iter().for_each(|voters| add_comment(notification, voters));
         if matches!(&self.role, Role::Learning(learning) if learning.serves_a_static_leader()) {

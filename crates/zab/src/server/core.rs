@@ -10,6 +10,7 @@
 //! disk; the events of a transaction are sent before any reply that shows its effect.
 
 mod authentication;
+mod closing;
 mod deliver;
 mod member;
 pub mod pace;
@@ -136,6 +137,8 @@ pub struct Core {
     pub(super) digests: DigestLog,
     /// Transactions after which the tree's digest differed from the leader's.
     pub(super) digest_mismatches: u64,
+    /// When the next mismatch may be logged.
+    logs_mismatch_at: Duration,
     pub(super) read_latency: Distribution,
     pub(super) update_latency: Distribution,
     pub(super) namespaces: Namespaces,
@@ -159,6 +162,7 @@ pub struct Core {
     /// Writes to audit after they have been applied.
     audits: BTreeMap<Zxid, Audit>,
     snapshot_chunk_bytes: usize,
+    close_batch_weight: usize,
 }
 
 /// The chunk size of a snapshot for a learner. One chunk takes about 100 µs.
@@ -224,6 +228,7 @@ impl Core {
             quorum_stats: QuorumStats::default(),
             digests: DigestLog::default(),
             digest_mismatches: 0,
+            logs_mismatch_at: Duration::ZERO,
             read_latency: Distribution::default(),
             update_latency: Distribution::default(),
             namespaces: Namespaces::default(),
@@ -238,6 +243,7 @@ impl Core {
             throttle,
             audits: BTreeMap::new(),
             snapshot_chunk_bytes: SNAPSHOT_CHUNK_BYTES,
+            close_batch_weight: closing::BATCH_WEIGHT,
         }
     }
 
@@ -296,7 +302,7 @@ impl Core {
     /// When [`Input::Tick`] is needed next.
     #[must_use]
     pub fn next_tick(&self) -> Duration {
-        let of_sessions = self.sessions.next_expiry().filter(|_| self.serving.is_some());
+        let of_sessions = self.next_session_end().filter(|_| self.serving.is_some());
         let of_reaper =
             if self.serving == Some(Serving::Leader) { self.reaper.next() } else { Duration::MAX };
         of_sessions.unwrap_or(Duration::MAX).min(of_reaper).min(self.quorum.next_timeout())
@@ -553,9 +559,7 @@ impl Core {
         match self.serving {
             None => {}
             Some(Serving::Leader) => {
-                for session in self.sessions.expired(now.uptime) {
-                    self.expire(now, session);
-                }
+                self.end_due_sessions(now);
                 self.reap(now);
             }
             // Only the leader expires global sessions.

@@ -134,7 +134,7 @@ impl Watches {
 
     /// Removes all watches of a connection.
     pub fn disconnect(&mut self, connection: ConnectionId) {
-        let watched = self.by_connection.get(&connection).map(|watched| watched.paths.clone());
+        let watched = self.by_connection.remove(&connection).map(|watched| watched.paths);
         for path in watched.unwrap_or_default() {
             self.clear(connection, &path, Kinds::MAX);
         }

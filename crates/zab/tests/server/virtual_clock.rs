@@ -1,5 +1,7 @@
 //! Runs the core of the server without sockets, disk or clock: the test plays their parts.
 
+mod closing;
+
 use std::time::Duration;
 
 use bytes::Bytes;

@@ -34,6 +34,18 @@ pub(super) enum JoinStage {
     Serving,
 }
 
+/// How a learner's tree compares with the leader's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TreeState {
+    /// It has reported nothing, or its repair has been ordered.
+    Unknown,
+    Matches,
+    /// It has reported a mismatch before this ping round began.
+    Differs {
+        round: u64,
+    },
+}
+
 /// A learner.
 #[derive(Debug)]
 pub(super) struct Learner {
@@ -55,6 +67,7 @@ pub(super) struct Learner {
     pub(super) pinged_rounds: VecDeque<u64>,
     /// The last round that it has answered.
     pub(super) round: u64,
+    pub(super) tree: TreeState,
     /// Whether it exchanges the ensemble id.
     pub(super) exchanges_ids: bool,
     /// Its stored identity, once it has reported it.
@@ -88,6 +101,7 @@ impl Learner {
             last_received: now,
             pinged_rounds: VecDeque::new(),
             round: 0,
+            tree: TreeState::Unknown,
             exchanges_ids: false,
             identity: None,
             offered: Identity::Unknown,

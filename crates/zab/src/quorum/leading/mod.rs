@@ -12,12 +12,13 @@
 //! nothing. Before that step it may have received a snapshot, in chunks, at the speed of its connection.
 
 mod broadcast;
+mod divergence;
 mod identity;
 mod learner;
 mod reconfig;
 mod voters;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -79,6 +80,8 @@ pub(super) struct Leading {
     change: Option<voters::Change>,
     /// The ping round in which the learners' lists were last compared with the voters.
     compared_in_round: u64,
+    /// The members that were sent this leader's tree in this term.
+    copies: BTreeSet<Sid>,
 }
 
 impl Leading {
@@ -101,6 +104,7 @@ impl Leading {
             terms: Terms::default(),
             change: None,
             compared_in_round: 0,
+            copies: BTreeSet::new(),
         }
     }
 
@@ -180,6 +184,11 @@ impl Leading {
         serving.filter(|learner| learner.observes == observes).filter_map(|learner| learner.sid).collect()
     }
 
+    /// Whether this learner is known to be a zoobridge server.
+    pub(super) fn is_zoobridge(&self, link: LinkId) -> bool {
+        self.learners.get(&link).is_some_and(|learner| learner.exchanges_ids)
+    }
+
     /// The epoch of this term; 0 before it is known.
     pub(super) fn epoch(&self) -> u32 {
         match self.phase {
@@ -253,6 +262,10 @@ impl Leading {
             learner.stored_voters = version;
             return Ok(());
         }
+        if let Some(note) = noted(&packet) {
+            self.digest_reported(member, link, note, commands);
+            return Ok(());
+        }
         match packet {
             Packet::LearnerInfo(info) if learner.stage == JoinStage::New => {
                 return self.introduced(member, link, info, commands);
@@ -265,6 +278,7 @@ impl Leading {
                 learner.answered();
                 commands.push(Command::Local(Local::Touched(touched.unwrap_or_default())));
                 self.count_answers(member, commands);
+                self.order_repairs(member, commands);
             }
             Packet::Request(request) if self.is_serving() => {
                 commands.push(Command::Local(Local::Request(link, request)));
@@ -376,13 +390,14 @@ impl Leading {
     }
 
     fn send_epoch(&self, member: &LocalMember, link: LinkId, commands: &mut Vec<Command>) {
-        if self.learners.get(&link).is_some_and(|learner| learner.exchanges_ids) {
+        if self.is_zoobridge(link) {
             commands.push(Command::Peer(PeerRequest::Send(link, member.record.ensemble.packet())));
             commands.push(Command::Peer(PeerRequest::Send(link, packet_with(&self.terms))));
         }
         self.send_voters(member, link, commands);
         let longest = Some(u32::try_from(member.timing.max_entry).unwrap_or(u32::MAX));
-        let info = Packet::LeaderInfo { epoch: self.epoch(), protocol: PROTOCOL, longest };
+        let protocol = if self.is_zoobridge(link) { super::divergence::PROTOCOL } else { PROTOCOL };
+        let info = Packet::LeaderInfo { epoch: self.epoch(), protocol, longest };
         commands.push(Command::Peer(PeerRequest::Send(link, info)));
     }
 
@@ -486,6 +501,7 @@ impl Leading {
         tracing::info!(learner = ?learner.sid, last = %learner.last, %delivered, "sending a learner a snapshot");
         learner.stage = JoinStage::SendingSnapshot;
         learner.last = delivered;
+        self.copies.extend(learner.sid.filter(|_| delivered > Zxid::ZERO));
         commands.push(Command::Peer(PeerRequest::Send(link, Packet::Snap(delivered))));
         commands.push(Command::Local(Local::Image(link)));
     }

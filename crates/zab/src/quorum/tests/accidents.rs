@@ -204,28 +204,6 @@ fn a_standalone_server_keeps_its_data_from_an_ensemble_that_began_without_them()
 }
 
 #[test]
-fn a_majority_whose_trees_differ_keeps_its_data_and_raises_an_alarm() {
-    let mut world = ensemble();
-    let last = world.write(2);
-    for sid in [1, 2] {
-        world.act(sid, |quorum, now, commands| quorum.differs(now, commands));
-    }
-    world.run(120);
-    assert_eq!(world.serving(), [0; 0]);
-    assert!([1, 2].iter().all(|sid| world.quorum(*sid).is_out() && world.quorum(*sid).last() == last));
-
-    // Apply the remedy from the log message.
-    world.stop(3);
-    world.start(3, three(), Epochs::default());
-    for sid in [1, 2] {
-        let saved = world.shut_down(sid);
-        world.start_on(sid, three(), saved);
-    }
-    world.run(60);
-    assert_eq!((world.serving(), world.quorum(3).last()), (vec![1, 2, 3], last));
-}
-
-#[test]
 fn uncommitted_transactions_are_truncated_after_a_restart() {
     let mut world = ensemble();
     let committed = world.write(2);

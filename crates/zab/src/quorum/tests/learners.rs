@@ -29,46 +29,19 @@ fn handle(quorum: &mut Quorum, event: Event) -> String {
     format!("{commands:?}")
 }
 
-/// Makes it follow server 3 until it serves clients. Returns the commands with its `ACKEPOCH`.
-fn follow(quorum: &mut Quorum, epoch: u32, is_zab: bool) -> String {
+/// Makes it follow server 3 until it serves clients.
+fn follow(quorum: &mut Quorum, epoch: u32, is_zab: bool) {
     let longest = is_zab.then_some(1 << 20);
     let link = LinkId(epoch.into());
     quorum.role = Role::Learning(Learning::new(NOW, &quorum.member, Sid(3), &mut Vec::new()));
     handle(quorum, Event::Opened(link, Port::Quorum, Some(Sid(3))));
     handle(quorum, Event::Packet(link, Packet::LeaderInfo { epoch, protocol: 0x10000, longest }));
-    let position = handle(quorum, Event::Done(Done::AcceptedEpochSet(epoch)));
-    if position.contains(&format!("last: {:?}", Zxid::ZERO)) {
-        handle(quorum, Event::Packet(link, Packet::Snap(Zxid::new(1, 9))));
-        handle(quorum, Event::Done(Done::Installed(Zxid::new(1, 9))));
-    } else {
-        handle(quorum, Event::Packet(link, Packet::Diff(quorum.last())));
-    }
+    handle(quorum, Event::Done(Done::AcceptedEpochSet(epoch)));
+    handle(quorum, Event::Packet(link, Packet::Diff(quorum.last())));
     let zxid = Zxid::new(epoch, 0);
     handle(quorum, Event::Packet(link, Packet::NewLeader { zxid, config: String::new() }));
     handle(quorum, Event::Done(Done::CurrentEpochSet(epoch)));
     assert!(handle(quorum, Event::Packet(link, Packet::UpToDate)).contains("Serve(Follower)"));
-    position
-}
-
-/// Invariant (server): A member whose tree differs from a zoobridge leader's does not serve it.
-#[test]
-fn digest_mismatch_triggers_a_snapshot_and_a_second_one_excludes_the_member() {
-    let mut quorum = member(Zxid::new(1, 7), 10);
-    assert!(follow(&mut quorum, 2, true).contains(&format!("last: {:?}", Zxid::new(1, 7))));
-    let mut commands = Vec::new();
-    quorum.differs(NOW, &mut commands);
-    let issued = format!("{commands:?}");
-    assert!(issued.contains("Retire") && issued.contains("Flush") && !quorum.is_out(), "{issued}");
-    assert!(
-        follow(&mut quorum, 3, true).contains(&format!("last: {:?}", Zxid::ZERO)),
-        "it requests a snapshot"
-    );
-    assert!(follow(&mut quorum, 4, true).contains(&format!("last: {:?}", Zxid::new(1, 9))));
-    commands.clear();
-    quorum.differs(NOW, &mut commands);
-    let issued = format!("{commands:?}");
-    assert!(issued.contains("Retire") && !issued.contains("Flush") && quorum.is_out(), "{issued}");
-    assert_eq!(quorum.next_timeout(), quorum.links.next_timeout(), "it does not vote");
 }
 
 /// An Apache ZooKeeper leader closes the connection after `syncLimit` if an `ACK` is missing.
@@ -92,12 +65,14 @@ fn already_committed_proposals_are_acknowledged_too() {
 }
 
 #[test]
-fn digest_mismatch_under_an_apache_leader_is_only_counted() {
-    let mut quorum = member(Zxid::new(1, 7), 10);
-    follow(&mut quorum, 2, false);
-    let mut commands = Vec::new();
-    (0..3).for_each(|_| quorum.differs(NOW, &mut commands));
-    assert!(commands.is_empty() && !quorum.is_out() && quorum.leader() == Some(Sid(3)), "{commands:?}");
+fn a_digest_mismatch_is_only_counted_under_a_leader_that_accepts_no_reports() {
+    for is_zab in [false, true] {
+        let mut quorum = member(Zxid::new(1, 7), 10);
+        follow(&mut quorum, 2, is_zab);
+        let mut commands = Vec::new();
+        quorum.digest_compared(false, &mut commands);
+        assert!(commands.is_empty() && !quorum.is_out() && quorum.leader() == Some(Sid(3)), "{commands:?}");
+    }
 }
 
 /// Makes it lead, with server 2 as follower, and commit this many transactions.
@@ -219,10 +194,10 @@ fn replaced_data_may_diverge_unless_the_leader_has_the_same_ensemble_id() {
         let mut quorum = member(Zxid::new(1, 7), 10);
         let link = LinkId(1);
         quorum.member.record.ensemble = ours;
-        quorum.member.differed = differed;
+        quorum.member.differs = differed > 0;
         quorum.role = Role::Learning(Learning::new(NOW, &quorum.member, Sid(3), &mut Vec::new()));
         handle(&mut quorum, Event::Opened(link, Port::Quorum, Some(Sid(3))));
-        let info = Packet::LeaderInfo { epoch: 1, protocol: 0x10000, longest: None };
+        let info = Packet::LeaderInfo { epoch: 1, protocol: 0x10000, longest: theirs.map(|_| 1 << 20) };
         for packet in theirs.map(Identity::packet).into_iter().chain([info, Packet::Snap(image)]) {
             handle(&mut quorum, Event::Packet(link, packet));
         }

@@ -1,5 +1,7 @@
 //! Committed transactions: first the tree, then events, then replies.
 
+use std::time::Duration;
+
 use zk_wire::codes::{ErrorCode, KeeperState, OpCode};
 use zk_wire::ids::Zxid;
 use zk_wire::multi::{MultiResult, MultiResults};
@@ -12,6 +14,9 @@ use crate::server::audit;
 use crate::tree::TreeEvent;
 use crate::tree::watches::ConnectionId;
 
+/// A tree that differs does so after every transaction, so the error is logged only this often.
+const MISMATCH_LOG_INTERVAL: Duration = Duration::from_secs(60);
+
 impl Core {
     /// Applies a committed transaction: first the tree, then events, then replies.
     pub(super) fn deliver(&mut self, now: Now, txn: &LoggedTxn) {
@@ -20,16 +25,9 @@ impl Core {
         self.tree.apply_into(txn, &mut applied);
         self.prep.applied(zxid);
         // Until the server serves, a tree from a fuzzy snapshot may include parts of later transactions.
-        let is_settled = self.serving.is_some();
-        if is_settled {
+        if self.serving.is_some() {
             self.digests.push(zxid, self.tree.digest());
-        }
-        if is_settled && txn.digest.is_some_and(|promised| promised.tree_digest != self.tree.digest()) {
-            debug_assert!(self.serving != Some(Serving::Leader), "prep and tree must agree on {txn:?}");
-            self.digest_mismatches += 1;
-            tracing::error!(%zxid, "the digest of the tree differs from the leader's; the data may be corrupt");
-            self.quorum.differs(now.uptime, &mut self.commands);
-            self.execute_commands(now);
+            self.compare_digest(now, txn);
         }
         for event in &applied.events {
             self.notify(zxid, event);
@@ -57,6 +55,30 @@ impl Core {
         self.applied = applied;
         self.answer_syncs();
         self.snapshot_if_due(zxid);
+    }
+
+    fn compare_digest(&mut self, now: Now, txn: &LoggedTxn) {
+        let Some(expected) = txn.digest else { return };
+        let matches = expected.tree_digest == self.tree.digest();
+        if matches && self.quorum.differs() {
+            // Otherwise each restart and each backup would replay the mismatches, which are over.
+            self.snapshot_at = txn.header.zxid;
+        }
+        self.quorum.digest_compared(matches, &mut self.commands);
+        if matches {
+            return;
+        }
+        debug_assert!(self.serving != Some(Serving::Leader), "prep and tree must agree on {txn:?}");
+        self.digest_mismatches += 1;
+        if now.uptime >= self.logs_mismatch_at {
+            self.logs_mismatch_at = now.uptime + MISMATCH_LOG_INTERVAL;
+            tracing::error!(
+                zxid = %txn.header.zxid, mismatches = self.digest_mismatches,
+                "the digest of the tree differs from the leader's, so one of the two has wrong data. Unless a majority \
+                 has the leader's digest, each member serves its own: compare all members with `zoobridge server tool \
+                 verify --server`, and see docs/server/recovery.md#diverged-data"
+            );
+        }
     }
 
     pub(super) fn audit(&mut self, txn: &LoggedTxn, results: &[MultiResult]) {

@@ -17,6 +17,7 @@ use zk_wire::quorum::{Forwarded, Packet};
 use zk_wire::request::{PathRequest, Request, SetDataRequest};
 use zk_wire::txn::LoggedTxn;
 
+use super::closing::{CloseRequest, Closing};
 use super::writes::{Source, Write, is_write, rules};
 use super::{Core, Now, Output, millis};
 use crate::access::Identities;
@@ -53,13 +54,19 @@ pub(super) struct Pending {
     pub(super) confirmed: u64,
     /// The progress of the snapshots for learners.
     snapshots: HashMap<LinkId, Walk>,
+    pub(super) closing: Closing,
 }
 
 impl Pending {
     /// The number of pending requests.
     pub(super) fn len(&self) -> usize {
         let forwarded: usize = self.forwarded.values().map(VecDeque::len).sum();
-        forwarded + self.unowned.len() + self.syncs.len() + self.resuming.len() + self.of_learners.len()
+        forwarded
+            + self.unowned.len()
+            + self.syncs.len()
+            + self.resuming.len()
+            + self.of_learners.len()
+            + self.closing.queue.len()
     }
 }
 
@@ -309,7 +316,10 @@ impl Core {
                 self.sessions.belongs_to(session, link);
                 self.submit(now, from, session, cxid, Write::Begin { timeout_ms });
             }
-            OpCode::CloseSession => self.close_session(now, from, session, cxid),
+            OpCode::CloseSession if self.quorum.may_reorder_requests_of(link) => {
+                self.close_session(now, from, session, cxid)
+            }
+            OpCode::CloseSession => self.propose_close(now, &CloseRequest { session, cxid, client: None }),
             OpCode::Sync => {
                 let round = self.quorum.confirm(&mut self.commands);
                 self.pending.of_learners.push_back((link, self.quorum.last(), round));

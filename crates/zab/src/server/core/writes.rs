@@ -3,8 +3,7 @@
 use zk_wire::codes::{ErrorCode, OpCode};
 use zk_wire::ids::SessionId;
 use zk_wire::jute::extended_limit;
-use zk_wire::multi::WriteOp;
-use zk_wire::request::{DeleteRequest, PathRequest, Request, RequestHeader};
+use zk_wire::request::{PathRequest, Request, RequestHeader};
 use zk_wire::txn::Txn;
 
 use super::{Core, Now, Output};
@@ -54,10 +53,6 @@ impl Write {
         }
     }
 }
-
-/// A session whose ephemeral paths have more bytes than this is closed in steps: a single transaction with all of them
-/// could exceed `jute.maxbuffer` and stop an ensemble (ZOOKEEPER-4306). A lower `jute.maxbuffer` lowers this limit.
-const CLOSE_AT_ONCE_BYTES: usize = 512 * 1024;
 
 impl Core {
     /// Turns a write into a transaction and proposes it. Each call uses one zxid. A learner forwards it to its leader.
@@ -173,43 +168,6 @@ impl Core {
         if self.commands.is_empty() {
             self.commands = commands;
         }
-    }
-
-    /// Ends a session: in one transaction, or in steps if that would be too long.
-    pub(super) fn close_session(&mut self, now: Now, from: Source<'_>, session: SessionId, cxid: i32) {
-        self.sessions.begin_close(session);
-        let steps = if self.is_learner() { Vec::new() } else { self.close_steps(session) };
-        for step in steps {
-            self.submit(now, Source::Itself, session, 0, Write::Request(Request::Multi(step)));
-        }
-        self.submit(now, from, session, cxid, Write::End);
-    }
-
-    fn close_steps(&self, session: SessionId) -> Vec<Vec<WriteOp>> {
-        let longest = extended_limit(self.config.max_buffer).min(self.quorum.longest());
-        let at_once = CLOSE_AT_ONCE_BYTES.min(longest / 2);
-        // The delete of a short path takes more than twice the bytes that are counted here.
-        let per_step = at_once / 2;
-        let paths = self.prep.ephemerals(&self.tree, session);
-        let mut left: usize = paths.iter().map(|path| path.len() + 4).sum();
-        let mut steps: Vec<Vec<WriteOp>> = Vec::new();
-        let mut step_bytes = per_step;
-        for path in paths {
-            if left <= at_once {
-                break;
-            }
-            let bytes = path.len() + 4;
-            if step_bytes + bytes > per_step {
-                steps.push(Vec::new());
-                step_bytes = 0;
-            }
-            step_bytes += bytes;
-            left -= bytes;
-            if let Some(step) = steps.last_mut() {
-                step.push(WriteOp::Delete(DeleteRequest { path, version: -1 }));
-            }
-        }
-        steps
     }
 
     /// Deletes empty containers and expired TTL znodes (`ContainerManager`).
