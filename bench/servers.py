@@ -16,12 +16,13 @@ from typing import Any, Self
 Figures = dict[str, Any]
 JVM = {
     "apache": ["-Xmx1000m"],
+    "large": ["-Xmx2g"],
     "tuned": ["-Xms4g", "-Xmx4g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"],
 }
 
 
 class Server:
-    """A server on a directory. Its kind is apache, tuned, ours, earlier or limit."""
+    """A server on a directory. Its kind is apache, large, tuned, ours, earlier or limit."""
 
     def __init__(self, options: Namespace, kind: str, directory: pathlib.Path, **settings: object) -> None:
         self.options, self.kind, self.directory = options, kind, directory
