@@ -45,6 +45,9 @@ struct Shared {
 
 /// The backoff after a failed read.
 const PAUSE: Duration = Duration::from_millis(50);
+/// The interval of reads before the first instance. No gap can be missed then, and in the demo, continuous reads would
+/// take the processor from the bridge while it creates the directories.
+const INITIAL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Witness {
     /// Starts watching and reading; both end with `stop`.
@@ -164,18 +167,23 @@ fn ready(slice: &EndpointSlice, port: &str) -> BTreeSet<String> {
     endpoints.filter_map(|endpoint| Some(format!("{}:{number}", endpoint.addresses.first()?))).collect()
 }
 
-/// Reads in a loop, without delay.
+/// Reads in a loop, without delay once it has seen an instance.
 async fn read(zookeeper: SocketAddr, directory: Directory, shared: Arc<Shared>) {
     let mut reader = Reader::new(zookeeper);
+    let mut has_seen_instance = false;
     loop {
         let began = Instant::now();
         match reader.read(&directory).await {
             Ok(seen) => {
                 let began = shared.at(began);
                 let ended = shared.at(Instant::now());
+                has_seen_instance |= !seen.is_empty();
                 lock(&shared.last_seen).clone_from(&seen);
                 lock(&shared.timeline).read(began, ended, seen);
                 *lock(&shared.unreadable) = None;
+                if !has_seen_instance {
+                    tokio::time::sleep(INITIAL_INTERVAL).await;
+                }
             }
             Err(error) => {
                 *lock(&shared.unreadable) = Some(error.to_string());

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use futures::future::join_all;
 use zk_wire::acl::Acl;
 use zk_wire::codes::{CreateMode, ErrorCode};
 use zk_wire::ids::SessionId;
@@ -24,6 +25,8 @@ use super::history::Notes;
 const MULTI_BYTES: usize = 256 * 1024;
 /// The maximum number of ops in one multi. A failure names only one op, and all others are sent again.
 const MULTI_OPS: usize = 500;
+/// A new shared znode takes about ten round trips, with its parents and their records, and all leaves wait for them.
+const CONCURRENT_SHARED_ZNODES: usize = 8;
 
 /// Applies a change. With `notes`, each transaction also writes a record.
 pub(super) async fn write(sessions: impl Sessions, change: OwnerChange, notes: Option<Notes>) -> Outcome {
@@ -72,8 +75,8 @@ struct Placed {
 
 impl<S: Sessions> Writer<S> {
     async fn run(&mut self, Steps { companions: shared_znodes, steps }: Steps) -> Result<(), Stop> {
-        for shared_znode in shared_znodes {
-            self.ensure(shared_znode).await?;
+        for some in Vec::from_iter(shared_znodes).chunks(CONCURRENT_SHARED_ZNODES) {
+            self.ensure(some).await?;
         }
         for Step { ops, needs_all } in steps {
             if needs_all && !self.is_complete {
@@ -89,9 +92,24 @@ impl<S: Sessions> Writer<S> {
         Ok(())
     }
 
-    /// Creates or repairs a shared znode. If the server refuses, only the leaves that need it are blocked.
-    async fn ensure(&mut self, shared_znode: SharedZnode) -> Result<(), Stop> {
-        match self.sessions.ensure(&shared_znode).await {
+    /// Creates or repairs shared znodes concurrently.
+    async fn ensure(&mut self, shared_znodes: &[SharedZnode]) -> Result<(), Stop> {
+        let requests =
+            Vec::from_iter(shared_znodes.iter().map(|shared_znode| self.sessions.ensure(shared_znode)));
+        let results = join_all(requests).await;
+        shared_znodes
+            .iter()
+            .zip(results)
+            .try_for_each(|(shared_znode, result)| self.ensured(shared_znode.clone(), result))
+    }
+
+    /// If the server has refused a shared znode, only the leaves that need it are blocked.
+    fn ensured(
+        &mut self,
+        shared_znode: SharedZnode,
+        result: Result<Ensured, WriteError>,
+    ) -> Result<(), Stop> {
+        match result {
             Ok(Ensured { wrote, names }) => {
                 self.outcome.wrote |= wrote;
                 if shared_znode.holds == RequiredContent::Anything {
@@ -350,7 +368,7 @@ impl<S: Sessions> Writer<S> {
                 if let Some(directory) =
                     directory.filter(|directory| !self.outcome.shared_znodes.contains(directory))
                 {
-                    self.ensure(directory).await?;
+                    self.ensure(&[directory]).await?;
                     if !self.is_blocked(&path) {
                         return Ok(Some(Placed { op, version }));
                     }

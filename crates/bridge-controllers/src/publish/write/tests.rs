@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Mutex;
+use std::time::Duration;
 
 use bytes::Bytes;
 use zk_client::{Lost, RequestError};
@@ -24,6 +25,8 @@ struct Script {
     stats: BTreeMap<ZnodePath, Stat>,
     refused: BTreeSet<SharedZnode>,
     full: bool,
+    /// How long each shared znode takes.
+    delay: Duration,
     /// The session that cannot read.
     disconnected: Option<SessionId>,
     /// The new leaves that are not placed in [`A`].
@@ -52,6 +55,7 @@ impl Sessions for &Script {
 
     async fn ensure(&self, shared_znode: &SharedZnode) -> Result<Ensured, WriteError> {
         self.log_call(format!("ensure {}", shared_znode.path));
+        tokio::time::sleep(self.delay).await;
         if self.refused.contains(shared_znode) {
             Err(WriteError::Refused(RequestError::Refused(ErrorCode::NoAuth)))
         } else {
@@ -166,6 +170,17 @@ async fn creates_come_before_deletes() {
     assert_eq!(outcome.settled.len(), 4);
     assert_eq!(outcome.settled[&path("g")], Settled::Gone);
     assert!(matches!(outcome.settled[&path("c")], Settled::Ours(owned) if owned.czxid == Zxid(9)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn leaves_wait_for_their_slowest_shared_znode_and_not_for_the_sum() {
+    let mut change = change(&["c"], &[], &[], &[]);
+    change.changes.companions.extend(["/t", "/u"].map(directory));
+    let script = Script { delay: Duration::from_secs(1), ..Script::default() };
+    let start = tokio::time::Instant::now();
+    let (calls, _) = run_change(&script, change).await;
+    assert_eq!(calls, ["ensure /s", "ensure /t", "ensure /u", "multi +/s/c"]);
+    assert_eq!(start.elapsed().as_secs(), 1);
 }
 
 /// Replaces the member `g` of a ServerSet with `b` and `c`. Returns the transactions.
