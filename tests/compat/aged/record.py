@@ -130,8 +130,8 @@ def record(version: str, directory: Path) -> None:
     members.stop(*THREE)
     with tarfile.open(archive(version), "w:xz") as output:
         for server in members.servers.values():
-            for path in (*needed_files(server), *server.data.glob("version-2/*Epoch")):
-                output.add(path, path.relative_to(directory))
+            for file in (*needed_files(server), *server.data.glob("version-2/*Epoch")):
+                output.add(file, file.relative_to(directory))
     print(f"member {follower}, after {restart} restarts")
 
 
