@@ -32,7 +32,10 @@ pub(super) fn truncate(
         return Err(StorageError::NoSuchTxn { zxid });
     }
     let snapshots = directories.snapshots(files)?;
-    if is_exceeded_by_an_older_log(files, kept, &snapshots, zxid, limit)? {
+    // The tail is set aside under its first zxid, which a log of repeats may have as its name.
+    let tail = cut.as_ref().and_then(|cut| cut.tail);
+    let is_tail_repeated = tail.is_some_and(|(first, _)| dropped.iter().any(|log| log.zxid == first));
+    if is_tail_repeated || is_exceeded_by_an_older_log(files, kept, &snapshots, zxid, limit)? {
         // The member then requests a snapshot, which replaces all logs.
         return Err(StorageError::NoSuchTxn { zxid });
     }

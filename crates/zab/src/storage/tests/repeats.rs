@@ -4,9 +4,9 @@ use zk_wire::ids::Zxid;
 use zk_wire::jute::Jute;
 use zk_wire::log_record::{FileHeader, write_record};
 
-use super::place::{Place, logged, snapshot};
+use super::place::{Found, Place, logged, snapshot};
 use crate::quorum::command::LogSearch;
-use crate::storage::{Archive, Depth, Moment, RestoreTarget};
+use crate::storage::{Archive, Depth, Moment, RestoreTarget, StorageError};
 
 type Logs = &'static [&'static [i64]];
 
@@ -92,6 +92,23 @@ fn a_log_of_repeats_does_not_hide_the_end_of_an_epoch_from_a_learner() {
         let search = LogSearch { last: Zxid(last), durable: Zxid::new(1, 1), epoch_ends: Vec::new() };
         assert_eq!(proposals.find(&search).unwrap(), expected, "{last}");
     }
+}
+
+#[test]
+fn a_truncation_leaves_no_later_transaction_or_changes_nothing() {
+    let mut refused = Vec::new();
+    for (row, logs) in REPEATING.into_iter().enumerate() {
+        for last in 1..=6 {
+            let place = written(0, logs);
+            let truncated = place.open().0.truncate(Zxid(last), &mut Found::default());
+            if matches!(truncated, Err(StorageError::NoSuchTxn { .. })) {
+                refused.push((row, last));
+            }
+            let end = if truncated.is_ok() { last } else { 6 };
+            assert_eq!(place.open().1.txns, Vec::from_iter(1..=end), "{last} {logs:?}");
+        }
+    }
+    assert_eq!(refused, [(2, 2), (2, 3), (2, 4)], "only where two logs overlap");
 }
 
 #[test]
