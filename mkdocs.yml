@@ -75,6 +75,7 @@ nav:
           - concepts/failures.md
           - concepts/rules.md
           - concepts/readiness.md
+          - concepts/verdict.md
           - concepts/high-availability.md
           - concepts/keeper.md
           - concepts/deletion-guard.md

@@ -42,6 +42,7 @@ ONE: dict[float, str] = {1: "green", 2: "red"}
 
 BRIDGE_HEALTH = [
     Health("Leader", "Each ensemble needs one bridge leader.", "min(sum by (ensemble) (zoobridge_leading{}))", ONE),
+    Health("Not served", "Services whose callers miss a running provider.", "sum(zoobridge_unserved_services{})", NONE),
     Health("Missing znodes", "Ready endpoints that consumers cannot see.", "sum(zoobridge_missing_znodes{})", NONE),
     Health(
         "Disconnected sessions",
@@ -353,8 +354,10 @@ def board(uid: str, title: str, metric: str, health: list[Health], rows: dict[st
         built = built.with_variable(variable(label, f"{metric}{{{INSTALLATION}}}").multi(True).include_all(True).all_value(".*"))
     ids = itertools.count(1)
     built = built.with_row(dashboard.Row("Health").id(next(ids)))
+    # The tiles with the longest titles share the columns that remain.
+    wider = sorted(health, key=lambda value: -len(value.title))[: 24 % len(health)]
     for value in health:
-        built = built.with_panel(health_panel(value).span(24 // len(health)).id(next(ids)))
+        built = built.with_panel(health_panel(value).span(24 // len(health) + (value in wider)).id(next(ids)))
     for name, panels in rows.items():
         built = built.with_row(dashboard.Row(name).id(next(ids)))
         for one in panels:

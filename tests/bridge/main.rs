@@ -42,6 +42,7 @@ mod status_page;
 mod takeover;
 mod tenants;
 mod unselected_pods;
+mod verdicts;
 mod views;
 mod webhook;
 mod wire;

@@ -110,6 +110,7 @@ async fn all_metric_families_of_a_bridge_exist_at_startup() {
             "histogram zoobridge_slice_to_znode_seconds",
             "gauge zoobridge_synced",
             "gauge zoobridge_unselected_pods",
+            "gauge zoobridge_unserved_services",
             "counter zoobridge_watch_errors_total",
             "counter zoobridge_watch_events_total",
             "counter zoobridge_watch_lists_total",

@@ -193,7 +193,7 @@ async fn the_tools_find_patched_pods_without_a_gate() {
     let keys = format!("{STAGING}\n{RULES}");
     let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), &keys);
     let _bridge = shop.bridge(&keys).await;
-    let _session = shop.register("/staging/dubbo", &pod, "shop.A", "").await;
+    let staged = shop.register("/staging/dubbo", &pod, "shop.A", "").await;
     until_providers(&shop, 1).await;
     assert_healthy(&files).await;
 
@@ -203,5 +203,7 @@ async fn the_tools_find_patched_pods_without_a_gate() {
 
     // Release 0.4 also used the label, and its pods may register themselves again.
     shop.edit_pod(json!({"annotations": {"zoobridge.io/strict": null}})).await;
+    assert_eq!(files.run(&["verify", "--within", "0s"]).await.0, 3);
+    staged.close().await.unwrap();
     assert_healthy(&files).await;
 }

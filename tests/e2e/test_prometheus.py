@@ -41,8 +41,10 @@ def test_alerts_on_a_recorded_incident(incident):
         ({"session_used_bytes": 0, "session_capacity_bytes": 0, "revoked_services": 0, "unselected_pods": 0}, []),
         ({"revoked_services": 1}, ["ZoobridgeServicesRevoked"]),
         ({"unselected_pods": 2}, ["ZoobridgePodsNotSelected"]),
+        ({"unserved_services": 1}, ["ZoobridgeNotServed"]),
+        ({"unserved_services": 0}, []),
     ],
-    ids=["filling", "enough-capacity", "standby", "revoked", "unselected"],
+    ids=["filling", "enough-capacity", "standby", "revoked", "unselected", "unserved", "served"],
 )
 def test_alerts_on_capacity_and_unpublished_pods(tmp_path: Path, values: dict[str, int], alerts: list[str]) -> None:
     need("promtool", "prometheus")

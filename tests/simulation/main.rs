@@ -6,7 +6,7 @@
 //!     └─every write─▶ Workload: the users of one controller, and their invariants
 //! ```
 //!
-//! `leadership.rs` and each file in `workloads/` list their invariants. Safety is checked after every write. Soon
+//! `leadership.rs`, `verdicts.rs` and each file in `workloads/` list their invariants. Safety is checked after every write. Soon
 //! after the last fault everything must have converged, and when the users stop, nothing may be written or listed any
 //! more. The seed also chooses the conditions of `conditions.rs`, such as the session timeout and a busy API server.
 //!
@@ -22,7 +22,7 @@
 //! ZOOBRIDGE_SEED=17 cargo test --test simulation invariants_hold -- --nocapture  # one seed, with the replicas' log
 //! ```
 //!
-//! With a seed, `ZOOBRIDGE_SCENARIO` selects `random`, `ordinary`, `moves`, `staged` or a script, by its name or
+//! With a seed, `ZOOBRIDGE_SCENARIO` selects `random`, `ordinary`, `moves`, `staged`, `mistakes` or a script, by its name or
 //! as `{controllers: …}`. `ZOOBRIDGE_FAILPOINT` injects a bug.
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // A failed unwrap is a failed test.
 
@@ -37,6 +37,7 @@ mod runner;
 mod scenario;
 mod tally;
 mod tree;
+mod verdicts;
 mod wire;
 mod workloads;
 mod world;
@@ -56,6 +57,8 @@ const ORDINARY: &str = "ordinary";
 const MOVES: &str = "moves";
 /// The name of the scenario with staged registrations and readiness gates.
 const STAGED: &str = "staged";
+/// The name of the scenario with providers that are not served.
+const MISTAKES: &str = "mistakes";
 /// A script leaves the timing to the seed. A bug counts as missed after this many.
 const ATTEMPTS: u64 = 8;
 
@@ -88,6 +91,7 @@ fn run_here(seed: u64) {
         Ok(name) if name == ORDINARY => Scenario::ordinary(seed),
         Ok(name) if name == MOVES => Scenario::moves(seed),
         Ok(name) if name == STAGED => Scenario::staged(seed),
+        Ok(name) if name == MISTAKES => Scenario::mistakes(seed),
         Ok(yaml) if yaml.starts_with('{') => serde_saphyr::from_str(&yaml).unwrap(),
         Ok(name) => {
             scripts().into_iter().find(|script| script.name == name).expect("it is a script").scenario
@@ -118,7 +122,7 @@ fn invariants_hold_through_faults() {
     let mut runs = vec![Run::new(ORDINARY, 0), Run::new(ORDINARY, 17)];
     let selected = scripts.iter().filter(|script| script.is_quick);
     runs.extend(selected.map(|script| Run::new(&script.name, 1)));
-    for (scenario, one_in) in [(RANDOM, 1), (ORDINARY, 4), (MOVES, 4), (STAGED, 4)] {
+    for (scenario, one_in) in [(RANDOM, 1), (ORDINARY, 4), (MOVES, 4), (STAGED, 4), (MISTAKES, 8)] {
         let count = number("ZOOBRIDGE_SIMULATIONS").unwrap_or_default() / one_in;
         runs.extend((0..count).map(|_| Run::new(scenario, fastrand::u64(1_000..1 << 40))));
     }

@@ -2,6 +2,7 @@
 //! process can, and its clock is its own.
 
 use std::cell::Cell;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kube::Client;
@@ -12,6 +13,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
+use zoobridge_controllers::publish::Instruments;
 use zoobridge_core::rules::Rules;
 use zoobridge_io::kubernetes::connection::Connection;
 use zoobridge_io::kubernetes::lease::{Election, Timing};
@@ -45,6 +47,7 @@ pub(super) struct Replica {
     main: JoinHandle<anyhow::Result<()>>,
     dialer: Dialer,
     index: usize,
+    instruments: Arc<OnceLock<Instruments>>,
 }
 
 impl Replica {
@@ -59,12 +62,20 @@ impl Replica {
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         let stop = CancellationToken::new();
         let rules = watch::Sender::new(config.rules.clone());
+        let instruments = Arc::default();
         let (main, own_now) = {
             let _entered = runtime.enter();
-            let main = tokio::spawn(run(name, config.clone(), rules.subscribe(), client(), stop.clone()));
+            let main = tokio::spawn(run(
+                name,
+                config.clone(),
+                rules.subscribe(),
+                client(),
+                stop.clone(),
+                Arc::clone(&instruments),
+            ));
             (main, Instant::now())
         };
-        Replica { runtime, started: (now, own_now), now, stop, rules, main, dialer, index }
+        Replica { runtime, started: (now, own_now), now, stop, rules, main, dialer, index, instruments }
     }
 
     /// Runs until this time. After a pause, the process finds that its clock has jumped.
@@ -96,6 +107,16 @@ impl Replica {
         self.rules.send_replace(rules);
     }
 
+    /// The Services that it reports as not served.
+    pub(super) fn unserved(&self) -> Vec<String> {
+        self.instruments
+            .get()
+            .into_iter()
+            .flat_map(Instruments::unserved)
+            .map(|(key, _)| key.to_string())
+            .collect()
+    }
+
     pub(super) fn has_ended(&self) -> bool {
         self.main.is_finished()
     }
@@ -107,11 +128,13 @@ async fn run(
     rules: watch::Receiver<Rules>,
     transport: Client,
     stop: CancellationToken,
+    instruments: Arc<OnceLock<Instruments>>,
 ) -> anyhow::Result<()> {
     let connection = Connection::new(transport);
     let client = connection.client();
     let store = |config: &Config| config.credentials(client.clone(), "default");
     let ensembles = Ensembles::new(&config, &rules, &client, "default", store)?;
+    instruments.get_or_init(|| ensembles.instruments().next().unwrap().bridge);
     let election = Election::new(name, Timing { duration: config.lease_duration() });
     let (elector, leadership) = connection.candidate("default", "zoobridge", election);
     ensembles.run_elected(elector, leadership, stop).await

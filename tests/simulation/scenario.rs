@@ -43,6 +43,8 @@ pub(super) enum Controller {
     Imports,
     /// Publishing and imports at one root, in two clusters.
     Moves,
+    /// Running pods that callers cannot find.
+    Mistakes,
     Bindings,
     /// Bindings of labelled ConfigMaps.
     Requests,
@@ -172,6 +174,11 @@ impl Scenario {
     /// Providers move between VMs and two clusters, with random faults.
     pub(super) fn moves(seed: u64) -> Scenario {
         Scenario::without_accidents(Controller::Moves, seed)
+    }
+
+    /// Callers cannot find some running pods, with random faults.
+    pub(super) fn mistakes(seed: u64) -> Scenario {
+        Scenario::without_accidents(Controller::Mistakes, seed)
     }
 
     /// Pods register below the staging root or have annotations, with random faults. Every fifth seed wipes ZooKeeper.

@@ -458,3 +458,8 @@
       - [180, kill, 60]
       - [181, {accident: zookeeper-restored}, 4]
       - [201.3, {accident: zookeeper-wiped}, 4]
+
+# Each leader reports the running pods that callers cannot find.
+- name: unserved-through-a-failover
+  is-quick: true
+  scenario: {controllers: [mistakes], is-scripted: true, script: [[70, stop, 1]]}

@@ -36,6 +36,7 @@ listed! {
         ClosedGate: "a release without a grant or a Service must have stopped",
         LostSession: "a strict pod without a session must be withdrawn",
         LostSessions: "strict pods that have all lost their sessions must be held",
+        NotServed: "callers have missed a running provider for longer than the grace period",
         MemberRemoval: "a member is removed",
         Succession: "the holder of the Lease changes",
         ImportRemoval: "an imported endpoint is removed",

@@ -15,6 +15,7 @@ use crate::neighbour::NEIGHBOUR;
 use crate::replica::Replica;
 use crate::scenario::Scenario;
 use crate::tally::{KnownLimit, Tally};
+use crate::verdicts::Verdicts;
 use crate::workloads::{self, Workload};
 use crate::zookeeper::{EPOCH_MS, Seen};
 use faults::Faults;
@@ -25,6 +26,7 @@ struct World {
     workloads: Vec<(Box<dyn Workload>, Duration)>,
     leadership: Leadership,
     faults: Faults,
+    verdicts: Verdicts,
     config: Config,
     processes: Vec<Process>,
     /// Decides the order of processes and the disk's delays. How often that happens depends on the bridge, and must not
@@ -136,6 +138,7 @@ impl World {
             workloads,
             leadership: Leadership::default(),
             faults: Faults::new(scenario),
+            verdicts: Verdicts::default(),
             processes: (0..replicas).map(|_| Process::default()).collect(),
             next_check: Duration::ZERO,
             transactions: 0,
@@ -204,6 +207,7 @@ impl World {
         self.observe()?;
         if now >= self.next_check {
             self.next_check = now + CHECK_INTERVAL;
+            self.check_verdicts()?;
             for (workload, _) in &mut self.workloads {
                 if self.cluster.is_healthy() {
                     check_deadlines(&**workload, &mut self.cluster)?;
@@ -213,6 +217,13 @@ impl World {
             self.observe()?;
         }
         Ok(())
+    }
+
+    fn check_verdicts(&mut self) -> Checked {
+        let missing = self.workloads.iter().flat_map(|(workload, _)| workload.missing(&self.cluster));
+        let running =
+            self.processes.iter().filter(|process| !process.is_paused).flat_map(|process| &process.replica);
+        self.verdicts.check(missing.collect(), &running.flat_map(Replica::unserved).collect(), &self.cluster)
     }
 
     /// Checks the writes since the last call.

@@ -45,6 +45,9 @@ services:
       As an Event on a pod: it is [strict](../guides/exports.md#strict-pods) and its containers are ready, but no published
       Service selects it. One Event stands for all pods that lack the same Service.
     remedy: Follow [ZoobridgePodsNotSelected](../runbook.md#zoobridgepodsnotselected).
+  - reason: NotServed
+    meaning: Callers [cannot find a running provider](../concepts/verdict.md). If there is no Service, one of the pods has the Event.
+    remedy: Follow the message, or [ZoobridgeNotServed](../runbook.md#zoobridgenotserved).
   - reason: NotStrict
     meaning: >-
       A pod stays published without a registration, or its Dubbo 3 instance is not copied. As an Event on a pod: its
@@ -105,6 +108,9 @@ services:
     type: Normal
 
 imports:
+  - reason: NotServed
+    meaning: The Service has no ready endpoint, although [its name has a live provider](../concepts/verdict.md).
+    remedy: Follow the message, or [ZoobridgeNotServed](../runbook.md#zoobridgenotserved).
   - reason: NotOurs
     meaning: A Service or `Endpoints` of that name exists, and does not belong to the bridge.
     remedy: "Rename or delete it, or [add the instances to it](../../crates/bridge-core/spec/imports.md#released-services)."
@@ -313,6 +319,6 @@ conditions:
     meaning: >-
       The znodes cannot be written, for example because the annotations have never been valid, or another client owns
       the znode. Or the pod's own [exports](../guides/exports.md#gates-and-verify) are unknown or withheld, or a strict pod
-      exports a name that is neither published nor optional.
+      exports a name that is neither published nor optional, or its load balancer has no address.
     remedy: Follow the message, and the Event on the Service.
     type: "False"

@@ -4,7 +4,9 @@
 
 pub mod bindings;
 mod driver;
+pub mod evidence;
 pub mod import;
+mod pod_list;
 pub mod publish;
 pub mod report;
 pub mod uninstall;

@@ -22,3 +22,4 @@ pub mod queue;
 pub mod read_scope;
 pub mod record;
 pub mod rules;
+pub mod verdict;

@@ -5,7 +5,7 @@ const KINDS = { application: "Application", name: "Name", service: "Service", ad
 // In the order of a bar, which fills from the left as a migration proceeds.
 const LOCATIONS = { published: "Published pod", selfRegistered: "Self-registered pod", outside: "Outside the cluster", unknown: "Unknown" };
 const TOTALS = { published: "Published pods", selfRegistered: "Self-registered pods", outside: "Outside the cluster", unknown: "Location unknown" };
-const REASONS = { NoProvider: "No provider", NoReadyProvider: "None ready", NotPublished: "Not published", Unreadable: "Unreadable" };
+const REASONS = { NoProvider: "No provider", NoReadyProvider: "None ready", NotImported: "Not imported", NotPublished: "Not published", Unreadable: "Unreadable" };
 
 const total = (counts) => inPods(counts) + counts.outside + counts.unknown;
 const inPods = (counts) => counts.published + counts.selfRegistered;

@@ -179,6 +179,15 @@ groups:
           description: 'To see which: zoobridge doctor --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgeservicesrevoked
           runbook_url: docs/runbook.md#zoobridgeservicesrevoked
+      - alert: ZoobridgeNotServed
+        expr: zoobridge_unserved_services > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Callers cannot find running providers of {{ $value }} Services."
+          description: 'To see which, and why: zoobridge doctor --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
+          runbook: docs/runbook.md#zoobridgenotserved
+          runbook_url: docs/runbook.md#zoobridgenotserved
       - alert: ZoobridgePodsNotSelected
         expr: zoobridge_unselected_pods > 0
         for: 1m

@@ -11,6 +11,7 @@ use zoobridge_controllers::publish::{StoredRefusal, Summary};
 use zoobridge_core::format::printable;
 use zoobridge_core::model::{Known, MemberSource, ServiceKey, ZnodePath, is_label};
 use zoobridge_core::publish::{EndpointOutcome, Refused, Roots};
+use zoobridge_core::verdict::Verdict;
 use zoobridge_dashboard::view::Details;
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::zookeeper::{FailedWrite, ForeignZnode, stored_failures};
@@ -25,6 +26,7 @@ use super::observed::ObservedState;
 use super::output::{Output, json};
 use super::selection::{self, BoundObject, Selected};
 use super::table::table;
+use super::verdicts::Evidence;
 use super::{ToolOptions, ToolResult, terminal};
 use crate::cli::kubernetes;
 use crate::config::Config;
@@ -81,6 +83,9 @@ pub(super) struct Explanation {
     /// The registrations of its ready pods that are not published.
     #[serde(skip_serializing_if = "Ignored::is_empty")]
     pub(super) ignored: Ignored,
+    /// Whether callers find its providers. Only a published or imported Service has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) verdict: Option<Verdict>,
 }
 
 #[derive(Serialize)]
@@ -165,7 +170,10 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         let (observed, why) = ObservedState::read_about(config, &client, &namespace, key, args.full).await?;
         let result = match MemberSource::of(key) {
             Some(source) => explain_members(&source, config, &observed),
-            None => explain(key, &config.roots()?, &observed),
+            None => {
+                let verdict = Evidence::about(config, &client, &observed, key).await?;
+                explain(key, &config.roots()?, &observed, verdict)
+            }
         };
         let is_large = observed.is_partial;
         drop(observed);
@@ -215,6 +223,7 @@ fn explain(
     key: &ServiceKey,
     roots: &Roots,
     observed: &ObservedState,
+    verdict: Option<Verdict>,
 ) -> anyhow::Result<ToolResult<Explanation>> {
     let import = Imported::of(key, &observed.imports);
     let explained = observed.dry_run.explain(&observed.store, key);
@@ -231,6 +240,9 @@ fn explain(
         }
     });
     if explained.is_none() && import.is_none() {
+        if let Some(verdict) = verdict.filter(Verdict::fails) {
+            terminal::error_line(&printable(&format!("{key} is not served: {verdict}")))?;
+        }
         return Err(NoService(key.clone()).into());
     }
     let waiting = waiting(key, observed);
@@ -292,7 +304,8 @@ fn explain(
     let service = key.to_string();
     let publications = publications.collect();
     let ignored = observed.dry_run.ignored(&observed.store, key);
-    let explanation = Explanation { service, imported, publications, refusals, kept, import, ignored };
+    let explanation =
+        Explanation { service, imported, publications, refusals, kept, import, ignored, verdict };
     Ok(explanation.into())
 }
 
@@ -357,7 +370,7 @@ fn self_registered_state(path: ZnodePath) -> (Option<bool>, String, Option<Strin
 }
 
 fn human(
-    Explanation { service, imported, publications, refusals, kept, import, ignored }: &Explanation,
+    Explanation { service, imported, publications, refusals, kept, import, ignored, verdict }: &Explanation,
 ) -> std::io::Result<()> {
     if let Some(import) = import {
         explain_import(import)?;
@@ -366,11 +379,7 @@ fn human(
             "{service} was imported from ZooKeeper; its annotation zoobridge.io/source has the source"
         ))?;
     } else if publications.is_empty() && refusals.is_empty() && kept.is_empty() && ignored.is_empty() {
-        terminal::line(&format!(
-            "{service} does not request publication, and no rule publishes it automatically. The annotations and \
-             registrations of pods count only with zoobridge.io/exports on the Service, and unless they are disabled. \
-             If it has that annotation, check that its selector matches ready pods"
-        ))?;
+        explain_unpublished(service, verdict.is_some())?;
     }
     for Publication { format, view, name, directory, rule, endpoints } in publications {
         let directory = printable(directory.as_deref().unwrap_or("no directory: the format has no root"));
@@ -398,7 +407,21 @@ fn human(
     for Refused { reason, message } in refusals {
         terminal::line(&format!("refused ({reason}): {}", printable(message)))?;
     }
-    Ok(())
+    verdict
+        .iter()
+        .try_for_each(|verdict| terminal::line(&printable(&format!("{}: {verdict}", verdict.state))))
+}
+
+/// Explains a Service without any publication or refusal.
+fn explain_unpublished(service: &str, has_verdict: bool) -> std::io::Result<()> {
+    let why = if has_verdict {
+        "publishes nothing. With zoobridge.io/exports, check that its selector matches ready pods; otherwise it needs \
+         the annotation of a format"
+    } else {
+        "does not request publication, and no rule publishes it automatically. The annotations and registrations of \
+         pods count only with zoobridge.io/exports on the Service"
+    };
+    terminal::line(&format!("{service} {why}"))
 }
 
 fn explain_import(import: &Imported) -> std::io::Result<()> {

@@ -8,7 +8,7 @@ use kube::Client;
 use serde::Serialize;
 use zk_wire::ids::SessionId;
 use zoobridge_controllers::import::{ImportDryRun, OMITTED_PODS, PlannedImport};
-use zoobridge_core::import::{Caveat, ProblemKind};
+use zoobridge_core::import::{Caveat, EmptyImport, ProblemKind};
 use zoobridge_core::model::{ServiceKey, ZnodePath, is_label};
 use zoobridge_core::publish::Refused;
 use zoobridge_io::zookeeper::{FailedWrite, read_failures, read_state};
@@ -31,6 +31,8 @@ pub(super) struct Imports {
     pub(super) omitted_pods: BTreeMap<ServiceKey, BTreeSet<IpAddr>>,
     /// The Services that belong to another bridge.
     pub(super) contested: BTreeSet<ServiceKey>,
+    /// The Services without a ready endpoint after the simulated writes.
+    pub(super) empty: BTreeMap<ServiceKey, EmptyImport>,
 }
 
 /// One imported Service.
@@ -150,6 +152,7 @@ async fn read(
         hosts,
         omitted_pods: dry_run.omitted_pods().clone(),
         contested,
+        empty: dry_run.planner().empty_imports(),
     })
 }
 

@@ -79,6 +79,7 @@ pub(super) fn explain_members(
     Ok(Explanation {
         service: key.to_string(),
         imported: false,
+        verdict: None,
         publications,
         refusals,
         kept: Vec::new(),

@@ -33,7 +33,7 @@ mod table;
 mod take_over;
 mod terminal;
 mod uninstall;
-mod unselected;
+mod verdicts;
 mod verify;
 mod version;
 mod withdrawals;

@@ -1,5 +1,6 @@
 //! `zoobridge preview`: which names would gain or lose providers if the release were upgraded with other Helm values.
 
+mod replaced;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +12,8 @@ use anyhow::Context;
 use serde::Serialize;
 use zoobridge_controllers::publish::Write;
 use zoobridge_controllers::report::Verb;
+use zoobridge_core::format::printable;
+use zoobridge_core::verdict::Verdict;
 
 use super::observed::ObservedState;
 use super::output::{Output, count, json};
@@ -41,6 +44,18 @@ pub(in crate::cli) struct Args {
 struct Preview {
     gains: Vec<NameChange>,
     losses: Vec<NameChange>,
+    /// The Services that would not be served after their pods were replaced.
+    #[serde(rename = "notServed", skip_serializing_if = "Vec::is_empty")]
+    not_served: Vec<ServiceVerdict>,
+}
+
+#[derive(Serialize)]
+struct ServiceVerdict {
+    ensemble: String,
+    service: String,
+    /// Whether the running configuration would serve a provider that is missing.
+    added: bool,
+    verdict: Verdict,
 }
 
 #[derive(Serialize)]
@@ -86,6 +101,25 @@ async fn compare(running: &Config, candidate: &Config) -> anyhow::Result<Preview
         preview.gains.extend(added(config, &observed)?.into_iter().map(|row| change(config, row)));
         let mut losses = withdrawn(config, &client, &observed).await?;
         add_partial_losses(&mut losses, &observed);
+        if let Some(running) = running.each().iter().find(|running| running.ensemble == config.ensemble) {
+            let listed: BTreeSet<_> = losses.iter().map(|[object, ..]| object.clone()).collect();
+            for (key, not_served) in
+                replaced::not_served(running, config, observed, &client, &namespace).await?
+            {
+                let service = key.to_string();
+                if !listed.contains(&service) {
+                    losses.extend(not_served.losses(&service));
+                }
+                let ensemble = config.ensemble.to_string();
+                let added = not_served.lost > 0;
+                preview.not_served.push(ServiceVerdict {
+                    ensemble,
+                    service,
+                    added,
+                    verdict: not_served.verdict,
+                });
+            }
+        }
         preview.losses.extend(losses.into_iter().map(|row| change(config, row)));
     }
     for config in &running.each() {
@@ -131,7 +165,7 @@ fn add_partial_losses(losses: &mut Vec<Row>, observed: &ObservedState) {
     }
 }
 
-fn human(Preview { gains, losses }: &Preview, names_ensembles: bool) -> std::io::Result<()> {
+fn human(Preview { gains, losses, not_served }: &Preview, names_ensembles: bool) -> std::io::Result<()> {
     let row = |verb: &str, NameChange { ensemble, name, object, providers }: &NameChange| {
         let name = if names_ensembles { format!("{name} (ensemble {ensemble})") } else { name.clone() };
         let providers =
@@ -141,7 +175,11 @@ fn human(Preview { gains, losses }: &Preview, names_ensembles: bool) -> std::io:
     let mut rows: Vec<_> = losses.iter().map(|change| row("loses", change)).collect();
     rows.extend(gains.iter().map(|change| row("gains", change)));
     if rows.is_empty() {
-        return writeln!(std::io::stdout(), "no name would gain or lose providers");
+        writeln!(std::io::stdout(), "no name would gain or lose providers")?;
     }
-    table(["NAME", "CHANGE", "OF"], &rows)
+    table(["NAME", "CHANGE", "OF"], &rows)?;
+    not_served.iter().try_for_each(|ServiceVerdict { service, added, verdict, .. }| {
+        let state = if *added { "would not be served" } else { "would still not be served" };
+        super::terminal::line(&printable(&format!("with new pods, {service} {state}: {verdict}")))
+    })
 }

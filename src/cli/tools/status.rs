@@ -27,6 +27,7 @@ use super::observed::{ObservedState, leader_name, refused, session};
 use super::output::count;
 use super::size::{Args, current_summary};
 use super::table::lines;
+use super::verdicts::{Evidence, PodList, VerdictCounts};
 use crate::cli::kubernetes;
 use crate::config::Config;
 
@@ -116,6 +117,8 @@ struct Counts {
     /// Malformed Kubernetes objects.
     skipped: u64,
     imports: ImportCounts,
+    /// `null` if the leader is older than 0.6.
+    verdicts: Option<VerdictCounts>,
     /// Whether these are the numbers of the leader, and not of a comparison.
     reported_by_leader: bool,
 }
@@ -256,6 +259,8 @@ async fn leads(config: &Config, reader: &zk_client::Session) -> anyhow::Result<L
 
 async fn counts(config: &Config, client: &Client, namespace: &str) -> anyhow::Result<Counts> {
     let (observed, leaves) = ObservedState::read_counting_leaves(config, client, namespace).await?;
+    let pods = PodList::start(config, client, None, PodList::SHORT_TIMEOUT).await;
+    let evidence = Evidence::gather(config, client, &observed, pods, &|_| true).await?;
     let of_session = |id: SessionId| leaves.get(&id).copied().unwrap_or(0);
     let mut services = 0;
     let mut self_registered = 0;
@@ -285,6 +290,7 @@ async fn counts(config: &Config, client: &Client, namespace: &str) -> anyhow::Re
         self_registered,
         skipped: observed.store.skipped(),
         imports: import_counts(&observed.imports),
+        verdicts: Some(evidence.counts()),
         reported_by_leader: false,
     })
 }
@@ -307,6 +313,7 @@ fn reported(summary: &Summary) -> Counts {
         self_registered: summary.self_registered,
         skipped: summary.skipped,
         imports: summary.imports,
+        verdicts: VerdictCounts::reported(summary),
         reported_by_leader: true,
     }
 }
@@ -395,6 +402,7 @@ fn human(Status { cluster, leader, ensemble, counts, bindings }: &Status) -> std
             "published",
             format!("{}, {members}{}", plural(counts.services, "Service"), plural(counts.znodes, "znode")),
         ));
+        rows.extend(counts.verdicts.iter().flat_map(VerdictCounts::rows));
         rows.push(("to write", counts.to_write.to_string()));
         rows.extend(counts.kept.iter().map(|status| ("kept", kept::describe(status))));
         rows.push(("refused", refused));

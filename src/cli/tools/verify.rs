@@ -5,6 +5,7 @@
 mod callers;
 mod dubbo;
 mod imports;
+mod print;
 mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,18 +16,17 @@ use std::time::{Duration, Instant};
 use kube::Client;
 use registry_reader::{Directory, Reader};
 use serde::Serialize;
-use zoobridge_core::format::{Format, printable};
+use zoobridge_core::format::Format;
 use zoobridge_core::model::{RequiredContent, ServiceKey, SharedZnode, ZnodePath};
 use zoobridge_core::publish::{Reason, Roots};
+use zoobridge_core::verdict::Verdict;
 
 use super::confirm::known_holds;
 use super::observed::{Holds, LIST_TIMEOUT, ObservedState, session};
-use super::output::count;
 use super::relay::Relay;
 use super::selection::Selected;
-use super::table::table;
-use super::unselected::PatchedPods;
-use super::{SomeArgs, ToolResult, terminal};
+use super::verdicts::{Evidence, PodList};
+use super::{SomeArgs, ToolResult};
 use crate::cli::kubernetes;
 use crate::config::Config;
 
@@ -73,10 +73,13 @@ struct Verified {
     /// Where an imported Service differs, and what could not be compared.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
+    /// Whether callers find the providers of each Service.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    verdicts: BTreeMap<String, Verdict>,
 }
 
 /// The result of `verify`. Its JSON output has only the list of directories.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 #[serde(transparent)]
 struct VerifyReport {
     directories: Vec<Verified>,
@@ -89,6 +92,12 @@ struct VerifyReport {
     /// The number of Services that have a refusal, and do not fail.
     #[serde(skip)]
     refused: usize,
+    /// Those of all selected Services, with or without a directory.
+    #[serde(skip)]
+    verdicts: BTreeMap<String, Verdict>,
+    /// Why pods were not checked.
+    #[serde(skip)]
+    unlisted_pods: Option<String>,
 }
 
 /// The endpoints that consumers should see in one directory, and the Services that they belong to.
@@ -121,7 +130,7 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let meant = args.some.common.load()?;
     let (client, namespace) = kubernetes().await?;
     let of = async |config: &Config| verify_within(&args, config, &client, &namespace).await;
-    args.some.common.each(&meant, of, |report| human(report, &args.some)).await
+    args.some.common.each(&meant, of, |report| print::human(report, &args.some)).await
 }
 
 async fn verify_within(
@@ -134,42 +143,68 @@ async fn verify_within(
     let mut reader = Reader::new(relay.address()).asking_for(relay.timeout_to_request());
     let began = Instant::now();
     let mut previous: Option<Vec<Verified>> = None;
-    let (observed, verified, refused) = loop {
-        let patched = PatchedPods::list(config, client, LIST_TIMEOUT).await.unwrap_or_else(|error| {
-            if previous.is_none() {
-                tracing::warn!(
-                    "pods without a readiness gate are not checked for a missing Service: {error:#}"
-                );
-            }
-            PatchedPods::default()
-        });
+    let mut failing = BTreeSet::new();
+    let (observed, mut verified, report) = loop {
+        let pods = PodList::start(config, client, only_namespace(&args.some), LIST_TIMEOUT).await;
         let observed = ObservedState::read_named(config, client, namespace, &args.some, Holds::Ended).await?;
         let mut verified = verify(&args.some, config, &observed, &mut reader).await?;
         verified.extend(imports::verify(&args.some, config, client, &observed, &mut reader).await?);
-        let unselected = patched.unselected(&observed);
-        let services::Problems { failed, refused } = services::problems(&args.some, &observed, &unselected);
+        let mut evidence =
+            Evidence::gather(config, client, &observed, pods, &|key| args.some.is_about(key)).await?;
+        let is_last = previous.is_some() && began.elapsed() >= args.within;
+        let failed_before = std::mem::replace(&mut failing, evidence.failing());
+        if is_last {
+            evidence.confirm(&failed_before);
+        }
+        let verdicts = evidence.verdicts();
+        let services::Problems { failed, refused } =
+            services::problems(&args.some, &observed, &evidence, &verdicts);
+        let verdicts = verdicts.into_iter().map(|(key, verdict)| (key.to_string(), verdict)).collect();
+        let report = VerifyReport {
+            verdicts,
+            refused,
+            unlisted_pods: evidence.unlisted_pods,
+            ..VerifyReport::default()
+        };
         verified.extend(failed.into_iter().map(|(key, unpublished)| Verified {
             services: vec![key.to_string()],
             unpublished,
             ..Verified::default()
         }));
         if !verified.iter().any(Verified::differs) || args.within.is_zero() {
-            break (observed, verified, refused);
+            break (observed, verified, report);
         }
-        if let Some(previous) = previous.filter(|_| began.elapsed() >= args.within) {
+        if let Some(previous) = previous.filter(|_| is_last) {
             keep_lasting(&mut verified, &previous);
-            break (observed, verified, refused);
+            break (observed, verified, report);
         }
         previous = Some(verified);
         tokio::time::sleep(PAUSE).await;
     };
+    if let Some(why) = &report.unlisted_pods {
+        tracing::warn!("pods without a readiness gate are not checked for a missing Service: {why}");
+    }
+    for of in &mut verified {
+        let verdicts = of.services.iter().filter_map(|service| report.verdicts.get_key_value(service));
+        of.verdicts = verdicts.map(|(service, verdict)| (service.clone(), verdict.clone())).collect();
+    }
     // A directory that exists only because of a hold is in no plan, so it was not read.
     let is_held = observed.warn_of_holds()? && args.some.is_about_all();
     let differs = is_held || verified.iter().any(Verified::differs);
     let session = session(config).await?;
     let knows_holds = known_holds(&session, &config.own()?).await?.is_some();
     let _ = session.close().await;
-    Ok(ToolResult { differs, ..VerifyReport { directories: verified, is_held, knows_holds, refused }.into() })
+    Ok(ToolResult {
+        differs,
+        ..VerifyReport { directories: verified, is_held, knows_holds, ..report }.into()
+    })
+}
+
+/// The namespace of all selected Services, if they share one.
+fn only_namespace(args: &SomeArgs) -> Option<&str> {
+    let mut named = args.named_keys().map(|key| &*key.namespace);
+    let first = named.next().or(args.within_namespace.as_deref())?;
+    named.all(|other| other == first).then_some(first)
 }
 
 /// In a busy cluster, some endpoint changes during every comparison. It counts only if it differs twice in a row.
@@ -300,67 +335,6 @@ async fn decoded(reader: &mut Reader, format: Format, path: &str) -> Instances {
         Some((name, registry_reader::Instance { address, offered: registered.ready, owner }))
     });
     Ok(instances.collect())
-}
-
-/// Prints the differences first, and a summary last.
-fn human(
-    VerifyReport { directories, is_held, knows_holds, refused }: &VerifyReport,
-    args: &SomeArgs,
-) -> std::io::Result<()> {
-    let (directories, failed): (Vec<_>, Vec<_>) =
-        directories.iter().partition(|of| of.unpublished.is_empty());
-    let (different, equal): (Vec<_>, Vec<_>) = directories.iter().copied().partition(|of| of.differs());
-    let list = |set: &BTreeSet<String>| set.iter().cloned().collect::<Vec<_>>().join(" ");
-    let rows: Vec<_> = different
-        .iter()
-        .chain(&equal)
-        .map(|of| {
-            let mut details = Vec::new();
-            for (what, which) in [("missing", &of.missing), ("stale", &of.stale), ("foreign", &of.foreign)] {
-                if !which.is_empty() {
-                    details.push(format!("{what}: {}", list(which)));
-                }
-            }
-            details.extend(of.unreadable.clone());
-            details.extend(of.registration_differs.clone());
-            details.extend(of.notes.clone());
-            let verdict = if of.differs() { "DIFFERS" } else { "ok" };
-            let directory = match &of.import {
-                Some(import) => format!("{} (import {import})", of.directory),
-                None => of.directory.clone(),
-            };
-            [directory, of.seen.to_string(), verdict.to_owned(), details.join("; ")]
-        })
-        .collect();
-    table(["DIRECTORY", "ENDPOINTS SEEN", "RESULT", "DETAILS"], &rows)?;
-    for of in &failed {
-        for reason in &of.unpublished {
-            terminal::line(&format!("FAILED {}: {}", of.services.join(" "), printable(reason)))?;
-        }
-    }
-    let sum = |of: fn(&Verified) -> usize| directories.iter().copied().map(of).sum::<usize>();
-    let mut summary = count(directories.len(), "directory", "directories");
-    if let (Some(namespace), true) = (&args.within_namespace, args.services.is_empty()) {
-        summary += &format!(" of Services in namespace {namespace}");
-    }
-    summary += &match different.len() {
-        0 if !failed.is_empty() => String::new(),
-        0 => format!(", no differences: {} seen", count(sum(|of| of.seen), "endpoint", "endpoints")),
-        different => {
-            let missing = count(sum(|of| of.missing.len()), "endpoint", "endpoints");
-            format!(", {different} with differences: {missing} missing, {} stale", sum(|of| of.stale.len()))
-        }
-    };
-    if !failed.is_empty() {
-        summary += &format!("; {} failed", count(failed.len(), "Service", "Services"));
-    }
-    if *refused > 0 {
-        summary += &format!("; {} refused, see `zoobridge diff`", count(*refused, "Service", "Services"));
-    }
-    if !knows_holds {
-        summary += "; holds are unknown";
-    }
-    terminal::line(&format!("{summary}{}", if *is_held { "; deletions are held" } else { "" }))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ mod bindings;
 mod failures;
 mod groups;
 mod imports;
+mod mistakes;
 mod moves;
 mod publishing;
 mod registrations;
@@ -15,6 +16,7 @@ use crate::cluster::{Checked, Cluster};
 use crate::kubernetes::Write;
 use crate::scenario::{Accident, Action, Controller, Scenario};
 use crate::tree::Commit;
+use crate::verdicts::Missing;
 use crate::world::IDLE_STEP;
 
 pub(super) trait Workload {
@@ -51,6 +53,11 @@ pub(super) trait Workload {
 
     /// Checks that no change is overdue. It is called periodically while the bridge must be healthy.
     fn converged(&self, cluster: &Cluster) -> Checked;
+
+    /// The providers that callers miss even after convergence.
+    fn missing(&self, _cluster: &Cluster) -> Vec<Missing> {
+        Vec::new()
+    }
 }
 
 /// Creates the initial objects and znodes of each workload.
@@ -64,6 +71,7 @@ pub(super) fn start(scenario: &Scenario, cluster: &mut Cluster) -> Vec<Box<dyn W
             Controller::Registrations => Box::new(registrations::Registrations::new(cluster)),
             Controller::Groups => Box::new(groups::Groups::new(cluster)),
             Controller::Imports => Box::new(imports::Imports::new(scenario, cluster)),
+            Controller::Mistakes => Box::new(mistakes::Mistakes::new(cluster)),
             Controller::Moves => Box::new(moves::Moves::new(cluster)),
             Controller::Bindings => Box::new(bindings::Bindings::new(cluster)),
             Controller::Requests => Box::new(requests::Requests::new()),

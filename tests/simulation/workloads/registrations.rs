@@ -21,6 +21,7 @@ use crate::kubernetes::Write;
 use crate::scenario::{Accident, Action};
 use crate::tally::{Check, KnownLimit};
 use crate::tree::Commit;
+use crate::verdicts::Missing;
 use pod::{Application, GATE, Phase, Pod, Release, provider};
 
 #[derive(Default)]
@@ -311,6 +312,20 @@ impl Workload for Registrations {
             return Err(format!("the open gate of {address} closes"));
         }
         Ok(())
+    }
+
+    fn missing(&self, cluster: &Cluster) -> Vec<Missing> {
+        let listed = listed(cluster);
+        let running = self.pods.values().filter(|pod| pod.phase != Phase::Gone);
+        let missing = running.filter(|pod| !listed.contains_key(pod.address.as_str())).map(|pod| {
+            let is_selected = pod.release != Release::Unselected;
+            Missing {
+                service: format!("default/{}", if is_selected { pod.application.name() } else { "*" }),
+                address: pod.address.clone(),
+                may_be_intended: is_selected && pod.is_absent(),
+            }
+        });
+        missing.collect()
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {

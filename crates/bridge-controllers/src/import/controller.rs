@@ -16,6 +16,7 @@ use zoobridge_core::import::{Import, ImportPlanner, ObjectEvent, PodSlice, Regis
 use zoobridge_core::model::ServiceKey;
 use zoobridge_core::queue::Deadlines;
 use zoobridge_core::rules::Rules;
+use zoobridge_core::verdict::Providers;
 use zoobridge_io::replica::process_name;
 use zoobridge_io::zookeeper::{Ensemble, Pool};
 
@@ -26,6 +27,7 @@ use super::metrics::ImportInstruments;
 use super::objects::ImportOwner;
 use super::observe::{Observation, observations, pod_slices};
 use super::resolver::{LookupResult, Resolver};
+use super::verdicts::{SCAN_INTERVAL, Verdicts, failing_providers};
 use super::watch::{EarlierReads, watch_registries};
 use super::write::{WriteOutcome, write};
 use super::{records, report};
@@ -133,6 +135,7 @@ struct Controller {
     /// `None` on standby.
     leader: Option<(Pool, HoldReporter)>,
     problems: Problems<ServiceKey>,
+    verdicts: Verdicts,
     /// Whether there are imports, or Services of former ones. Otherwise nothing is watched.
     is_active: bool,
     /// When the last relist was due.
@@ -162,6 +165,8 @@ enum Event {
     LeaseChecked(String, Option<String>),
     Resolved(Box<LookupResult>),
     Written(WriteOutcome),
+    /// The providers of a Service without ready endpoints, if one fails.
+    LookedUp(ServiceKey, Option<Providers>),
     HoldsChanged,
     WatchEnded,
 }
@@ -172,6 +177,8 @@ enum Timer {
     Leftovers,
     /// Relist the cluster. A watch can silently miss changes, for example after a restore of etcd.
     Relist,
+    /// Report the verdicts.
+    Verdicts,
 }
 
 /// How many Services are written at the same time.
@@ -234,6 +241,9 @@ impl Reconciler<'_> for Controller {
                 if let Some(event_time) = self.planner.written(key, answers, error) {
                     instruments.published((at - driver.started()).saturating_sub(event_time));
                 }
+            }
+            Event::LookedUp(key, providers) => {
+                self.verdicts.lookups.set_result(&key, providers, driver.now())
             }
             Event::HoldsChanged => {
                 let confirmed = self.leader.iter().flat_map(|(_, holds)| holds.confirmed());
@@ -301,6 +311,7 @@ impl Controller {
         importer.instruments.warnings.send_modify(BTreeMap::clear);
         Controller {
             problems: Problems::new(&importer.events),
+            verdicts: Verdicts::new(&importer.events),
             planner: ImportPlanner::new(imports.clone(), Arc::clone(&owner.elsewhere)),
             resolver: Resolver::default(),
             deadlines: Deadlines::default(),
@@ -345,6 +356,7 @@ impl Controller {
         self.planner.await_lists();
         self.list(driver);
         self.deadlines.set(Timer::Relist, Some(driver.now() + importing.audit.max(RELIST_AFTER_AUDIT)));
+        self.deadlines.set(Timer::Verdicts, Some(driver.now() + SCAN_INTERVAL));
         // A standby has no deadline, so the planner's time may be old. Inherited holds count from it.
         self.planner.advance_to(driver.now());
         self.planner.set_hold_for(hold_for);
@@ -389,6 +401,18 @@ impl Controller {
                 let client = client.clone();
                 let owner = importing.owner.clone();
                 driver.spawn(async move { Event::Leftovers(Imported::find(&client, &owner).await) });
+            }
+            Timer::Verdicts => {
+                self.deadlines.set(timer, Some(driver.now() + SCAN_INTERVAL));
+                let Some((pool, _)) = &self.leader else { return };
+                for (key, empty) in self.verdicts.scan(&self.planner, driver.now()) {
+                    let pool = pool.clone();
+                    let client = client.clone();
+                    driver.spawn(async move {
+                        let providers = failing_providers(&pool, &client, &key, empty).await;
+                        Event::LookedUp(key, providers)
+                    });
+                }
             }
             Timer::Relist => {
                 self.relisted = driver.now();

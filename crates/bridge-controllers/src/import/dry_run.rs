@@ -181,6 +181,13 @@ impl ImportDryRun {
         Ok(ImportDryRun { planner, owner, hosts, writes: 0, contested: BTreeMap::new() })
     }
 
+    /// The planner.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn planner(&self) -> &ImportPlanner {
+        &self.planner
+    }
+
     /// The addresses of each host that is registered by name.
     #[doc(hidden)]
     pub fn hosts(&self) -> impl Iterator<Item = (&str, &BTreeSet<IpAddr>)> {

@@ -30,6 +30,7 @@ mod report;
 mod resolver;
 #[cfg(test)]
 mod tests;
+mod verdicts;
 mod watch;
 mod write;
 

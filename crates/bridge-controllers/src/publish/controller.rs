@@ -12,7 +12,7 @@ use kube::runtime::watcher::Event::InitDone;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use zoobridge_core::exports::{RegistrationRoots, UnselectedPods};
+use zoobridge_core::exports::{RegistrationRoots, UnselectedPods, unselected};
 use zoobridge_core::groups::causes_of_members;
 use zoobridge_core::guard::{DeletionCounter, MassDeletion};
 use zoobridge_core::model::{MemberSource, Origin};
@@ -37,6 +37,7 @@ use super::registrations::{Foreign, Scope, watch_registrations};
 use super::report::Reporter;
 use super::standby::Standby;
 use super::status::{STATUS_INTERVAL, Status};
+use super::verdicts::Verdicts;
 use super::watch::{Event, relist};
 use super::write::write;
 use crate::driver::{Driver, Reconciler};
@@ -89,6 +90,7 @@ struct Leader {
     counts: Option<Counts>,
     /// The result of the last search.
     unselected: Vec<UnselectedPods>,
+    verdicts: Verdicts,
     next_status: Duration,
     next_scan: Duration,
 }
@@ -111,7 +113,7 @@ const MAX_WRITES: usize = 64;
 const MAX_READS: usize = 4;
 const MAX_POD_LISTS: usize = 8;
 const ZNODES_PER_READ: usize = 256;
-/// How often the shares of scarce capacity are stored, and unselected pods are searched. Both read all Services. The
+/// How often the shares of scarce capacity are stored, and the verdicts are reported. Both read all Services. The
 /// shares include reservations, so a rollout hardly changes them.
 const SCAN_INTERVAL: Duration = Duration::from_secs(10);
 /// A reconcile that is this late shows a pause of the process. The API server counts as unavailable after the same time.
@@ -159,6 +161,7 @@ impl<O> WatchingLeader<O> {
             store,
             planner,
             gates,
+            verdicts: Verdicts::new(&reporter.events),
             reporter,
             instruments,
             stop,
@@ -210,6 +213,7 @@ impl Leader {
                 self.pod_lists -= 1;
                 self.planner.pods_listed(check, &list, now);
             }
+            Event::LookedUp(lookup, pods) => self.verdicts.lookups.set_result(&lookup, pods, now),
             Event::GateWritten(write) => {
                 if let Some(pod) = write.opened_leniently() {
                     self.reporter.unpublished_pod(pod);
@@ -429,6 +433,7 @@ impl Leader {
             self.origins.remove(&owner)
         };
         self.instruments.apply.plans.inc();
+        self.verdicts.changed(&owner);
         self.self_registered.remove(&owner);
         self.self_registered.extend((!foreign.is_empty()).then(|| (owner.clone(), foreign.len())));
         if let Some((path, reason)) = kept.first_key_value() {
@@ -479,6 +484,7 @@ impl Leader {
         if owner.service().is_some_and(|key| self.store.service(key).is_none()) {
             outcome.settled.keys().for_each(|leaf| self.pool.cancel_reservation(leaf));
         }
+        self.verdicts.changed(owner);
         let is_written = outcome.end == End::Done;
         self.planner.written(owner, outcome, now, |session| self.pool.owns(session));
         self.reporter.planned(owner, is_written, &mut self.planner, &self.store);
@@ -514,14 +520,27 @@ impl Leader {
         }
     }
 
-    fn report_unselected_pods(&mut self) {
+    fn report_verdicts(&mut self, driver: &mut Driver<'_, Event>) {
         if !self.is_settled {
             return;
         }
-        self.unselected = UnselectedPods::among(self.store.running_pods(), &self.store, &self.planner);
-        let pods: usize = self.unselected.iter().map(|pods| pods.count).sum();
-        self.instruments.apply.unselected.set(pods as i64);
+        let unselected = unselected(self.store.running_pods(), &self.store, &self.planner);
+        self.unselected = UnselectedPods::group(&unselected);
+        self.instruments.apply.unselected.set(unselected.len() as i64);
         self.reporter.unselected_pods(&self.unselected);
+        let (attached, sessions) = self.pool.attached();
+        if attached < sessions || !self.leadership.sees_kubernetes() {
+            return self.verdicts.suspend();
+        }
+        for lookup in self.verdicts.scan(&unselected, &self.planner, &self.store, driver.now()) {
+            let client = self.client.clone();
+            let pool = self.pool.clone();
+            let roots = self.planner.roots().clone();
+            self.spawn_until_stopped(driver, async move {
+                let pods = lookup.read(&client, &pool, &roots).await;
+                Event::LookedUp(lookup, pods)
+            });
+        }
     }
 
     /// Reports the status, holds and failing writes, and starts the writes of readiness gates.
@@ -532,12 +551,13 @@ impl Leader {
         self.reporter.holds(&mut self.planner, &self.store, now);
         self.instruments.apply.revoked.set(self.planner.revoked_services() as i64);
         self.pool.update_capacity();
+        self.verdicts.examine(&self.planner, &self.store, now);
         if self.planner.is_synced() && now >= self.next_scan {
             self.next_scan = now + SCAN_INTERVAL;
             self.pool.store_shares();
             self.pool.store_watch_count();
             self.pool.state().set_directory(NAMESPACE_SHARES, self.planner.namespace_shares());
-            self.report_unselected_pods();
+            self.report_verdicts(driver);
         }
         self.reporter.failing_writes(self.gates.failure());
         let (attached, sessions) = self.pool.attached();

@@ -13,9 +13,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use zk_wire::ids::SessionId;
-use zoobridge_core::exports::{
-    ExportSources, IgnoredRegistration, RegistrationRoots, RunningPod, UnselectedPods,
-};
+use zoobridge_core::exports::{ExportSources, IgnoredRegistration, RegistrationRoots};
 use zoobridge_core::groups::Groups;
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 use zoobridge_core::owner::Owner;
@@ -166,14 +164,11 @@ impl DryRun {
         store.service(key).map(|service| self.planner.withheld(store, service, NOW)).unwrap_or_default()
     }
 
-    /// The strict ones among these pods that no published Service selects.
+    /// The planner, with the simulated writes.
     #[doc(hidden)]
-    pub fn unselected<'p>(
-        &self,
-        store: &Store,
-        pods: impl Iterator<Item = RunningPod<'p>>,
-    ) -> Vec<UnselectedPods> {
-        UnselectedPods::among(pods, store, &self.planner)
+    #[must_use]
+    pub fn planner(&self) -> &Planner {
+        &self.planner
     }
 
     /// The registrations at the addresses of a Service's ready pods that are none of their exports.

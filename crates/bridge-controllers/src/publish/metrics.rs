@@ -1,6 +1,7 @@
 //! The bridge's metrics.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,8 +9,9 @@ use prometheus::core::Metric;
 use prometheus::proto::Bucket;
 use prometheus::{Histogram, IntCounter, IntGauge, Registry};
 use tokio::sync::watch;
-use zoobridge_core::model::EnsembleName;
+use zoobridge_core::model::{EnsembleName, ServiceKey};
 use zoobridge_core::publisher::End;
+use zoobridge_core::verdict::Verdict;
 use zoobridge_io::kubernetes::WatchMetrics;
 use zoobridge_io::metrics::{CounterBy, Label, counter, gauge, histogram, register};
 use zoobridge_io::pulse::Pulse;
@@ -233,6 +235,13 @@ impl Instruments {
     #[must_use]
     pub fn refusal(&self) -> Option<String> {
         self.refusal.borrow().clone()
+    }
+
+    /// The failing verdicts of both directions, which `zoobridge_unserved_services` counts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unserved(&self) -> BTreeMap<ServiceKey, Verdict> {
+        self.report.unserved.verdicts.borrow().clone()
     }
 
     /// The name of the leader, if it is another replica and known.

@@ -29,6 +29,7 @@ mod status;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod verdicts;
 mod warnings;
 mod watch;
 mod write;
@@ -42,4 +43,4 @@ pub use metrics::Instruments;
 pub use overview::{Lag, Overview, Publication, Published};
 pub use status::Status;
 #[doc(hidden)]
-pub use summary::{ImportCounts, Refusals, StoredRefusal, Summary, Unselected, store_summaries};
+pub use summary::{ImportCounts, Refusals, StoredRefusal, Summary, Unselected, Unserved, store_summaries};

@@ -13,67 +13,15 @@ use futures::AsyncBufReadExt;
 use kube::Client;
 use kube::api::ListParams;
 use kube::core::Request;
-use serde::Deserialize;
 use zoobridge_core::model::{PodId, Service};
 use zoobridge_core::publish::{PodCheck, PodList, PodState};
 use zoobridge_io::kubernetes::api_error::said;
 
 use self::list_items::ListItems;
-
-/// A list of pods, with only the fields that are needed.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Page {
-    metadata: Metadata,
-    items: Vec<Pod>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Pod {
-    metadata: Metadata,
-    spec: Spec,
-    status: Status,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Metadata {
-    uid: String,
-    deletion_timestamp: Option<String>,
-    r#continue: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Spec {
-    host_network: bool,
-    readiness_gates: Vec<Gate>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Gate {
-    condition_type: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Status {
-    conditions: Vec<Condition>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Condition {
-    r#type: String,
-    status: String,
-    reason: String,
-}
+use crate::pod_list::{Pod, list_in_pages};
 
 type States = BTreeMap<PodId, PodState>;
 
-const PAGE: u32 = 500;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Lists the pods that a Service selects.
@@ -140,39 +88,26 @@ impl SelectedPods {
     }
 
     async fn list_consistently(&self) -> kube::Result<States> {
-        let mut params = self.params.clone().limit(PAGE);
         let mut states = States::new();
-        loop {
-            let request = self.request.list(&params).map_err(kube::Error::BuildRequest)?;
-            let page: Page = self.client.request(request).await?;
-            states.extend(page.items.iter().map(|pod| (pod.id(), pod.state())));
-            if page.metadata.r#continue.is_empty() {
-                return Ok(states);
-            }
-            params = params.continue_token(&page.metadata.r#continue);
-        }
+        let add = |pod: Pod| states.extend([(pod.id(), pod.state())]);
+        list_in_pages(&self.client, &self.request, self.params.clone(), add).await?;
+        Ok(states)
     }
 }
 
 impl Pod {
-    fn id(&self) -> PodId {
-        PodId::of(&self.metadata.uid)
-    }
-
     /// A kubelet derives `Ready` from `ContainersReady` and the readiness gates. The node controller changes only `Ready`.
     fn state(&self) -> PodState {
-        let condition = |kind: &str| self.status.conditions.iter().find(|condition| condition.r#type == kind);
-        let is_true = |kind: &str| condition(kind).is_some_and(|condition| condition.status == "True");
         // Between the opening of a gate and the kubelet's next report, only the reason shows who has written `Ready`.
-        let is_gated = self.spec.readiness_gates.iter().any(|gate| !is_true(&gate.condition_type))
-            || condition("Ready").is_some_and(|ready| ready.reason == "ReadinessGatesNotReady");
+        let is_gated = self.spec.readiness_gates.iter().any(|gate| !self.is_true(&gate.condition_type))
+            || self.condition("Ready").is_some_and(|ready| ready.reason == "ReadinessGatesNotReady");
         let ignores_kubelets =
             failpoints::is_active("holds-unready-majority") || failpoints::is_active("holds-all-tenants");
         if self.metadata.deletion_timestamp.is_some() {
             PodState::Failed
-        } else if is_true("Ready") {
+        } else if self.is_true("Ready") {
             PodState::Ready
-        } else if is_true("ContainersReady") && !is_gated || ignores_kubelets {
+        } else if self.is_true("ContainersReady") && !is_gated || ignores_kubelets {
             PodState::Silent { has_own_address: !self.spec.host_network }
         } else {
             PodState::Failed

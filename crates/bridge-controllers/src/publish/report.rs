@@ -21,7 +21,7 @@ use crate::report::{Events, HoldReporter, Problems};
 
 /// The reports of one leader.
 pub(super) struct Reporter {
-    events: Events,
+    pub(super) events: Events,
     pool: Pool,
     holds: [HoldReporter; 2],
     /// The pod of this process, for Events about the bridge itself.
@@ -189,7 +189,7 @@ impl Reporter {
     }
 }
 
-fn pod_reference(key: &ServiceKey, uid: Option<&str>) -> ObjectReference {
+pub(super) fn pod_reference(key: &ServiceKey, uid: Option<&str>) -> ObjectReference {
     ObjectReference {
         kind: Some("Pod".to_owned()),
         uid: uid.map(str::to_owned),

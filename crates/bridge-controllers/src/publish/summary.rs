@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use zoobridge_core::exports::UnselectedPods;
 use zoobridge_core::model::ServiceKey;
 use zoobridge_core::publish::{KeepReason, KeptStatus, Reason, Refusal, Refused};
+use zoobridge_core::verdict::Verdict;
 use zoobridge_io::zookeeper::{RecordKey, Records};
 
 use super::metrics::Instruments;
@@ -54,7 +55,27 @@ pub struct Summary {
     pub refused_imports: Refusals,
     /// The strict pods that no published Service selects.
     pub unselected: Unselected,
+    /// The Services whose verdict fails; `None` if the leader is older than 0.6.
+    pub unserved: Option<Unserved>,
     kept: Vec<Kept>,
+}
+
+/// A number of Services, and the verdicts of the first.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Unserved {
+    /// How many there are.
+    pub services: usize,
+    /// By the Service.
+    pub examples: BTreeMap<String, Verdict>,
+}
+
+impl<'v> FromIterator<(&'v ServiceKey, &'v Verdict)> for Unserved {
+    fn from_iter<I: IntoIterator<Item = (&'v ServiceKey, &'v Verdict)>>(all: I) -> Self {
+        let all = Vec::from_iter(all);
+        let examples = all.iter().take(EXAMPLES).map(|&(key, verdict)| (key.to_string(), verdict.clone()));
+        Unserved { services: all.len(), examples: examples.collect() }
+    }
 }
 
 /// The number of [`UnselectedPods`], and descriptions of the first.
@@ -139,6 +160,8 @@ struct Kept {
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const EXAMPLES: usize = 3;
+/// Bounds the record of verdicts.
+const MAX_VERDICTS: usize = 200;
 /// Keeps the record of refusals below the maximum size of a record.
 const MAX_REFUSAL_BYTES: usize = 256 * 1024;
 
@@ -158,6 +181,11 @@ impl Summary {
         let service = key.to_string();
         let all: Vec<StoredRefusal> = parse(records, "refusals").unwrap_or_default();
         all.into_iter().filter(|refusal| refusal.service == service).collect()
+    }
+
+    /// The leader's verdict about a Service, if it fails and is among the first that do.
+    pub fn verdict(records: &Records, key: &ServiceKey) -> Option<Verdict> {
+        parse::<BTreeMap<String, Verdict>>(records, "verdicts")?.remove(&key.to_string())
     }
 
     /// The znodes that are kept, by reason.
@@ -180,6 +208,7 @@ pub async fn store_summaries(instruments: Instruments, imports: ImportInstrument
         let status = *instruments.status().borrow();
         let refused_imports = imports.warnings.borrow().iter().collect();
         let imports = *imports.status().borrow();
+        let verdicts = instruments.unserved();
         let summary = Summary {
             leader: replica.clone(),
             is_settled: status.settled,
@@ -197,19 +226,25 @@ pub async fn store_summaries(instruments: Instruments, imports: ImportInstrument
                 refused_instances: imports.refused_instances,
             },
             refused_imports,
+            unserved: Some(verdicts.iter().collect()),
             ..Summary::default()
         };
         if status.leading && status.synced {
-            instruments.queries.run_query(move |leader| leader.store_summary(summary)).await;
+            instruments.queries.run_query(move |leader| leader.store_summary(summary, &verdicts)).await;
         }
     }
 }
 
 impl LeaderView<'_> {
     /// Nothing is written unless a record has changed.
-    fn store_summary(&self, counts: Summary) {
+    fn store_summary(&self, counts: Summary, verdicts: &BTreeMap<ServiceKey, Verdict>) {
         let summary = self.is_large(&counts).then(|| self.complete(counts));
         let refusals = summary.as_ref().map(|_| self.refusals());
+        let first: BTreeMap<_, _> =
+            verdicts.iter().take(MAX_VERDICTS).map(|(key, verdict)| (key.to_string(), verdict)).collect();
+        self.pool
+            .state()
+            .set(key("verdicts"), json(&first).filter(|_| summary.is_some() && !first.is_empty()));
         self.pool.state().set(key("counts"), summary.and_then(json));
         self.pool.state().set(key("refusals"), refusals.and_then(json));
     }

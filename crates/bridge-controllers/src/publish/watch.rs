@@ -8,12 +8,14 @@ use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::{PodCheck, PodList};
 use zoobridge_core::publisher::{Outcome, PendingRead, RegistrationEvent};
 use zoobridge_core::rules::Rules;
+use zoobridge_core::verdict::ListedPods;
 use zoobridge_io::kubernetes::Observation;
 use zoobridge_io::zookeeper::{InheritedLeaves, LeafLists, PoolError, PoolEvent, ReadResult, Stage, Started};
 
 use super::bridge::BridgeError;
 use super::gates::GateWrite;
 use super::queries::Query;
+use super::verdicts::PodLookup;
 use crate::driver::Driver;
 
 /// A message of a watch, or the result of a task.
@@ -38,6 +40,8 @@ pub(super) enum Event {
     Listed(Option<LeafLists>),
     /// The pods of a Service whose directories have no ready endpoint.
     Pods(PodCheck, PodList),
+    /// The running pods at an address, for the verdicts.
+    LookedUp(PodLookup, Option<ListedPods>),
     GateWritten(GateWrite),
     /// A task was cancelled, because the bridge stops.
     Cancelled,

@@ -4,6 +4,8 @@ use prometheus::{IntCounter, IntGauge, Registry};
 use zoobridge_core::publish::Reason;
 use zoobridge_io::metrics::{CounterBy, Label, counter, gauge, register};
 
+use super::verdicts::Unserved;
+
 /// The counters of one ensemble, which both directions use. Clones share the same counters.
 #[derive(Debug, Clone)]
 pub struct ReportMetrics {
@@ -12,6 +14,7 @@ pub struct ReportMetrics {
     pub(super) events: CounterBy<EventOutcome>,
     audit_finds: CounterBy<Direction>,
     pub(crate) bindings: BindingMetrics,
+    pub(crate) unserved: Unserved,
 }
 
 /// Metrics of the bindings of configuration.
@@ -115,6 +118,7 @@ impl Default for ReportMetrics {
             refusals: CounterBy::new("zoobridge_refusals_total"),
             events: CounterBy::new("zoobridge_events_total"),
             audit_finds: CounterBy::new("zoobridge_audit_finds_total"),
+            unserved: Unserved::default(),
             bindings: BindingMetrics {
                 writes: CounterBy::new("zoobridge_binding_writes_total"),
                 replaced: counter("zoobridge_binding_changes_replaced_total"),
@@ -126,7 +130,8 @@ impl Default for ReportMetrics {
 
 impl ReportMetrics {
     pub(crate) fn register(&self, registry: &Registry) {
-        let ReportMetrics { refusals, events, audit_finds, bindings } = self;
+        let ReportMetrics { refusals, events, audit_finds, bindings, unserved } = self;
+        register(registry, unserved.gauge.clone());
         let BindingMetrics { writes, replaced, unequal } = bindings;
         writes.register(registry);
         register(registry, replaced.clone());

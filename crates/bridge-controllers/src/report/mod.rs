@@ -5,6 +5,7 @@ mod history;
 mod holds;
 mod metrics;
 mod problems;
+mod verdicts;
 
 pub use events::Events;
 pub use history::{HistoryEntry, HistoryWrite, Object, Verb};
@@ -12,3 +13,4 @@ pub(crate) use holds::HoldReporter;
 pub use metrics::Direction;
 pub(crate) use metrics::{BindingMetrics, ReportMetrics, WrittenSide};
 pub(crate) use problems::Problems;
+pub(crate) use verdicts::VerdictReporter;

@@ -75,6 +75,11 @@ impl Comparison {
         self.services.get(key).into_iter().flat_map(|listed| &listed.addresses).copied()
     }
 
+    /// Whether anything is registered at this address, under any name.
+    pub(crate) fn has_any_at(&self, ip: IpAddr) -> bool {
+        !self.registrations.at(ip).is_empty() || self.registrations.unusable_at(ip).next().is_some()
+    }
+
     /// Whether a full read has looked for this address.
     pub(crate) fn is_searched(&self, ip: IpAddr) -> bool {
         self.registrations.is_complete()

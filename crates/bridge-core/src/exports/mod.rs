@@ -27,11 +27,15 @@ pub(crate) use comparison::behavior;
 pub use grants::Grants;
 pub use interner::Interner;
 pub use own_instance::DUBBO3_INSTANCE;
+pub(crate) use partition::{Member, members};
 pub use partition::{Partition, PodSlice};
 pub use pod_options::{OPTIONAL_NAMES, PodOptions, STRICT, Strictness};
 pub use registrations::{Registration, RegistrationRoots, Registrations};
+pub(crate) use resolution::Requests;
 pub use resolution::{PodExports, Resolution};
+pub(crate) use tracker::Staged;
 pub use tracker::{IgnoredRegistration, RecordChange, Tracker};
+pub(crate) use unselected::UNNAMED;
 pub use unselected::{RunningPod, SERVICE_LABEL, UnselectedPods, unselected};
 
 use crate::model::ZnodePath;

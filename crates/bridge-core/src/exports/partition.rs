@@ -45,10 +45,10 @@ pub struct Partition {
 }
 
 /// An endpoint with its position and its pod.
-pub(super) struct Member<'a> {
+pub(crate) struct Member<'a> {
     pub(super) position: (usize, usize),
     pub(super) slice: &'a Slice,
-    pub(super) endpoint: &'a SliceEndpoint,
+    pub(crate) endpoint: &'a SliceEndpoint,
     pub(super) pod: Option<PodId>,
 }
 
@@ -56,7 +56,7 @@ pub(super) struct Member<'a> {
 pub(super) const MAX_PROBLEMS: usize = 8;
 
 /// All endpoints, except terminating ones whose address a new pod has.
-pub(super) fn members<'a>(slices: &[PodSlice<'a>]) -> Vec<Member<'a>> {
+pub(crate) fn members<'a>(slices: &[PodSlice<'a>]) -> Vec<Member<'a>> {
     let all = slices.iter().flat_map(|(slice, _)| &slice.endpoints);
     let current: HashSet<IpAddr> =
         all.filter(|endpoint| !endpoint.conditions.terminating).map(|endpoint| endpoint.ip).collect();
@@ -88,7 +88,7 @@ pub(super) fn subset(slices: &[&Slice], members: &CohortMembers) -> Vec<Slice> {
 
 impl Member<'_> {
     /// An endpoint without a pod is identified by its address.
-    pub(super) fn id(&self) -> PodId {
+    pub(crate) fn id(&self) -> PodId {
         self.pod.unwrap_or_else(|| PodId::of(&self.endpoint.ip.to_string()))
     }
 
@@ -102,11 +102,14 @@ impl Member<'_> {
         self.in_family(nodes.get(self.endpoint.placement.node.as_ref()?)?.addresses.iter().copied())
     }
 
-    fn at(&self, ip: IpAddr) -> PodEndpoint {
+    /// See [`PodEndpoint::is_ready`].
+    pub(crate) fn is_ready(&self) -> bool {
         let conditions = self.endpoint.conditions;
-        let is_ready =
-            (conditions.ready && conditions.serving || conditions.awaits_bridge) && !conditions.terminating;
-        PodEndpoint { pod: self.id(), ip, is_ready }
+        (conditions.ready && conditions.serving || conditions.awaits_bridge) && !conditions.terminating
+    }
+
+    fn at(&self, ip: IpAddr) -> PodEndpoint {
+        PodEndpoint { pod: self.id(), ip, is_ready: self.is_ready() }
     }
 
     /// The number of the Service's port that leads to this port of the endpoint.

@@ -322,6 +322,10 @@ impl Registrations {
         matching.filter_map(|one| one.instance.as_ref()).max()
     }
 
+    pub(super) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.by_address.keys().copied()
+    }
+
     pub(super) fn at(&self, ip: IpAddr) -> &[StoredRegistration] {
         self.by_address.get(&ip).map_or(&[], Vec::as_slice)
     }

@@ -1,6 +1,7 @@
 //! Resolves and plans each cohort of a Service, and joins the results.
 
 mod pods;
+mod requests;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -19,6 +20,7 @@ use crate::publish::{
 use crate::rules::PublicationKey;
 
 pub use pods::PodExports;
+pub(crate) use requests::Requests;
 
 /// The publications of all cohorts of a Service.
 #[derive(Debug)]

@@ -2,6 +2,7 @@
 
 pub(super) mod absence;
 mod attribution;
+mod evidence;
 mod instances;
 pub(super) mod pod;
 
@@ -26,6 +27,7 @@ use attribution::PodSessions;
 use pod::TrackedPod;
 
 pub use attribution::IgnoredRegistration;
+pub(crate) use evidence::Staged;
 
 /// The exports of the pods of all Services that publish registrations.
 #[derive(Debug, Default)]

@@ -13,7 +13,7 @@ use crate::publisher::{Planner, StoreView};
 /// The pod label by which the Services of `adopt` select. Its value is the name of the Service.
 pub const SERVICE_LABEL: &str = "zoobridge.io/service";
 /// Stands for the Service of pods without [`SERVICE_LABEL`].
-const UNNAMED: &str = "*";
+pub(crate) const UNNAMED: &str = "*";
 
 /// A pod that is ready, apart from the bridge's gate.
 #[derive(Debug, Clone, Copy)]
@@ -66,13 +66,9 @@ impl UnselectedPods {
                               this is intended, change the pods' annotation zoobridge.io/strict to \"false\"";
 
     /// Groups the result of [`unselected`].
-    pub fn among<'p>(
-        pods: impl Iterator<Item = RunningPod<'p>>,
-        store: &impl StoreView,
-        planner: &Planner,
-    ) -> Vec<UnselectedPods> {
+    pub fn group(pods: &[RunningPod<'_>]) -> Vec<UnselectedPods> {
         let mut groups = BTreeMap::<ServiceKey, Vec<&GatedPod>>::new();
-        for RunningPod { pod, service, .. } in unselected(pods, store, planner) {
+        for RunningPod { pod, service, .. } in pods {
             let service = ServiceKey::new(&pod.key.namespace, service.unwrap_or(UNNAMED));
             groups.entry(service).or_default().push(pod);
         }

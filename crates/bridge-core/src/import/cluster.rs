@@ -220,6 +220,14 @@ impl Cluster {
             .any(|(_, slice)| slice.observed.members.as_ref().is_some_and(|members| !members.is_empty()))
     }
 
+    /// Whether one of them is ready.
+    pub(super) fn has_ready_endpoints(&self, key: &ServiceKey) -> bool {
+        self.our_slices(key)
+            .flat_map(|(_, slice)| &slice.observed.members)
+            .flatten()
+            .any(|(_, is_ready)| *is_ready)
+    }
+
     /// The import that a Service belongs to, if it is ours.
     pub(super) fn import_of(&self, key: &ServiceKey) -> Option<&str> {
         match self.services.get(key).map(|service| &service.observed) {

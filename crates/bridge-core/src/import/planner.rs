@@ -3,6 +3,7 @@
 mod adoption;
 mod guard;
 mod pods;
+mod providers;
 mod queue;
 mod refresh;
 mod refusals;
@@ -16,6 +17,7 @@ use zk_wire::ids::SessionId;
 use self::adoption::Adoptions;
 pub use self::adoption::LeaseCheck;
 use self::guard::GuardState;
+pub use self::providers::EmptyImport;
 use self::queue::ImportQueue;
 use self::refresh::Refreshes;
 use self::refusals::Refusals;

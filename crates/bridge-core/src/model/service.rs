@@ -150,6 +150,11 @@ impl Service {
         self.points.get(&kind).map_or(&[], Vec::as_slice)
     }
 
+    /// Whether it has a load balancer without an address.
+    pub(crate) fn awaits_load_balancer(&self) -> bool {
+        self.r#type == ServiceType::LoadBalancer && self.points(AddressKind::LoadBalancer).is_empty()
+    }
+
     /// The version of the Service that this value describes.
     #[must_use]
     pub fn origin(&self) -> Origin {

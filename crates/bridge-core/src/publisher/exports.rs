@@ -20,8 +20,8 @@ use crate::rules::Rules;
 /// The exports of the pods of all Services.
 #[derive(Debug, Default)]
 pub struct Exports {
-    sources: ExportSources,
-    tracker: Tracker,
+    pub(super) sources: ExportSources,
+    pub(super) tracker: Tracker,
     /// How long an endpoint may be up with unknown exports before that is reported.
     report_after: Duration,
     /// Since when the exports of these endpoints have been unknown.
@@ -212,6 +212,11 @@ impl Exports {
             }
             _ => Some(ExportProblem::UnknownPods(named(&addresses))),
         }
+    }
+
+    /// Whether the Service has running endpoints whose exports are unknown.
+    pub(super) fn has_unknown(&self, key: &ServiceKey) -> bool {
+        self.unknown.contains_key(key)
     }
 
     /// See [`Tracker::is_registering`].

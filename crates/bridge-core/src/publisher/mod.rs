@@ -28,6 +28,9 @@ pub use outcome::{End, Outcome};
 pub use owned::{
     DirtyZnode, ForeignZnode, Inherited, InheritedLeaves, LeafLists, Owned, ReadResult, unreadable_stat,
 };
-pub use planner::{Leading, PendingRead, Planned, Planner, RegistrationState, ServicePods};
+pub use planner::{
+    Leading, PendingRead, Planned, Planner, RegistrationState, ServicePods, UnpublishedRegistration,
+    UnpublishedRegistrations, VerdictContext,
+};
 pub use postponed::Postponed;
 pub use store::StoreView;

@@ -13,10 +13,12 @@
 //! Two callers in `zoobridge-controllers` carry out its decisions: the leader, and the dry run, which simulates writes.
 
 mod pods;
+mod providers;
 mod queries;
 mod recovery;
 mod service;
 mod service_plan;
+mod unpublished_pods;
 mod unready;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -51,6 +53,8 @@ use crate::record::RecordKey;
 use crate::rules::{Policy, Rules};
 
 pub use pods::{RegistrationState, ServicePods};
+pub use providers::VerdictContext;
+pub use unpublished_pods::{UnpublishedRegistration, UnpublishedRegistrations};
 
 /// The bridge's view of Kubernetes and ZooKeeper, and its pending work.
 #[derive(Debug)]

@@ -239,6 +239,13 @@ impl Store {
         self.pods.iter().flat_map(PodStore::all)
     }
 
+    /// Whether it has the pods with the bridge's readiness gate.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn watches_gates(&self) -> bool {
+        self.pods.is_some()
+    }
+
     /// Those of [`Store::pods`] that are ready, apart from the gate.
     #[doc(hidden)]
     pub fn running_pods(&self) -> impl Iterator<Item = RunningPod<'_>> {

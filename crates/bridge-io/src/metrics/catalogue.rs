@@ -322,6 +322,14 @@ pub const CATALOGUE: &[Row] = &[
         "follow [ZoobridgeServicesRevoked](../runbook.md#zoobridgeservicesrevoked)",
     ),
     row_of(
+        "zoobridge_unserved_services",
+        Gauge,
+        "Services",
+        &[],
+        "Published and imported Services whose callers cannot find a running provider, for another cause than a refusal.",
+        "follow [ZoobridgeNotServed](../runbook.md#zoobridgenotserved)",
+    ),
+    row_of(
         "zoobridge_unselected_pods",
         Gauge,
         "pods",

@@ -10,11 +10,20 @@ use zk_client::{Lost, Options, RequestError, Session};
 use zoobridge_core::model::ZnodePath;
 
 use super::error::WriteError;
+use super::pool::Pool;
 use super::slots::Shared;
 
 /// The maximum response size for the lister. Java clients accept 1 MiB by default.
 const MAX_BYTES: usize = 16 << 20;
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Pool {
+    /// The lister's session, for occasional reads of other clients' znodes; `None` if it cannot be opened.
+    #[doc(hidden)]
+    pub async fn reader(&self) -> Option<Arc<Session>> {
+        self.0.lister_session().await.ok()
+    }
+}
 
 impl Shared {
     /// Lists the names in a directory, after a `sync`.

@@ -13,7 +13,7 @@ const METADATA_SERVICE: &str = "org.apache.dubbo.metadata.MetadataService";
 /// A problem of one name.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Problem {
-    /// `NoProvider`, `NoReadyProvider`, `NotPublished` or `Unreadable`, which is also the order of their severity.
+    /// `NoProvider`, `NoReadyProvider`, `NotImported`, `NotPublished` or `Unreadable`, which is also the order of their severity.
     pub reason: &'static str,
     /// The name.
     pub name: String,
@@ -70,7 +70,7 @@ impl View<'_> {
         if !providers.is_empty() && !providers.iter().any(|provider| self.readiness(name, provider).0) {
             return problem("NoReadyProvider", "No provider accepts calls.".to_owned(), &[]);
         }
-        let (reason, message) = self.unmet_request(name, providers)?;
+        let (reason, message) = self.empty_import(name).or_else(|| self.unmet_request(name, providers))?;
         problem(reason, message, &[])
     }
 
@@ -93,6 +93,18 @@ impl View<'_> {
                 "Not all znodes in {path} are in the format {}. `zoobridge zk ls` shows them.",
                 directory.format
             )
+        })
+    }
+
+    /// A provider accepts calls, and no Service that was imported from its directory has a ready endpoint.
+    fn empty_import(&self, name: &str) -> Option<(&'static str, String)> {
+        self.registry.directories(name).iter().filter(|_| self.expects_requests()).find_map(|directory| {
+            let related = self.service_index().by_directory.get(directory.path.as_str())?.iter();
+            let imported: Vec<_> = related.map(|key| self.related_service(key)).filter(|service| service.imported).collect();
+            let service = &imported.first().filter(|_| imported.iter().all(|service| service.ready == Some(0)))?.name;
+            let providers = self.providers_in(name, std::slice::from_ref(directory));
+            let message = format!("The imported Service {service} has no ready endpoint. `zoobridge explain {service}` says why.");
+            providers.iter().any(|provider| self.readiness(name, provider).0).then_some(("NotImported", message))
         })
     }
 

@@ -25,7 +25,7 @@ pub(super) struct ServiceIndex<'m> {
     /// The Services whose annotations request each name.
     pub(super) requests: HashMap<&'m str, BTreeSet<&'m str>>,
     /// The Services that were imported from each directory, or that the bridge's history names for it.
-    by_directory: HashMap<&'m str, BTreeSet<&'m str>>,
+    pub(super) by_directory: HashMap<&'m str, BTreeSet<&'m str>>,
     slices: HashMap<&'m str, Vec<&'m Slice>>,
     /// The Services at each address that leave the names to their pods.
     by_pod: HashMap<IpAddr, Vec<&'m str>>,

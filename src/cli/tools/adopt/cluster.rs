@@ -135,14 +135,14 @@ impl ClusterObjects {
 }
 
 /// Whether the pod is ready, and not terminating.
-pub(in crate::cli::tools) fn is_ready(pod: &Pod) -> bool {
+fn is_ready(pod: &Pod) -> bool {
     let mut conditions = pod.status.iter().flat_map(|status| &status.conditions).flatten();
     pod.metadata.deletion_timestamp.is_none()
         && conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 /// The bridge's annotations on an object, without their prefix.
-pub(in crate::cli::tools) fn annotations(object: &impl ResourceExt) -> Annotations {
+fn annotations(object: &impl ResourceExt) -> Annotations {
     let all = object.annotations().iter();
     all.filter_map(|(name, value)| Some((name.strip_prefix(ANNOTATION_PREFIX)?.to_owned(), value.clone())))
         .collect()

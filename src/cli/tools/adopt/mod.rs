@@ -23,7 +23,6 @@ use zoobridge_core::publish::{Annotations, ExportSource};
 
 use self::address::Staging;
 use self::cluster::ClusterObjects;
-pub(super) use self::cluster::{annotations, is_ready};
 use self::patch::{Patch, PatchSettings};
 use super::observed::read_ensemble;
 use super::terminal::comment;

@@ -11,6 +11,7 @@ use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publisher::Revocations;
 use zoobridge_io::zookeeper::{Access, CapacityWarning};
 
+use crate::cli::tools::verdicts::VerdictCounts;
 use crate::config::Permission;
 
 /// A fact, or why it is unknown.
@@ -198,8 +199,8 @@ pub(super) struct Published {
     pub(super) refused_bindings: Refusals,
     /// The strict pods that no published Service selects.
     pub(super) unselected: Unselected,
-    /// Why pods without a readiness gate are missing from `unselected`.
-    pub(super) unlisted_pods: Option<String>,
+    /// `None` if nobody has computed them.
+    pub(super) verdicts: Option<VerdictCounts>,
     pub(super) source: Source,
     /// The imports whose root does not exist or may not be read.
     pub(super) rootless_imports: Vec<String>,

@@ -1,5 +1,6 @@
 //! Collects the facts. Nothing is written, and each part has a timeout of a few seconds.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -128,9 +129,15 @@ pub(super) async fn ensemble(
     let published = async {
         let (client, namespace) = kubernetes.clone()?;
         let timeout = if is_full { Duration::MAX } else { REGISTRY_TIMEOUT };
-        match tokio::time::timeout(timeout, published(config, client, namespace, session.clone()?, is_full))
-            .await
-        {
+        let is_confirming = Cell::new(false);
+        let mut reading =
+            Box::pin(published(config, client, namespace, session.clone()?, is_full, &is_confirming));
+        let mut read = tokio::time::timeout(timeout, &mut reading).await;
+        // A problem must not go unreported because its confirmation needs time too.
+        if read.is_err() && is_confirming.get() {
+            read = tokio::time::timeout(2 * REGISTRY_TIMEOUT, &mut reading).await;
+        }
+        match read {
             Ok(published) => published.map_err(|error| with_causes(error.as_ref())),
             // A timeout is not a fault if the registry is large.
             Err(_) => Err(format!("reading timed out after {} s; --full waits longer", timeout.as_secs())),

@@ -2,8 +2,8 @@
 
 mod capacity;
 mod connections;
+mod providers;
 mod revocations;
-mod unselected;
 mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -549,8 +549,6 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
         refused,
         refused_imports,
         refused_bindings,
-        unselected,
-        unlisted_pods,
         source,
         rootless_imports,
         dubbo_imports,
@@ -577,7 +575,7 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
         };
         Check::new(endpoints, Verdict::Problem, found).remedy(remedy)
     }];
-    checks.extend(unselected::check(unselected, unlisted_pods.as_deref()));
+    checks.extend(published.iter().flat_map(providers::checks));
     checks.extend(refusals("refused Services", refused));
     checks.extend(refusals("refused imports", refused_imports));
     checks.extend(refusals("refused bindings", refused_bindings));

@@ -138,9 +138,15 @@ fn human(mut checks: Vec<Check>) -> io::Result<()> {
     }
     let problems = count(with(Verdict::Problem), "problem", "problems");
     let warnings = count(with(Verdict::Warning), "warning", "warnings");
+    let unchecked: Vec<_> =
+        checks.iter().filter(|check| check.verdict == Verdict::CannotTell).map(name).collect();
+    writeln!(out)?;
+    if !unchecked.is_empty() {
+        terminal::line(&format!("not checked: {}", printable(&unchecked.join(", "))))?;
+    }
     writeln!(
         out,
-        "\n{problems}, {warnings}, {} undetermined, {} ok",
+        "{problems}, {warnings}, {} undetermined, {} ok",
         with(Verdict::CannotTell),
         with(Verdict::Ok)
     )

@@ -1,5 +1,6 @@
 //! Collects the facts about what is published: by a dry run, or in a large installation from the leader's summary.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -16,21 +17,21 @@ use super::super::diff::op_and_path;
 use super::super::members::missing_holder;
 use super::super::observed::{ObservedState, objects_of};
 use super::super::size::{current_summary, is_large_without_leader};
-use super::super::unselected::PatchedPods;
+use super::super::verdicts::{Evidence, PodList, VerdictCounts};
 use super::facts::{Published, Refusals, Source};
 use crate::config::Config;
 
 /// A write that is pending for longer than this is blocked.
 const PENDING_THRESHOLD: Duration = Duration::from_secs(1);
-/// In a large cluster, a slow list of pods must leave time for the endpoints.
-const PODS_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Sets `is_confirming` when a second read begins, because the first has found a problem.
 pub(super) async fn published(
     config: &Config,
     client: &Client,
     namespace: &str,
     session: &Session,
     is_full: bool,
+    is_confirming: &Cell<bool>,
 ) -> anyhow::Result<Published> {
     let mut published = if !is_full && let Some(summary) = current_summary(config, session).await? {
         Published { rootless_imports: rootless_imports(config, session).await?, ..reported(summary) }
@@ -43,7 +44,7 @@ pub(super) async fn published(
             ..Published::default()
         }
     } else {
-        compared(config, client, namespace).await?
+        compared(config, client, namespace, is_confirming).await?
     };
     let bound = bindings::read(config, client, |_| true).await.what;
     published.refused_bindings = bound.into_iter().map(|bound| (bound.object, bound.refusals)).collect();
@@ -58,25 +59,34 @@ pub(super) async fn published(
     Ok(published)
 }
 
-async fn compared(config: &Config, client: &Client, namespace: &str) -> anyhow::Result<Published> {
-    let (state, patched) = tokio::join!(
-        ObservedState::read(config, client, namespace),
-        PatchedPods::list(config, client, PODS_TIMEOUT)
-    );
-    let state = state?;
-    let mut published = Published {
-        unlisted_pods: patched.as_ref().err().map(|error| format!("{error:#}")),
-        unselected: patched.unwrap_or_default().unselected(&state).as_slice().into(),
-        ..observed(&state)
+async fn compared(
+    config: &Config,
+    client: &Client,
+    namespace: &str,
+    is_confirming: &Cell<bool>,
+) -> anyhow::Result<Published> {
+    let read = async || {
+        let (state, pods) = tokio::join!(
+            ObservedState::read(config, client, namespace),
+            PodList::start(config, client, None, PodList::SHORT_TIMEOUT)
+        );
+        let state = state?;
+        anyhow::Ok((observed(&state), Evidence::gather(config, client, &state, pods, &|_| true).await?))
     };
-    // Two states would take twice the memory.
-    drop(state);
-    if !published.waiting.is_empty() {
+    let (mut published, mut evidence) = read().await?;
+    if !published.waiting.is_empty() || evidence.counts().not_served.services > 0 {
+        is_confirming.set(true);
         tokio::time::sleep(PENDING_THRESHOLD).await;
-        let still = BTreeSet::from_iter(waiting(&ObservedState::read(config, client, namespace).await?));
+        let (later, later_evidence) = read().await?;
+        let still = BTreeSet::from_iter(later.waiting);
         published.waiting.retain(|write| still.contains(write));
+        evidence.confirm(&later_evidence.failing());
     }
-    Ok(published)
+    Ok(Published {
+        unselected: evidence.unselected.as_slice().into(),
+        verdicts: Some(evidence.counts()),
+        ..published
+    })
 }
 
 fn observed(state: &ObservedState) -> Published {
@@ -123,6 +133,7 @@ fn reported(summary: Summary) -> Published {
     }
     Published {
         source: Source::Leader,
+        verdicts: VerdictCounts::reported(&summary),
         services: summary.services,
         sessions: summary.sessions.len(),
         waiting,

@@ -5,9 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use zoobridge_core::exports::UnselectedPods;
 use zoobridge_core::model::ServiceKey;
 use zoobridge_core::publish::Reason;
+use zoobridge_core::verdict::{Cause, Provider, Verdict};
 
 use crate::cli::tools::SomeArgs;
 use crate::cli::tools::observed::ObservedState;
+use crate::cli::tools::verdicts::Evidence;
+
+const NOT_MOVED: &str = "its strict pods all still register themselves, so the application has not moved; set the \
+                         staging address in the application's own manifests";
 
 /// The selected Services with problems.
 #[derive(Default)]
@@ -19,7 +24,12 @@ pub(super) struct Problems {
     pub(super) refused: usize,
 }
 
-pub(super) fn problems(args: &SomeArgs, observed: &ObservedState, unselected: &[UnselectedPods]) -> Problems {
+pub(super) fn problems(
+    args: &SomeArgs,
+    observed: &ObservedState,
+    evidence: &Evidence,
+    verdicts: &BTreeMap<ServiceKey, Verdict>,
+) -> Problems {
     let mut problems = Problems::default();
     let existing = observed.store.keys().chain(observed.imports.keys().cloned());
     let existing: BTreeSet<_> = existing.filter(|key| args.is_about(key)).collect();
@@ -30,6 +40,7 @@ pub(super) fn problems(args: &SomeArgs, observed: &ObservedState, unselected: &[
         let refusals = refusals
             .filter(|refusal| !refusal.is_warning() && refusal.reason() != Reason::RegistrationDiffers);
         if args.named_keys().any(|named| named == key) {
+            reasons.extend(evidence.has_not_moved(observed, key).then(|| NOT_MOVED.to_owned()));
             reasons.extend(
                 refusals.clone().filter(|refusal| !refusal.only_omits_parameter()).map(ToString::to_string),
             );
@@ -52,9 +63,16 @@ pub(super) fn problems(args: &SomeArgs, observed: &ObservedState, unselected: &[
             .failed
             .insert(ServiceKey::new(namespace, "*"), ["the namespace has no Services".to_owned()].into());
     }
-    for pods in unselected.iter().filter(|pods| args.is_about(&pods.service)) {
+    for pods in evidence.unselected.iter().filter(|pods| args.is_about(&pods.service)) {
         let reasons = problems.failed.entry(pods.service.clone()).or_default();
         reasons.insert(format!("{pods}; {}", UnselectedPods::REMEDY));
+    }
+    for (key, verdict) in verdicts.iter().filter(|(_, verdict)| verdict.fails()) {
+        // An unwritten endpoint is a difference of its directory.
+        let mut causes = evidence.providers[key].values().filter_map(Provider::cause);
+        if causes.any(|cause| !matches!(cause, Cause::NotWritten | Cause::Refused(_))) {
+            problems.failed.entry(key.clone()).or_insert_with(|| [format!("not served: {verdict}")].into());
+        }
     }
     problems
 }

@@ -95,7 +95,7 @@ impl Resolution {
 
 impl Cohort {
     /// The refused names, except those that another view or a held rule publishes in the same format.
-    fn ungranted(&self) -> Vec<(Format, String)> {
+    pub(super) fn ungranted(&self) -> Vec<(Format, String)> {
         let is_published = |format: Format, name: &str| {
             let of_format = self.requested.wanted.iter().filter(|wanted| wanted.viewed.format == format);
             of_format.flat_map(|wanted| wanted.target.claims()).any(|claim| claim.name == name)

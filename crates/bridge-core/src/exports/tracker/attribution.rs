@@ -65,7 +65,7 @@ impl PodAddress<'_> {
     }
 }
 
-fn application(export: &Export) -> &str {
+pub(super) fn application(export: &Export) -> &str {
     export.setting("application").unwrap_or(&export.name)
 }
 

@@ -133,6 +133,21 @@ impl Refusals {
         })
     }
 
+    /// Those of one Service. Persistent and unreadable znodes come last.
+    pub(super) fn instances_of(
+        &self,
+        key: &ServiceKey,
+    ) -> impl Iterator<Item = (usize, &ZnodePath, &Denied)> {
+        let groups = self.denied.get(key).into_iter().flat_map(|groups| groups.keys().rev());
+        groups.flat_map(move |(reason, index, directory)| {
+            let all = self
+                .instances
+                .get(&(*index, directory.clone()))
+                .and_then(|all| all.get(&(key.clone(), *reason)));
+            all.into_iter().flatten().map(|(path, denied)| (*index, path, denied))
+        })
+    }
+
     /// The Services with a refusal of this kind in their plan.
     pub(super) fn of(&self, reason: ImportReason) -> Vec<ServiceKey> {
         if self.counts.get(&Obstacle::Refusal(reason)).is_none_or(|count| *count == 0) {

@@ -9,6 +9,7 @@ use crate::model::{AddressKind, Host, PodId, Service, Slice, ZnodePath};
 use crate::owner::Owner;
 use crate::publish::{Desired, ExportSource, Publication, Refusal};
 use crate::publisher::store::StoreView;
+use crate::verdict::Cause;
 
 /// The registration state of a pod for one or several Services. Of several, the maximum applies.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +33,8 @@ pub struct ServicePods<'a> {
     desired: Desired,
     /// See [`Planner::has_other_addresses`].
     is_indirect: bool,
+    /// Whether it is to be published at a load balancer that has no address.
+    awaits_load_balancer: bool,
     /// Empty if the Service's annotations have the exports.
     pods: BTreeMap<PodId, PodExports>,
 }
@@ -52,6 +55,11 @@ impl Planner {
         let source = self.guard.source(service, &self.rules);
         let resolution = self.resolve(store, service, &slices(store, service), now);
         let is_indirect = self.has_other_addresses(&resolution, &desired);
+        let awaits_load_balancer = service.awaits_load_balancer()
+            && resolution.wanted().any(|Publication { wishes, grant, .. }| {
+                wishes.selection.address == AddressKind::LoadBalancer
+                    && grant.addresses.contains(&AddressKind::LoadBalancer)
+            });
         let mut pods = match source {
             ExportSource::Service => BTreeMap::new(),
             _ => resolution.pods(&desired, &self.roots),
@@ -59,7 +67,7 @@ impl Planner {
         for (pod, exports) in &mut pods {
             exports.require_names(&store.pod_options(*pod).unwrap_or_default());
         }
-        ServicePods { service, source, desired, is_indirect, pods }
+        ServicePods { service, source, desired, is_indirect, awaits_load_balancer, pods }
     }
 
     /// Why consumers lack exports of a Service's ready pods.
@@ -99,7 +107,7 @@ impl Planner {
     pub fn registration(
         &self,
         store: &impl StoreView,
-        ServicePods { service, source, desired, is_indirect, pods }: &ServicePods<'_>,
+        ServicePods { service, source, desired, is_indirect, awaits_load_balancer, pods }: &ServicePods<'_>,
         pod: PodId,
         now: Duration,
     ) -> RegistrationState {
@@ -137,6 +145,10 @@ impl Planner {
         // The leaves of older pods stay, but this pod would not get any.
         if desired.undetermined.values().any(|kept| hosts.iter().any(|host| kept.has(host))) {
             return RegistrationState::Refused(reasons());
+        }
+        if *awaits_load_balancer && store.pod_options(pod).is_some_and(|options| options.is_strict()) {
+            let cause = Cause::LoadBalancerPending;
+            return RegistrationState::Refused([format!("{cause}; {}", cause.remedy())].into());
         }
         let leaves = || desired.leaves.keys().filter(|path| is_its(path));
         let missing: Vec<_> = leaves().filter(|path| !self.ledger.is_settled(path)).collect();

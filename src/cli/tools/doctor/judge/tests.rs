@@ -34,7 +34,7 @@ fn healthy() -> EnsembleFacts {
             record_readers: RecordReaders::NoRecords,
             members: String::new(),
         }),
-        published: Ok(Published { services: 3, sessions: 1, ..Published::default() }),
+        published: Ok(Published { services: 3, sessions: 1, ..judged() }),
         acls: vec![directory("/services", &["world:anyone:cdrwa"])],
         server_pods: super::super::facts::ServerPods::default(),
         shared_nodes: Vec::new(),
@@ -74,6 +74,10 @@ fn failed(checks: &[Check]) -> Vec<String> {
         })
         .map(|check| format!("{:?}: {}: {}", check.verdict, check.check, check.found))
         .collect()
+}
+
+fn judged() -> Published {
+    Published { verdicts: Some(Default::default()), ..Published::default() }
 }
 
 #[test]
@@ -166,7 +170,7 @@ fn each_fault_has_its_check() {
                     Some("shop/payments".to_owned()),
                     "create /services/payments/10.1.2.3:80".to_owned(),
                 )];
-                facts.published = Ok(Published { sessions: 1, waiting, ..Published::default() });
+                facts.published = Ok(Published { sessions: 1, waiting, ..judged() });
             },
             "Problem: endpoints: not written yet: create /services/payments/10.1.2.3:80",
         ),
@@ -203,10 +207,7 @@ fn each_fault_has_its_check() {
             "Warning: member lists: zk-0:2181 has the voters 1; zk-1:2181 has the voters 1,2",
         ),
         (
-            |facts| {
-                facts.published =
-                    Ok(Published { sessions: 1, servers_ahead_ms: 60_000, ..Published::default() })
-            },
+            |facts| facts.published = Ok(Published { sessions: 1, servers_ahead_ms: 60_000, ..judged() }),
             "Warning: clock of ZooKeeper: this machine's clock is 60 s behind ZooKeeper's",
         ),
     ];
@@ -313,6 +314,6 @@ fn a_pending_write_is_shown_without_its_token() {
     let mut facts = healthy();
     let write = "create /dubbo/a.B/providers/dubbo%3A%2F%2F10.1.2.3%3A1%2Fa.B";
     let waiting = vec![(None, format!("{write}%3Ftoken%3Dsecret"))];
-    facts.published = Ok(Published { sessions: 1, waiting, ..Published::default() });
+    facts.published = Ok(Published { sessions: 1, waiting, ..judged() });
     assert_eq!(failed(&ensemble(&facts)), [format!("Problem: endpoints: not written yet: {write}")]);
 }

@@ -1,0 +1,12 @@
+//! Reads the evidence for a verdict that no watch delivers. The leader and the tools share these reads.
+
+mod imports;
+mod pods;
+
+use std::time::Duration;
+
+pub use imports::providers_of_import;
+pub use pods::{list_running_pods, registered_addresses};
+
+/// After this time, the result of a leader's read is unknown.
+pub(crate) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,0 +1,98 @@
+//! What the staging root shows about providers, for the verdict.
+
+use std::collections::HashSet;
+use std::net::IpAddr;
+
+use super::Tracker;
+use super::attribution::application;
+use crate::exports::Grants;
+use crate::exports::partition::Member;
+use crate::format::{Export, shortened};
+use crate::model::{PodId, ServiceKey};
+use crate::publish::ExportProblem;
+
+/// The registrations of a pod that a Service selects.
+pub(crate) enum Staged {
+    /// Nothing that counts is or was registered.
+    Nothing,
+    /// Its registrations are gone. It may still have their exports.
+    Lost,
+    /// All of them are disabled or optional.
+    Unwanted,
+    /// No Service publishes one of them.
+    Unpublished(ExportProblem),
+    Exports,
+}
+
+impl Tracker {
+    pub(crate) fn staged(&self, grants: &Grants<'_>, member: &Member<'_>) -> Staged {
+        let Some(pod) = self.pod(&grants.service.key, member.id()) else { return Staged::Nothing };
+        if pod.absence.as_ref().is_some_and(|absence| absence.is_loss) {
+            return Staged::Lost;
+        }
+        let is_optional = pod.options.optional_names();
+        let is_wanted = |export: &Export| !export.is_disabled && !is_optional(export.claim());
+        let name = |export: &Export| shortened(export.claim());
+        if let Some(export) = self.unpublished(pod, member).first() {
+            return Staged::Unpublished(ExportProblem::Required {
+                format: export.format,
+                name: name(export),
+            });
+        }
+        if let Some(export) =
+            pod.exports().find(|export| is_wanted(export) && !self.has_port(member, export.port))
+        {
+            return Staged::Unpublished(ExportProblem::Port { name: name(export), port: export.port });
+        }
+        if pod.has_exports() {
+            return if pod.exports().all(|export| export.is_disabled) {
+                Staged::Unwanted
+            } else {
+                Staged::Exports
+            };
+        }
+        let mut staged = if pod.is_revoked { Staged::Lost } else { Staged::Nothing };
+        for address in self.addresses_of(pod, std::slice::from_ref(member), grants) {
+            if let Some((format, name)) = self.ungranted(pod, &address).into_iter().min() {
+                return Staged::Unpublished(ExportProblem::NotGranted { format, name });
+            }
+            let mut stored = self.registrations.at(address.ip).iter();
+            if stored.any(|one| address.has_port(&one.export) && !is_wanted(&one.export)) {
+                staged = Staged::Unwanted;
+            }
+        }
+        staged
+    }
+
+    /// The enabled registrations at addresses that no Service tracks, each with the pod that its session has belonged
+    /// to. An address that shares its application and a name with a published Service is left out, as the other colour
+    /// of a blue-green release.
+    pub(crate) fn untracked(
+        &self,
+        is_published: impl Fn(&ServiceKey) -> bool,
+    ) -> Vec<(IpAddr, &Export, Option<PodId>)> {
+        let tracked: HashSet<_> = self.addresses.iter().map(|(ip, _)| *ip).collect();
+        let mut addresses: Vec<_> =
+            self.registrations.addresses().filter(|ip| !tracked.contains(ip)).collect();
+        if addresses.is_empty() || !self.registrations.is_complete() {
+            return Vec::new();
+        }
+        let services = self.services.iter().filter(|(key, _)| is_published(key));
+        let pods = services.filter_map(|(_, service)| service.pods.values().find(|pod| pod.has_exports()));
+        let published: HashSet<(&str, &str)> =
+            pods.flat_map(|pod| pod.exports()).map(|export| (application(export), export.claim())).collect();
+        addresses.retain(|ip| {
+            !self
+                .registrations
+                .at(*ip)
+                .iter()
+                .any(|one| published.contains(&(application(&one.export), one.export.claim())))
+        });
+        let stored =
+            addresses.into_iter().flat_map(|ip| self.registrations.at(ip).iter().map(move |one| (ip, one)));
+        stored
+            .filter(|(_, one)| !one.export.is_disabled)
+            .map(|(ip, one)| (ip, &*one.export, self.owner(ip, one.session)))
+            .collect()
+    }
+}

@@ -1,0 +1,96 @@
+//! Lists the providers of imported Services, for the verdict. One is missing only if its Service has no ready endpoint:
+//! refusing some instances is what `addresses` and `ports` are for.
+
+use std::collections::BTreeMap;
+
+use super::ImportPlanner;
+use crate::format::Format;
+use crate::import::{Import, ObservedService, Source};
+use crate::model::{Known, ServiceKey, ZnodePath};
+use crate::verdict::{Cause, Provider, Providers, Visibility};
+
+/// What is known of an imported Service without a ready endpoint, and what must be read to know more.
+#[derive(Debug, Clone, Default)]
+pub struct EmptyImport {
+    /// The providers that need no read.
+    pub providers: Providers,
+    /// Refused znodes with their format and service, and the cause if they turn out to be live providers.
+    pub refused: Vec<(ZnodePath, Format, String, Cause)>,
+    /// Its source, if the import's `names` no longer has that.
+    pub excluded: Option<(Format, Source)>,
+    /// The root and the service, if it stands for a Dubbo interface without any registration.
+    pub interface: Option<(ZnodePath, String)>,
+}
+
+/// The most refused znodes that are read for one Service.
+const MAX_REFUSED: usize = 32;
+
+impl ImportPlanner {
+    /// The existing Services that depend on imports, and have no ready endpoint. None while one side is unknown.
+    pub fn empty_imports(&self) -> BTreeMap<ServiceKey, EmptyImport> {
+        if self.is_stale || !self.cluster.is_synced() {
+            return BTreeMap::new();
+        }
+        let mut keys = self.cluster.ours();
+        keys.retain(|key| !self.cluster.has_ready_endpoints(key));
+        keys.into_iter().filter_map(|key| Some((key.clone(), self.empty_import(&key)?))).collect()
+    }
+
+    fn empty_import(&self, key: &ServiceKey) -> Option<EmptyImport> {
+        let service = match self.cluster.service(key)? {
+            ObservedService::Ours(service) => service,
+            ObservedService::Elsewhere(service) if service.is_released() => service,
+            _ => return None,
+        };
+        if service.has_selector || service.is_terminating {
+            return None;
+        }
+        let claims = || self.claims.of(key).iter().chain(self.claims.published(key));
+        let own = claims()
+            .filter(|(claim, _)| service.source.as_ref().is_none_or(|source| *source == claim.source));
+        let ready = own.flat_map(|(_, backends)| backends).filter(|(_, backend)| backend.ready);
+        let cause = self
+            .refused(key)
+            .first()
+            .map_or(Cause::NotWritten, |refusal| Cause::NotImported(refusal.to_string()));
+        let providers = ready
+            .map(|(address, _)| Provider::named(address.to_string(), Visibility::Missing(cause.clone())));
+        let refused = self.refusals.instances_of(key).take(MAX_REFUSED).map(|(index, path, denied)| {
+            let format = self.registries[index].import().format;
+            let name = format.identity(&denied.service)[0].to_owned();
+            (path.clone(), format, name, Cause::NotImported(denied.why.clone()))
+        });
+        let mut empty = EmptyImport {
+            providers: providers.collect(),
+            refused: refused.collect(),
+            ..EmptyImport::default()
+        };
+        let Some((index, source)) = self.position(&service.import).zip(service.source) else {
+            return Some(empty);
+        };
+        let registry = &self.registries[index];
+        let import @ Import { format, root, .. } = registry.import();
+        if registry.exists(&source.directory) == Known::Unknown {
+            let unknown = Visibility::Unknown("cannot be read through the import's root");
+            empty.providers.extend([Provider::named(source.directory.to_string(), unknown)]);
+        } else if !import.wants(format.identity(&source.service)[0]) {
+            empty.excluded = Some((*format, source));
+        } else if *format == Format::Dubbo
+            && claims().next().is_none()
+            && import.service_of(&source.service) == *key
+        {
+            empty.interface = Some((root.clone(), source.service));
+        }
+        Some(empty)
+    }
+}
+
+impl EmptyImport {
+    /// Whether nothing suggests a provider.
+    pub fn is_idle(&self) -> bool {
+        self.providers.is_empty()
+            && self.refused.is_empty()
+            && self.excluded.is_none()
+            && self.interface.is_none()
+    }
+}

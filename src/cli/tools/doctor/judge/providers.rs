@@ -1,0 +1,62 @@
+//! The checks for running providers that callers cannot find.
+
+use zoobridge_controllers::publish::Unserved;
+use zoobridge_core::exports::UnselectedPods;
+use zoobridge_core::format::printable;
+
+use super::super::facts::Published;
+use super::{Check, Verdict, count, examples};
+use crate::cli::tools::verdicts::VerdictCounts;
+
+const CHECK: &str = "providers";
+/// Scripts know one of the causes under this name.
+const UNSELECTED: &str = "unselected pods";
+
+pub(super) fn checks(Published { verdicts, unselected, refused, .. }: &Published) -> Vec<Check> {
+    let mut checks = vec![match verdicts {
+        Some(counts) => worst(counts, refused.objects > 0),
+        None => Check::new(
+            CHECK,
+            Verdict::CannotTell,
+            "no leader reports them; add --full outside the bridge's pod",
+        ),
+    }];
+    if !unselected.examples.is_empty() {
+        let named: Vec<_> = unselected.examples.iter().map(|example| printable(example)).collect();
+        let all = unselected.services.max(named.len());
+        checks.push(
+            Check::new(UNSELECTED, Verdict::Problem, examples(named, all)).remedy(UnselectedPods::REMEDY),
+        );
+    } else if let Some(why) = verdicts.as_ref().and_then(|counts| counts.unlisted_pods.as_ref()) {
+        checks.push(Check::new(UNSELECTED, Verdict::CannotTell, why));
+    }
+    checks
+}
+
+fn worst(
+    VerdictCounts { served, not_served, refused, unknown, .. }: &VerdictCounts,
+    has_refusals: bool,
+) -> Check {
+    let all = [(Verdict::Problem, not_served), (Verdict::Warning, refused), (Verdict::CannotTell, unknown)];
+    let Some((result, Unserved { services, examples: first })) =
+        all.into_iter().find(|(_, some)| some.services > 0)
+    else {
+        let found = match served {
+            Some(served) => format!("{} served", count(*served, "Service is", "Services are")),
+            None if has_refusals => {
+                "the leader reports none as missing; it does not check refused Services".to_owned()
+            }
+            None => "the leader reports none as missing".to_owned(),
+        };
+        return Check::ok(CHECK, found);
+    };
+    let named = first
+        .iter()
+        .map(|(service, verdict)| printable(&format!("{service} is {}: {}", verdict.state, verdict.reason)));
+    let remedies: Vec<_> = first
+        .iter()
+        .filter_map(|(service, verdict)| Some(format!("{service}: {}", verdict.remedy.as_ref()?)))
+        .collect();
+    let check = Check::new(CHECK, result, examples(named.collect(), first.len().max(*services)));
+    if remedies.is_empty() { check } else { check.remedy(remedies.join("\n")) }
+}

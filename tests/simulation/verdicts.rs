@@ -1,0 +1,62 @@
+//! Compares the replicas' verdicts with what callers find, whenever the bridge must be healthy.
+//!
+//! - A Service is reported as not served only if callers have recently missed one of its providers.
+//! - It is reported if they have missed one for longer than the grace period, unless that may be intended.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use zoobridge_core::verdict::GRACE;
+
+use crate::cluster::{Checked, Cluster, PROMPT};
+use crate::tally::Check;
+
+/// A running provider that callers do not find, although the rules allow it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Missing {
+    pub(super) service: String,
+    pub(super) address: String,
+    /// Whether it looks like a pod that was taken offline.
+    pub(super) may_be_intended: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Verdicts {
+    since: BTreeMap<Missing, Duration>,
+    /// When callers last missed a provider of each Service.
+    last_missed: BTreeMap<String, Duration>,
+}
+
+const SCAN: Duration = Duration::from_secs(10);
+
+impl Verdicts {
+    pub(super) fn check(
+        &mut self,
+        missing: Vec<Missing>,
+        reported: &BTreeSet<String>,
+        cluster: &Cluster,
+    ) -> Checked {
+        self.since.retain(|provider, _| missing.contains(provider));
+        for provider in missing {
+            self.last_missed.insert(provider.service.clone(), cluster.now);
+            self.since.entry(provider).or_insert(cluster.now);
+        }
+        for service in reported {
+            if cluster.is_overdue(self.last_missed.get(service).copied().unwrap_or_default(), SCAN + PROMPT) {
+                return Err(format!(
+                    "{service} is reported as not served, and callers find all its providers"
+                ));
+            }
+        }
+        // One scan notices an address, the next reads its pod, and the third has the result.
+        let due =
+            self.since.iter().filter(|(_, since)| cluster.is_overdue(**since, 3 * SCAN + GRACE + PROMPT));
+        for (Missing { service, address, .. }, _) in due.filter(|(provider, _)| !provider.may_be_intended) {
+            cluster.count(Check::NotServed);
+            if !reported.contains(service) {
+                return Err(format!("callers miss {address}, and {service} is not reported"));
+            }
+        }
+        Ok(())
+    }
+}
