@@ -145,7 +145,7 @@ fn each_alert_ends_with_a_command_and_has_an_entry_that_does_too() {
         let annotation =
             |key: &str| rule["annotations"][key].as_str().unwrap_or_else(|| panic!("{name} has no {key}"));
         let (_, command) = annotation("description").split_once(": ").unwrap();
-        is_a_command(command);
+        is_a_command(&command.replace(r#"{{ or $labels.namespace "zoobridge" }}"#, "zoobridge"));
         for key in ["runbook", "runbook_url"] {
             assert_eq!(annotation(key), format!("docs/runbook.md#{}", name.to_lowercase()));
         }
