@@ -20,6 +20,13 @@ def register(shop, interface, host):
     return shop.client.create(path, ephemeral=True, makepath=True)
 
 
+def replace_fence(shop):
+    """As the leader of an earlier release does, which then keeps no records for the tools."""
+    fence = shop.client.get(f"{STATE}/tools/fence")[0].decode()
+    shop.client.create(f"{fence}0", shop.client.get(fence)[0])
+    shop.client.delete(fence)
+
+
 def disabling_rule(host):
     settings = {"addresses": [host], "side": "provider", "parameters": {"disabled": True}}
     return json.dumps({"configVersion": "v2.7", "enabled": True, "configs": [settings]}).encode()
@@ -65,12 +72,13 @@ def test_self_registrations_are_found_in_any_directory(tmp_path, version):
     register(shop, "com.acme.Unlisted", PODS[0])
     register(shop, PUBLISHED, PODS[0])
     shop.wait_for_record("com.acme.Unlisted")
-    for has_leader in (True, False):
-        if not has_leader:
-            assert shop.processes.end("bridge") == 0
+    assert shop.processes.end("bridge") == 0
+    for has_records in (True, False):
+        if not has_records:
+            replace_fence(shop)
         assert "still register themselves" in reasons("slow")["ExportsUnknown"]
         assert "com.acme.Unlisted (dubbo at port 20880) would not be published" in reasons("orders")["RegistrationDiffers"]
-        assert bool(shop.of_tools.requests_with(FOREIGN)) != has_leader
+        assert bool(shop.of_tools.requests_with(FOREIGN)) != has_records
     for command in ("adopt default", "uninstall --yes"):
         shop.tool(command)
         assert not shop.of_tools.requests_with("/consumers/"), command
@@ -83,6 +91,19 @@ def test_tools_find_kept_znodes_in_a_foreign_directory_that_nothing_requests(tmp
     assert "0 Services, 2 znodes" in shop.tool("status")[0]
     shop.client.delete(f"/dubbo/{PUBLISHED}/providers", recursive=True)
     eventually("the record is deleted", lambda: not search_records(shop.client, STATE))
+
+
+def test_tools_find_the_znodes_of_a_leader_that_has_not_recorded_their_directory(tmp_path):
+    shop = SmallInstallation(tmp_path, "ours", AgedRegistry())
+    eventually("the leader has stored its fence", lambda: shop.client.exists(f"{STATE}/tools/fence"))
+    assert shop.processes.end("bridge") == 0
+    shop.api.request("DELETE", "api/v1/namespaces/default/services/orders")
+    replace_fence(shop)
+    for name in shop.client.get_children(STATE):
+        if name.startswith("services-"):
+            shop.client.delete(f"{STATE}/{name}", recursive=True)
+    assert "0 Services, 2 znodes" in shop.tool("status")[0]
+    assert not shop.of_tools.requests_with("/consumers")
 
 
 @LONG

@@ -232,13 +232,16 @@ impl Reader<'_> {
         if session.support() == Support::Complete {
             return Ok(false);
         }
-        let known = self.mappings.len();
+        let before = std::mem::take(&mut self.mappings);
         for interface in mapped_interfaces(&self.rules, self.imports) {
             let Ok(path) = ZnodePath::new(&format!("{DUBBO_MAPPING}/{interface}")) else { continue };
             session.add_watch(path.as_str(), AddWatchMode::PersistentRecursive).await?;
             self.mappings.insert(path);
         }
-        Ok(self.mappings.len() > known)
+        for path in before.difference(&self.mappings) {
+            session.remove_watch(path.as_str(), AddWatchMode::PersistentRecursive).await?;
+        }
+        Ok(!self.mappings.is_subset(&before))
     }
 
     async fn send(&self, event: RegistryEvent) {

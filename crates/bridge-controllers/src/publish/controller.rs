@@ -1,7 +1,6 @@
 //! The controller of the leader. It passes events to the planner, and starts the writes and reads that it decides on.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::net::IpAddr;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +32,7 @@ use super::history::Notes;
 use super::metrics::Instruments;
 use super::pods::list_pods;
 use super::queries::LeaderView;
-use super::registrations::{Foreign, Scope, watch_registrations};
+use super::registrations::{Foreign, Scope, SearchedPods, watch_registrations};
 use super::report::Reporter;
 use super::standby::Standby;
 use super::status::{STATUS_INTERVAL, Status};
@@ -56,8 +55,8 @@ struct Leader {
     pool: Pool,
     ensemble: Ensemble,
     client: Client,
-    /// The addresses of the pods that may register themselves, while the roots that consumers read are watched.
-    searched: Option<watch::Sender<BTreeSet<IpAddr>>>,
+    /// The pods that may register themselves, while the roots that consumers read are watched.
+    searched: Option<watch::Sender<SearchedPods>>,
     store: Store,
     planner: Planner,
     gates: Gates,
@@ -262,10 +261,10 @@ impl Leader {
         const NAME: &str = "self-registrations";
         match (self.searched.is_some(), self.planner.needs_self_registrations()) {
             (false, true) => {
-                let (sender, addresses) = watch::channel(self.planner.refresh_addresses_to_search());
+                let (sender, pods) = watch::channel(SearchedPods::of(&mut self.planner));
                 self.searched = Some(sender);
                 let roots = RegistrationRoots::real(self.planner.roots());
-                let scope = Scope { roots, foreign: Some(Foreign { pool: self.pool.clone(), addresses }) };
+                let scope = Scope { roots, foreign: Some(Foreign { pool: self.pool.clone(), pods }) };
                 let events = watch_registrations(self.ensemble.clone(), scope, self.planner.audit_interval());
                 driver.watch(NAME, events.map(Event::SelfRegistered));
             }
@@ -280,10 +279,10 @@ impl Leader {
 
     fn update_searched_addresses(&mut self) {
         let Some(sender) = &self.searched else { return };
-        let addresses = self.planner.refresh_addresses_to_search();
+        let pods = SearchedPods::of(&mut self.planner);
         sender.send_if_modified(|searched| {
-            let has_new = !addresses.is_subset(searched);
-            *searched = addresses;
+            let has_new = !pods.addresses.is_subset(&searched.addresses);
+            *searched = pods;
             has_new
         });
     }

@@ -23,7 +23,7 @@ use zk_wire::codes::ErrorCode;
 use zoobridge_core::exports::RegistrationRoots;
 use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
-use zoobridge_core::publisher::RegistrationEvent;
+use zoobridge_core::publisher::{Planner, RegistrationEvent};
 use zoobridge_core::queue::Backoff;
 use zoobridge_core::read_scope::ReadScope;
 use zoobridge_io::zookeeper::search::{Search, unless_hidden};
@@ -43,13 +43,31 @@ pub(super) struct Scope {
 pub(super) struct Foreign {
     /// The bridge's sessions, whose znodes are skipped.
     pub(super) pool: Pool,
-    /// The addresses of those pods. Only a new one is signalled as a change.
-    pub(super) addresses: watch::Receiver<BTreeSet<IpAddr>>,
+    /// Only a new address is signalled as a change.
+    pub(super) pods: watch::Receiver<SearchedPods>,
+}
+
+/// The pods that register themselves, or may do so.
+pub(super) struct SearchedPods {
+    pub(super) addresses: BTreeSet<IpAddr>,
+    /// Whether one of them has not been found yet.
+    pub(super) is_any_waiting: bool,
+}
+
+impl SearchedPods {
+    pub(super) fn of(planner: &mut Planner) -> Self {
+        SearchedPods {
+            addresses: planner.refresh_addresses_to_search(),
+            is_any_waiting: planner.has_waiting_pods(),
+        }
+    }
 }
 
 /// The rate of a search, and the pause after it while no address is new.
 const SEARCH_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(2_000).expect("it is not zero");
 const SEARCH_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
+/// The pause while a readiness gate may depend on the result.
+const WAITING_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 /// The number of directories that are read concurrently, and of znodes in each.
 const CONCURRENCY: usize = 32;
 
@@ -88,18 +106,18 @@ pub(super) fn watch_registrations(
 async fn search_repeatedly(
     mut watch: TreeWatch<'_>,
     roots: &RegistrationRoots,
-    Foreign { pool, addresses }: &Foreign,
+    Foreign { pool, pods }: &Foreign,
     sender: &mpsc::Sender<RegistrationEvent>,
 ) -> Result<Infallible, WatchError> {
     // The receiver is dropped together with this future.
     let send = |event| async { drop(sender.send(event).await) };
     let session = Arc::clone(&watch.session);
     let pace = Pace::new(SEARCH_READS_PER_SECOND);
-    let mut wanted = addresses.clone();
+    let mut wanted = pods.clone();
     let mut searches = 0_u32;
     loop {
         let began = Instant::now();
-        let addresses = wanted.borrow_and_update().clone();
+        let addresses = wanted.borrow_and_update().addresses.clone();
         send(RegistrationEvent::Begin).await;
         let search = Search { session: &session, roots, addresses: &addresses, pace: &pace };
         let mut directories = search.start().await?;
@@ -115,11 +133,12 @@ async fn search_repeatedly(
         searches = searches.saturating_add(1);
         // However often pods start, the server is searched for at most half of the time.
         sleep(began.elapsed()).await;
+        let backoff = if wanted.borrow().is_any_waiting { WAITING_BACKOFF } else { SEARCH_BACKOFF };
         tokio::select! {
             biased;
             audit = watch.next() => drop(audit?),
             Ok(()) = wanted.changed() => searches = 0,
-            () = sleep(SEARCH_BACKOFF.delay(searches)) => {}
+            () = sleep(backoff.delay(searches)) => {}
         }
     }
 }

@@ -156,6 +156,13 @@ impl Exports {
         }
     }
 
+    /// Whether a pod is up, and is known to have neither exports nor a self-registration.
+    pub(super) fn has_waiting_pods(&self) -> bool {
+        self.unknown
+            .iter()
+            .any(|(key, all)| all.len() > self.self_registered.get(key).map_or(0, BTreeMap::len))
+    }
+
     /// Takes the records that have changed.
     pub(super) fn take_records(&mut self) -> BTreeMap<RecordKey, Option<Bytes>> {
         std::mem::take(&mut self.changed)

@@ -39,6 +39,12 @@ pub(super) struct FurtherDirectories {
 const FURTHER: &str = "further-directories-";
 
 impl RecordedDirectories {
+    /// The record with the path of the leader's fence. The directories are complete only while that fence exists, since a
+    /// leader before 0.6 replaces the fence, and does not record all of them.
+    pub fn fence_key() -> RecordKey {
+        RecordKey::new("tools", "fence")
+    }
+
     /// Those of the selected Services, including the directories that they request.
     pub fn stored(records: &Records, is_selected: impl Fn(&ServiceKey) -> bool) -> Self {
         let selected =

@@ -13,7 +13,7 @@ use zk_client::{Credentials, Lost, Opening, RequestError, Support, WatchSet};
 use zk_wire::ids::{SessionId, Zxid};
 use zoobridge_core::compact_path::CompactPath;
 use zoobridge_core::model::ZnodePath;
-use zoobridge_core::publisher::{Applied, InheritedLeaves, LeafLists};
+use zoobridge_core::publisher::{Applied, InheritedLeaves, LeafLists, RecordedDirectories};
 
 use super::error::{PoolError, WriteError, is_transient};
 use super::failures::Failures;
@@ -136,6 +136,7 @@ impl Shared {
         let records =
             read_state(&first, &self.own.paths, None).await.map_err(failed("read the bridge's state"))?;
         self.state.inherit(records.clone());
+        self.state.set(RecordedDirectories::fence_key(), Some(self.own.fence.path().to_owned().into()));
         Holds(self).inherit(&records);
         Failures(self).forget_inherited(&records);
         let mut inherited = Vec::new();

@@ -13,7 +13,7 @@ use zoobridge_core::exports::RegistrationRoots;
 use zoobridge_core::format::Format;
 use zoobridge_core::model::{ServiceKey, ZnodePath};
 use zoobridge_core::publish::Reason;
-use zoobridge_core::publisher::{Applied, RecordedDirectories};
+use zoobridge_core::publisher::RecordedDirectories;
 use zoobridge_core::read_scope::ReadScope;
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::zookeeper::own::created::has_leaves;
@@ -21,7 +21,7 @@ use zoobridge_io::zookeeper::search::Search;
 use zoobridge_io::zookeeper::{Own, Pace, Tree, created_directories};
 
 use super::super::installation::children;
-use super::{Holds, ObservedState, Registry, leader_name};
+use super::{Holds, ObservedState, Registry};
 use crate::config::Config;
 
 /// The Services and groups whose directories are read.
@@ -45,6 +45,7 @@ pub(super) struct RegistryReader<'a> {
     listed: BTreeSet<ZnodePath>,
     /// The addresses whose self-registrations are all in `listed`.
     searched: BTreeSet<IpAddr>,
+    has_all_providers: bool,
 }
 
 const CANNOT_READ: &str = "cannot read ZooKeeper";
@@ -71,6 +72,7 @@ impl<'a> RegistryReader<'a> {
             roots: roots.0.into_values().chain(groups).collect(),
             listed: BTreeSet::new(),
             searched: BTreeSet::new(),
+            has_all_providers: false,
         })
     }
 
@@ -139,18 +141,21 @@ impl<'a> RegistryReader<'a> {
         Registry { tree, ours, records }: &mut Registry,
     ) -> Result<(), RequestError> {
         let recorded = RecordedDirectories::stored(records, |key| selection.contains(key));
-        // Without a leader, the result of its last search may be outdated.
-        if !recorded.searched.is_empty()
-            && matches!(leader_name(self.session, &self.own.fence).await, Ok(Some(_)))
-        {
+        let fence = records.get(&RecordedDirectories::fence_key()).map(|path| String::from_utf8_lossy(path));
+        let is_complete = match fence {
+            Some(path) => matches!(self.session.exists(&path).await, Ok(Some(_))),
+            None => false,
+        };
+        if is_complete {
             self.searched = recorded.searched;
         }
         let mut paths: BTreeSet<_> =
             recorded.directories.iter().filter_map(|path| ZnodePath::new(path).ok()).collect();
         let is_about_all = matches!(selection, Selection::All);
-        if is_about_all && !ours.is_empty() && Applied::stored(records).is_none() {
-            // This identity may not read the records, so the bridge's leaves can be anywhere.
+        if is_about_all && !ours.is_empty() && !is_complete {
+            // The records are unreadable or those of an earlier release, so the bridge's leaves can be anywhere.
             *tree = self.read_all_providers().await?;
+            self.has_all_providers = true;
             self.listed = tree.znodes.keys().cloned().collect();
         } else if !matches!(selection, Selection::Alone(_)) {
             let staging = self.config.export_sources().staging;
@@ -184,7 +189,7 @@ impl<'a> RegistryReader<'a> {
             paths.extend(dry_run.desired(store, &key).companions.into_iter().map(|znode| znode.path));
             addresses.extend(dry_run.addresses_to_search(&key).difference(&self.searched).copied());
         }
-        if !addresses.is_empty() && !matches!(selection, Selection::Alone(_)) {
+        if !addresses.is_empty() && !self.has_all_providers && !matches!(selection, Selection::Alone(_)) {
             paths.extend(self.search(&addresses).await?);
             self.searched.extend(addresses);
         }

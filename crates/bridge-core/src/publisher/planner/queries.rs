@@ -44,6 +44,11 @@ impl Planner {
         self.comparison.is_needed()
     }
 
+    /// Whether the readiness gate of a pod may wait for the search for self-registrations.
+    pub fn has_waiting_pods(&self) -> bool {
+        self.exports.has_waiting_pods()
+    }
+
     /// Whether a change of this owner is coalesced with later ones.
     pub fn is_coalescing(&self, owner: &Owner) -> bool {
         self.limits.is_coalescing(owner)
