@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """api.py [--write]: compares the public Rust API with api.txt, or rewrites that file.
 
-The listing has each path, field, variant and method, and says whether a type can be built or matched exhaustively.
+The listing has each path, field, variant and method with its type or signature, and the traits of each type. It says
+whether a type can be built or matched exhaustively.
 It is read from the JSON of rustdoc, and follows re-exports into the internal crates.
 """
 
@@ -15,12 +16,16 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from signatures import Signatures
+
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 LISTING = HERE / "api.txt"
 CRATES = ("zab", "zk_client", "zk_wire", "zoobridge")
 # Hidden from the documentation, but stable.
 OLD_PATHS = "compat::paths"
+# The other auto traits are unstable, or follow from details that no release has promised.
+AUTO_TRAITS = ("Send", "Sync")
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR") or ROOT / "target")
 
 Item = dict[str, Any]
@@ -44,6 +49,13 @@ class Crate:
         self.paths: dict[str, Item] = document["paths"]
         self.root = self.item(document["root"])
         self.by_path = {(tuple(found["path"]), found["kind"]): key for key, found in self.paths.items()}
+        self.signatures = Signatures(self.name_of)
+
+    def name_of(self, path: Item) -> str:
+        """The declared name of a type or trait. A name as common as `Error` also gets its module, if it is not ours."""
+        declared = self.paths.get(str(path["id"]), {}).get("path") or path["path"].split("::")
+        is_ambiguous = declared[-1] in ("Error", "Instant", "Mutex", "Receiver", "Sender", "TcpStream") and not load(declared[0])
+        return "::".join(declared) if is_ambiguous else declared[-1]
 
     def item(self, key: int | str) -> Item:
         return self.items[str(key)]
@@ -80,22 +92,39 @@ def fields(crate: Crate, shape: Any) -> tuple[list[Item], bool]:
     return [crate.item(key) for key in keys if key is not None], is_complete
 
 
+def traits(crate: Crate, blocks: list[Item]) -> Iterator[str]:
+    for block in blocks:
+        if block["trait"] and not block["blanket_impl"] and not block["is_negative"]:
+            name = crate.signatures.path(block["trait"])
+            if name in AUTO_TRAITS or not block["is_synthetic"]:
+                yield name
+
+
 def members(crate: Crate, item: Item, path: str) -> Iterator[str]:
     ((kind, inner),) = item["inner"].items()
+    inner = inner if isinstance(inner, dict) else {}
+    write = crate.signatures
+    name = path + (write.generics(inner["generics"]) if "generics" in inner else "")
     is_exhaustive = "non_exhaustive" not in str(item["attrs"])
     if kind in ("struct", "variant"):
         found, is_complete = fields(crate, inner["kind"])
-        names = [field["name"] for field in found] + ([] if is_complete and is_exhaustive else [".."])
-        yield f"{path} {{ {', '.join(names)} }}" if names else path
+        typed = [f"{field['name']}: {write.type(field['inner']['struct_field'])}" for field in found]
+        typed += [] if is_complete and is_exhaustive else [".."]
+        yield f"{name} {{ {', '.join(typed)} }}" if typed else name
     elif kind == "enum":
-        yield f"{path} enum" if is_exhaustive else f"{path} enum, non_exhaustive"
+        yield f"{name} enum" if is_exhaustive else f"{name} enum, non_exhaustive"
         for key in inner["variants"]:
             yield from members(crate, crate.item(key), f"{path}::{crate.item(key)['name']}")
     elif kind == "function":
-        yield f"{path}/{len(inner['sig']['inputs'])}"
+        yield name + write.function(inner)
+    elif inner.get("type"):
+        yield f"{name} {kind}: {write.type(inner['type'])}"
     else:
-        yield f"{path} {kind}"
-    blocks = [block["inner"]["impl"] for block in crate.visible(inner.get("impls", []))] if isinstance(inner, dict) else []
+        yield write.bounded(f"{name} {kind}", inner.get("bounds", []))
+    blocks = [block["inner"]["impl"] for block in crate.visible(inner.get("impls", []))]
+    own_blocks = [block for block in blocks if block["for"].get("resolved_path", {}).get("id") == item["id"]]
+    if implemented := sorted(set(traits(crate, own_blocks)) - {"StructuralPartialEq"}):
+        yield f"{path} implements {', '.join(implemented)}"
     keys = inner["items"] if kind == "trait" else [key for block in blocks if not block["trait"] for key in block["items"]]
     for member in crate.visible(keys):
         yield from members(crate, member, f"{path}::{member['name']}")
