@@ -27,11 +27,12 @@ TEXTS = ("*.md", "docs/*", "mkdocs.yml", ".github/*")
 # No long check reads these.
 UNUSED = (
     *(".ci/run", ".ci/quick", ".ci/tiers/*", ".ci/inputs.py", ".ci/check-terms", ".ci/check-statements", ".ci/nonstandard-*"),
-    *("tests/releases/api.*", "tests/releases/signatures.py", "tests/releases/links.txt"),
+    *("tests/releases/api.*", "tests/releases/signatures.py", "tests/releases/links.txt", "tests/e2e/alerts/*"),
 )
+TESTS_OF_THE_SERVER = ("fuzz/*", "crates/zab/simulation/*", "tests/compat/suites/*", "tests/robustness/faults/*")
 OUTSIDE_GROUP = {
-    "bridge": ("fuzz/*", "crates/zab/simulation/*"),
-    "installation": ("fuzz/*", "crates/zab/simulation/*"),
+    "bridge": TESTS_OF_THE_SERVER,
+    "installation": TESTS_OF_THE_SERVER,
     "server": (
         *("fuzz/*", "crates/bridge-core/*", "crates/bridge-controllers/*", "crates/dashboard/*"),
         *("deploy/chart/*", "deploy/kustomize/*"),

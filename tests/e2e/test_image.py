@@ -39,6 +39,7 @@ def images_of(install_command, environment):
     return set(re.findall(r"\bimage: (\S+)", manifests))
 
 
+@pytest.mark.long(name="release-build")
 def test_image_is_reproducible_runs_and_can_be_pushed(zoobridge, processes, tmp_path):
     for program in ("umoci", "skopeo", "docker-registry"):
         need(program)

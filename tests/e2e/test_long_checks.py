@@ -121,8 +121,10 @@ def test_the_report_counts_passes_on_earlier_candidates_of_this_release(clone):
 
 
 def test_each_marker_names_a_check():
-    marked = run("git", "grep", "-ohP", r'mark\.long\(name="\K[^"]+', "--", "*.py", cwd=ROOT).split()
+    marked = run("git", "grep", "-ohP", r'mark\.long\(name="\K[^"]+', "--", "tests/*.py", cwd=ROOT).split()
     checks = re.findall(
         r"^check_(\S+)\(\) \{.* # (?:bridge|server|installation): ", (ROOT / ".ci/long-checks.sh").read_text(), re.MULTILINE
     )
     assert marked and set(marked) <= set(checks)
+    only_marked = re.findall(r"^check_(\S+)\(\) \{ marked", (ROOT / ".ci/long-checks.sh").read_text(), re.MULTILINE)
+    assert only_marked and set(only_marked) <= set(marked), "pytest fails if it selects no test"
