@@ -19,7 +19,7 @@ use zoobridge_io::zookeeper::CredentialStore;
 use crate::scrape::Scraper;
 use crate::sides::Sides;
 use crate::wire::Wire;
-use crate::world::{DIRECTORY, eventually, leaves, service, session, slice, until, within};
+use crate::world::{DIRECTORY, catch_up, eventually, leaves, service, session, slice, until, within};
 
 const LEAF: &str = "/services/orders/10.0.0.1:8080";
 const FORWARD: &str = "zoobridge_audit_finds_total{direction=\"forward\"}";
@@ -126,7 +126,7 @@ async fn without_an_audit_an_unreported_change_stays() {
     world.wire.lose_watches();
     world.eye.delete(LEAF, -1).await.unwrap();
     within(world.wire.has_lost(1)).await;
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    catch_up(&world.sides.client).await;
     assert_eq!(leaves(&world.eye, DIRECTORY).await, ["10.0.0.2:8080"]);
     world.stop().await;
 }

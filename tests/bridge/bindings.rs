@@ -322,13 +322,28 @@ async fn a_conflict_without_a_winner_keeps_both_values_until_resolved() {
 /// Invariant (bindings): A binding does nothing that no rule grants.
 #[tokio::test]
 async fn a_binding_without_a_grant_is_neither_read_nor_written() {
-    let bound = Bound::new("direction: both").await;
+    let mut bound = Bound::without_bridge("direction: both").await;
+    let witness = "bindings: [{name: witness, namespace: default, configMap: witness, path: /config/witness, \
+                   direction: to-zookeeper}, ";
+    let both = yaml(&bound.sides, "direction: both").replace("bindings: [", witness);
+    bound.config = Config::parse(&both).unwrap();
+    bound.start().await;
     let rules = bound.config.rules.clone();
-    bound.bridge.as_ref().unwrap().rule(Config::parse("{zookeeper: {connect: a}, rules: []}").unwrap().rules);
+    let only_witness =
+        "{zookeeper: {connect: a}, rules: [{formats: [], bindings: {paths: [/config/witness]}}]}";
+    bound.bridge.as_ref().unwrap().rule(Config::parse(only_witness).unwrap().rules);
     let event = bound.event("NotGranted").await;
     assert!(event.contains("namespace default") && event.contains(ROOT), "{event}");
     bound.create(json!({"a": "1"})).await;
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    // The controller copies a later ConfigMap, and then an edit of it.
+    let later = serde_json::from_value(json!({"metadata": {"name": "witness"}})).unwrap();
+    bound.maps().create(&PostParams::default(), &later).await.unwrap();
+    for key in ["first", "second"] {
+        let edit = Patch::Merge(json!({"data": {key: "1"}}));
+        bound.maps().patch("witness", &PatchParams::default(), &edit).await.unwrap();
+        eventually(async || bound.eye.exists(&format!("/config/witness/{key}")).await.unwrap().is_some())
+            .await;
+    }
     assert!(bound.znodes().await.is_empty());
     bound.bridge.as_ref().unwrap().rule(rules);
     bound.until(&[("a", "1")]).await;

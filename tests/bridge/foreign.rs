@@ -13,7 +13,7 @@ use zoobridge::dev::local::{Local, RunningBridge};
 use zoobridge::http::Monitored;
 
 use crate::operators::Files;
-use crate::world::{DIRECTORY, World, end_session, eventually, leaves, session, within};
+use crate::world::{DIRECTORY, World, catch_up, end_session, eventually, leaves, session, within};
 
 const PROVIDERS: &str = "/dubbo/com.acme.A/providers";
 
@@ -246,6 +246,7 @@ async fn an_endpoint_is_published_only_while_it_does_not_register_itself() {
     assert_eq!(missed.load(Ordering::Relaxed), 0);
     // The pod is not ready any more, but its own registration is not ours to remove.
     world.slice("orders", &[2]).await;
+    catch_up(&world.local.client).await;
     // After that nothing is written, once the other sessions of the last leader have ended.
     let markers = async |number: usize| {
         let before = world.marker(&format!("/before-{number}")).await;

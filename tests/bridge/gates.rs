@@ -29,8 +29,6 @@ use crate::world::{DIRECTORY, catch_up, event, eventually, leaves, session, unti
 
 const GATE: &str = "zoobridge.io/registered";
 const RULES: &str = "{services: [orders, carts], formats: [curator], names: ['*']}";
-/// Long enough for the bridge to do something wrong.
-const A_WHILE: Duration = Duration::from_millis(700);
 
 /// A cluster whose pods run, and a ZooKeeper server that can be stopped and started.
 struct Cluster {
@@ -156,7 +154,9 @@ async fn a_rollout_waits_for_the_registry_and_the_last_registered_pod_stays() {
     cluster.service("orders", json!({"zoobridge.io/curator": ""})).await;
     cluster.deployment("orders").await;
     cluster.until_containers_are_ready("orders", 1).await;
-    tokio::time::sleep(A_WHILE).await;
+    // The bridge has seen the pod, and cannot write its znode.
+    eventually(async || bridge.status().pending > 0).await;
+    catch_up(&cluster.client).await;
     assert_eq!(condition(&cluster.pods("orders").await[0], GATE), None, "nothing is registered yet");
 
     cluster.start_zookeeper().await;
@@ -174,7 +174,9 @@ async fn a_rollout_waits_for_the_registry_and_the_last_registered_pod_stays() {
     let deployments: Api<Deployment> = Api::default_namespaced(cluster.client.clone());
     deployments.patch("orders", &PatchParams::default(), &Patch::Merge(again)).await.unwrap();
     cluster.until_containers_are_ready("orders", 2).await;
-    tokio::time::sleep(A_WHILE).await;
+    // The Deployment controller has handled a later change.
+    cluster.deployment("later").await;
+    cluster.until_containers_are_ready("later", 1).await;
     let pods = cluster.pods("orders").await;
     let kept = pods.iter().find(|pod| name(pod) == name(&old)).unwrap();
     assert_eq!((kept.metadata.deletion_timestamp.as_ref(), condition(kept, GATE)), (None, Some(opened)));
@@ -356,7 +358,7 @@ async fn pods_are_requested_only_if_readiness_gates_are_enabled() {
         let store = CredentialStore::memory();
         let bridge = RunningBridge::start(&cluster.config(more), client, store).await.unwrap();
         eventually(async || bridge.status().settled).await;
-        tokio::time::sleep(A_WHILE).await;
+        catch_up(&cluster.client).await;
         bridge.stop().await.unwrap();
         let requests = requests.lock().unwrap();
         assert!(requests.iter().any(|path| path.ends_with("/endpointslices")), "{requests:?}");

@@ -154,12 +154,13 @@ async fn rotated_credentials_apply_on_reconnect_and_no_session_is_lost() {
 async fn a_refused_identity_is_retried_until_it_is_accepted() {
     let place = Place::new(&Authority::new("authority"), Reattach::default()).await;
     place.write("sasl", "bridge:wrong");
-    let config = place.config(&place.sides.zookeeper().to_string(), ", saslFile: DIR/sasl");
+    let wire = Wire::to(place.sides.zookeeper()).await;
+    let config = place.config(&wire.address.to_string(), ", saslFile: DIR/sasl");
     let bridge = tokio::spawn({
         let client = place.sides.client.clone();
         async move { RunningBridge::start(&config, client, CredentialStore::memory()).await }
     });
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    wire.until_retried().await;
     assert!(!bridge.is_finished(), "it waits for the right password");
     let eye = session(place.sides.zookeeper()).await;
     assert!(leaves(&eye, DIRECTORY).await.is_empty());
@@ -374,15 +375,17 @@ async fn a_missing_chroot_is_waited_for_and_never_created() {
     let place = Place::new(&Authority::new("authority"), Reattach::default()).await;
     let eye = session(place.sides.zookeeper()).await;
     let connect = format!("{}/typo", place.sides.zookeeper());
+    let wire = Wire::that_can_lose_watches(place.sides.zookeeper()).await;
     let bridge = {
-        let config = place.config(&connect, "");
+        let config = place.config(&format!("{}/typo", wire.address), "");
         let client = place.sides.client.clone();
         RunningBridge::stand_by(&config, client, CredentialStore::memory(), Leadership::sole()).unwrap()
     };
     let tools = Files::of(&place.sides.kube, &format!("connect: '{connect}'"), "rules: []");
     let (code, text) = tools.run(&["status"]).await;
     assert!(code == 1 && text.contains("the chroot /typo does not exist at 127.0.0.1:"), "{text}");
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    // The bridge has looked for the chroot repeatedly.
+    eventually(async || wire.no_node_responses() > 2).await;
     assert_eq!(leaves(&eye, "/").await, ["zookeeper"]);
     eye.create("/typo", "", Acl::open(), zk_wire::codes::CreateMode::Persistent).await.unwrap();
     until(&eye, &format!("/typo{DIRECTORY}"), &["10.0.0.1:8080"]).await;

@@ -49,8 +49,6 @@ mod wire;
 mod world;
 mod zk;
 
-use std::time::Duration;
-
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::Api;
 use kube::api::{DeleteParams, Patch, PatchParams};
@@ -265,7 +263,12 @@ async fn a_bridge_waits_for_an_unavailable_zookeeper() {
     config.zookeeper.connect = free.to_string().parse().unwrap();
     let store = CredentialStore::secret(client.clone(), "default", "zoobridge-sessions");
     let bridge = tokio::spawn(async move { RunningBridge::start(&config, client, store).await });
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    // The bridge connects again after each lost connection.
+    let listener = tokio::net::TcpListener::bind(free).await.unwrap();
+    for _ in 0..3 {
+        within(listener.accept()).await.unwrap();
+    }
+    drop(listener);
     assert!(!bridge.is_finished(), "it waits");
 
     let server = server_at(free, dir.path()).await;

@@ -192,6 +192,10 @@ async fn a_second_cluster_of_the_same_name_leaves_the_first_one_alone() {
     first.stop().await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     second.until(|status| status.other_cluster).await;
+    // A new replica has certainly read the fence since then.
+    second.stop().await;
+    let second = cluster.replica_of(&client, "third", Duration::from_secs(1));
+    second.until(|status| status.synced && status.other_cluster).await;
     assert_eq!(leaves(&cluster.eye, DIRECTORY).await, ["10.0.0.1:8080", "10.0.0.3:8080"]);
     assert_eq!(cluster.eye.exists(&format!("{DIRECTORY}/10.0.0.1:8080")).await.unwrap(), before);
     second.stop().await;

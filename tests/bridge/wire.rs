@@ -15,6 +15,7 @@ pub(crate) struct Wire {
     pub(crate) address: SocketAddr,
     connections: Arc<Mutex<CancellationToken>>,
     open: Arc<AtomicUsize>,
+    ended: Arc<AtomicUsize>,
     pub(crate) cut: Arc<AtomicUsize>,
     watches: Option<Arc<Watches>>,
 }
@@ -24,6 +25,7 @@ pub(crate) struct Wire {
 struct Watches {
     are_lost: AtomicBool,
     lost: AtomicUsize,
+    no_node_responses: AtomicUsize,
     refusal: Mutex<Option<Refusal>>,
 }
 
@@ -37,6 +39,7 @@ pub(crate) struct Refusal {
 
 /// The xid of watch events.
 const NOTIFICATION: i32 = -1;
+const NO_NODE: &[u8] = &(-101_i32).to_be_bytes();
 
 impl Wire {
     pub(crate) async fn to(server: SocketAddr) -> Wire {
@@ -55,16 +58,19 @@ impl Wire {
             address,
             connections: Arc::default(),
             open: Arc::default(),
+            ended: Arc::default(),
             cut: Arc::default(),
             watches: watches.clone(),
         };
         let connections = Arc::clone(&wire.connections);
         let open = Arc::clone(&wire.open);
+        let ended = Arc::clone(&wire.ended);
         let cut = Arc::clone(&wire.cut);
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 let lives = connections.lock().unwrap().clone();
                 let open = Arc::clone(&open);
+                let ended = Arc::clone(&ended);
                 let cut = Arc::clone(&cut);
                 let watches = watches.clone();
                 tokio::spawn(async move {
@@ -84,6 +90,7 @@ impl Wire {
                         _ = answers => {}
                     }
                     open.fetch_sub(1, Ordering::Relaxed);
+                    ended.fetch_add(1, Ordering::Relaxed);
                 });
             }
         });
@@ -94,6 +101,16 @@ impl Wire {
         while self.open.load(Ordering::Relaxed) == 0 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
+    }
+
+    /// Waits until a client has failed more than once.
+    pub(crate) async fn until_retried(&self) {
+        crate::world::eventually(async || self.ended.load(Ordering::Relaxed) > 1).await;
+    }
+
+    /// How often the server has responded that a znode does not exist.
+    pub(crate) fn no_node_responses(&self) -> usize {
+        self.watches().no_node_responses.load(Ordering::Relaxed)
     }
 
     /// Drops all watch events from now on.
@@ -146,6 +163,9 @@ impl Watches {
             if is_notification && self.are_lost.load(Ordering::Relaxed) {
                 self.lost.fetch_add(1, Ordering::Relaxed);
                 continue;
+            }
+            if frame.get(12..16) == Some(NO_NODE) {
+                self.no_node_responses.fetch_add(1, Ordering::Relaxed);
             }
             if let Some(refusal) = self.refusal.lock().unwrap().as_mut()
                 && refusal.count > 0

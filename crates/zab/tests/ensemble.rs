@@ -391,6 +391,9 @@ async fn one_server_grows_to_three_with_its_data() {
     let credentials = session.credentials();
     // The new members are a majority. Yet they wait for the third one, which may have data.
     ensemble.restart(1..3, 3);
+    for member in &ensemble.members[1..] {
+        member.wait_for_log("this member has no data");
+    }
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert!(ensemble.members[1..].iter().all(|member| member.mode().is_none()));
     ensemble.restart(0..1, 3);

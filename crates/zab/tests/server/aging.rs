@@ -57,7 +57,11 @@ async fn a_container_is_deleted_only_after_its_last_child() {
     }
     client.call(delete(&place.path("emptied/child"), -1)).await.unwrap();
     wait_for_deletion(&mut client, &place.path("emptied")).await;
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    // A later pass deletes another one, so the first pass is complete.
+    client.call(container(&place.path("later"))).await.unwrap();
+    client.create(&place.path("later/child"), CreateMode::Persistent).await;
+    client.call(delete(&place.path("later/child"), -1)).await.unwrap();
+    wait_for_deletion(&mut client, &place.path("later")).await;
     assert_eq!(client.names(&place.root).await, ["full", "new"]);
 }
 
