@@ -79,8 +79,10 @@ impl Drop for Server {
 
 #[test]
 fn a_log_that_cannot_be_written_stops_nothing() {
-    let full = std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
-    Server::start("", "", full).answers(3);
+    if cfg!(target_os = "linux") {
+        let full = std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
+        Server::start("", "", full).answers(3);
+    }
     let mut closed = Server::start("", "", Stdio::piped());
     drop(closed.process.stderr.take());
     closed.answers(3);

@@ -140,6 +140,7 @@ fn a_streamed_backup_is_a_tar_archive_of_a_backup_directory() {
         assert!(succeeded && out.contains("restored last=0x32 znodes=22"), "{script}: {out}");
     }
     for (script, error) in [
+        #[cfg(target_os = "linux")]
         ("tool backup --dir data --to - > /dev/full", "cannot write the backup"),
         ("base64 made.tar | tool restore --from - --dir d", "not a valid tar archive"),
         ("head -c 500 made.tar.gz | tool restore --from - --dir d", "cannot"),
