@@ -163,9 +163,26 @@ fn two_runs_of_a_seed_make_the_same_transactions() {
     assert_eq!(results[0], results[1]);
 }
 
+/// The injected bugs of plain `cargo test`: one each for publishing, registrations, groups, imports and bindings.
+const QUICK_BUGS: [&str; 5] =
+    ["deletes-first", "keeps-unregistered", "no-keep-for", "no-import-hold", "no-binding-hold"];
+
 #[test]
+fn an_injected_bug_of_each_controller_is_found() {
+    let mut scripts = scripts();
+    scripts.retain(|script| QUICK_BUGS.contains(&script.name.as_str()));
+    assert_eq!(scripts.len(), QUICK_BUGS.len());
+    all_are_found(&scripts);
+}
+
+#[test]
+#[ignore = "slow; .ci/long runs it"]
 fn each_injected_bug_is_found() {
-    let missed = in_parallel(&scripts(), |Script { name, violation, .. }| {
+    all_are_found(&scripts());
+}
+
+fn all_are_found(scripts: &[Script]) {
+    let missed = in_parallel(scripts, |Script { name, violation, .. }| {
         let violation = violation.as_ref()?;
         let run = |seed| Run { failpoint: Some(name), ..Run::new(name, seed) };
         let finds =
