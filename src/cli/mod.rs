@@ -144,8 +144,9 @@ enum Command {
     Plan(tools::SomeArgs),
     /// Shows which names would gain or lose providers with other Helm values. Exit code 3 if one would lose any.
     ///
-    /// It compares `config` in the values with what is published now, and writes nothing. It shows the result after all
-    /// holds of the deletion guard, and can include a change that the bridge is still writing.
+    /// Use it as `helm template … | zoobridge preview`, or name files of values. It compares the bridge's configuration with what is
+    /// published now, and writes nothing. It shows the result after all holds of the deletion guard, and can
+    /// include a change that the bridge is still writing.
     #[command(after_help = examples(&["preview -f values.yaml", "preview -f platform.yaml --subchart zoobridge"]))]
     Preview(tools::PreviewArgs),
     /// Serves a tool on another machine, which starts it through `pods/exec`.

@@ -145,7 +145,12 @@ fn idle_exclusions(rule: &Rule) -> Vec<String> {
         let meant: Vec<_> = meant.map(|name| format!("\"!{name}\"")).collect();
         format!("parameters: {text:?} excludes nothing; write {}", meant.join(", "))
     });
-    unsupported.chain(mistyped).collect()
+    // Helm reads `!mock` without quotes as a tag of an empty text.
+    let empty = rule.parameters.iter().find(|pattern| pattern.text().is_empty());
+    let empty = empty.map(|_| {
+        "parameters: an empty item excludes nothing; an exclusion needs quotes, as in \"!mock\"".to_owned()
+    });
+    unsupported.chain(mistyped).chain(empty).collect()
 }
 
 fn idle_selectors(rule: &Rule) -> Option<String> {

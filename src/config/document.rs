@@ -1,6 +1,8 @@
 //! A YAML document as a tree that knows the position of each part. With it, all validation errors in a configuration
 //! are reported at once, each with its position.
 
+pub(super) mod helm;
+
 use std::collections::HashMap;
 use std::fmt;
 

@@ -41,6 +41,7 @@ use zoobridge_core::rules::{Policy, Rules};
 use zoobridge_io::kubernetes::Extra;
 use zoobridge_io::zookeeper::{MAX_TIMER_BASE, Own};
 
+pub(crate) use document::helm::helm_documents;
 use document::{Document, is_in};
 pub use ensembles::FurtherEnsemble;
 pub use error::ConfigError;

@@ -1,5 +1,8 @@
 //! `zoobridge preview`: which names would gain or lose providers if the release were upgraded with other Helm values.
 
+mod candidate;
+mod input;
+mod manifests;
 mod replaced;
 mod values;
 
@@ -27,11 +30,12 @@ use crate::config::Config;
 // The command line of `preview`.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
-    /// A file with Helm values. Repeat it for each file that you pass to `helm upgrade`, in the same order.
-    #[arg(short = 'f', long, value_name = "FILE", required = true)]
+    /// A file with Helm values, instead of manifests on standard input. Repeat it for each file that you pass to
+    /// `helm upgrade`, in the same order.
+    #[arg(short = 'f', long, value_name = "FILE")]
     values: Vec<PathBuf>,
     /// The key with this chart's values, if the files are those of a parent chart. Dots separate nested keys.
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, value_name = "KEY", requires = "values")]
     subchart: Option<String>,
     #[command(flatten)]
     file: ConfigFile,
@@ -71,9 +75,14 @@ struct NameChange {
 
 /// Exit code 3 if anything would be withdrawn.
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
-    let values = values::read(&args.values, args.subchart.as_deref())?;
+    let Some(input) = input::Input::read(&args.values, args.subchart.as_deref())? else {
+        super::error_line(
+            "zoobridge: pass the output of `helm template` on standard input, or use --values",
+        )?;
+        return Ok(ExitCode::from(2));
+    };
     let running = args.file.load()?;
-    let candidate = values::candidate(&values, &running)?;
+    let candidate = input.candidate(&running)?;
     for caution in candidate.cautions() {
         super::error_line(&format!("warning: {caution}"))?;
     }

@@ -1,37 +1,29 @@
 //! Derives the bridge's configuration from Helm values, as `zoobridge.config` in the chart does.
 
-use std::path::PathBuf;
-
-use anyhow::{Context, anyhow, ensure};
+use anyhow::ensure;
 use serde_json::{Value, json};
 
-use crate::config::{Config, ConfigError, read_file};
+use crate::config::{Config, helm_documents};
 
 /// The chart's default rule is in this file.
 const DEFAULTS: &str = include_str!("../../../../deploy/chart/values.yaml");
 const SCHEMA: &str = include_str!("../../../../deploy/chart/values.schema.json");
 
-/// The chart's values after all files are applied.
-pub(super) fn read(files: &[PathBuf], subchart: Option<&str>) -> anyhow::Result<Value> {
-    let mut merged = json!({});
-    for file in files {
-        let values = parse(&read_file(file)?).with_context(|| format!("cannot read {}", file.display()))?;
-        merge(&mut merged, values);
-    }
-    with_defaults(merged, subchart)
+/// The documents of one file.
+pub(super) fn parse(yaml: &str) -> anyhow::Result<Vec<Value>> {
+    let mut documents = helm_documents(yaml)?;
+    documents.retain(|document| !document.is_null());
+    ensure!(documents.iter().all(Value::is_object), "it is not a map of Helm values");
+    Ok(documents)
 }
 
-fn parse(yaml: &str) -> anyhow::Result<Value> {
-    // The parser's error quotes the file, which may have passwords.
-    let values: Value = serde_saphyr::from_str(yaml).map_err(|error| {
-        let line = error.location().map(|place| format!("line {}: ", place.line())).unwrap_or_default();
-        anyhow!("{line}it is not valid YAML, or repeats a key")
-    })?;
-    ensure!(values.is_object() || values.is_null(), "it is not a map of Helm values");
-    Ok(if values.is_null() { json!({}) } else { values })
-}
-
-fn with_defaults(mut values: Value, subchart: Option<&str>) -> anyhow::Result<Value> {
+/// The chart's values after all documents are applied.
+pub(super) fn with_defaults(documents: Vec<Value>, subchart: Option<&str>) -> anyhow::Result<Value> {
+    let mut values = merge_all(documents);
+    ensure!(
+        values.get("apiVersion").is_none(),
+        "these are manifests; pass them on standard input, without --values"
+    );
     for key in subchart.into_iter().flat_map(|keys| keys.split('.')) {
         values = values[key].take();
         ensure!(values.is_object(), "the values have no map {key}; check --subchart");
@@ -47,9 +39,17 @@ fn with_defaults(mut values: Value, subchart: Option<&str>) -> anyhow::Result<Va
             "the chart has no value {key}; correct it, or for a parent chart add its key, as in --subchart zoobridge"
         );
     }
-    let mut defaults = parse(DEFAULTS)?;
+    let mut defaults = merge_all(parse(DEFAULTS)?);
     merge(&mut defaults, values);
     Ok(defaults)
+}
+
+fn merge_all(documents: Vec<Value>) -> Value {
+    let mut merged = json!({});
+    for document in documents {
+        merge(&mut merged, document);
+    }
+    merged
 }
 
 /// As in Helm, maps are merged, and everything else is replaced.
@@ -64,49 +64,25 @@ fn merge(earlier: &mut Value, later: Value) {
     }
 }
 
-/// The configuration in the values, with the connections of the running one: new credentials are not mounted yet.
-pub(super) fn candidate(values: &Value, running: &Config) -> anyhow::Result<Config> {
+/// The text of `zoobridge.yaml`. `tests/e2e/test_preview.py` compares it with the chart's.
+pub(super) fn configuration(values: &Value, running: &Config) -> String {
     let servers = values["server"]["fullnameOverride"].as_str().filter(|name| !name.is_empty());
     let connect = format!("{}:2181", servers.unwrap_or("zookeeper"));
-    let mut config = json!({"zookeeper": {"connect": connect}});
+    // The budget of a namespace depends on the limit, which the chart raises for its own servers.
+    let mut config =
+        json!({"zookeeper": {"connect": connect}, "sessions": {"limit": running.sessions.limit}});
     // ACLs and bindings of Secrets are valid only with an identity.
     if values["passwords"]["enabled"] == true || running.zookeeper.has_identity() {
         config["zookeeper"]["digestFile"] = json!("/etc/secrets/passwords/digest");
     }
     merge(&mut config, without_nulls(values["config"].clone()));
-    // The chart completes these settings, and they are not used here.
-    if let Some(zookeeper) = config.get_mut("zookeeper").and_then(Value::as_object_mut) {
-        zookeeper.remove("tls");
+    // The chart completes these settings. Here they matter only because bindings of Secrets need TLS.
+    if let Some(zookeeper) = config.get_mut("zookeeper").and_then(Value::as_object_mut)
+        && (zookeeper.contains_key("tls") || running.zookeeper.tls.is_some())
+    {
+        zookeeper.insert("tls".to_owned(), json!({"caFile": "/etc/secrets/tls/ca.crt"}));
     }
-    let mut candidate = Config::parse_checked(&format!("{config:#}")).map_err(name_values)?;
-    ensure!(
-        candidate.own()?.root == running.own()?.root,
-        "config.cluster or config.paths.own would move the bridge's own znodes from {} to {}. Pass all your values \
-         files; to change these settings, uninstall the bridge first",
-        running.own()?.root,
-        candidate.own()?.root
-    );
-    candidate.leader_election = running.leader_election.clone();
-    let first = (&candidate.ensemble, &mut candidate.zookeeper, &mut candidate.sessions);
-    let further = candidate.ensembles.iter_mut();
-    let further = further.map(|ensemble| (&ensemble.name, &mut ensemble.zookeeper, &mut ensemble.sessions));
-    let each = running.each();
-    for (name, zookeeper, sessions) in std::iter::once(first).chain(further) {
-        let Some(before) = each.iter().find(|before| before.ensemble == *name) else { continue };
-        let old = &before.zookeeper.connect;
-        let new = &zookeeper.connect;
-        // With `server.tls`, the chart changes the port.
-        let has_same_servers =
-            new.shares_a_server_with(old) || new.to_string().replace(":2181", ":2281") == old.to_string();
-        ensure!(
-            has_same_servers && new.chroot() == old.chroot(),
-            "the values change `connect` from {old} to {new}, which cannot be previewed. If that is another registry, \
-             all names in the old one lose their providers"
-        );
-        *zookeeper = before.zookeeper.clone();
-        *sessions = before.sessions.clone();
-    }
-    Ok(candidate)
+    format!("{config:#}")
 }
 
 /// In Helm values, `null` removes a key.
@@ -116,29 +92,17 @@ fn without_nulls(value: Value) -> Value {
     Value::Object(kept.map(|(key, value)| (key, without_nulls(value))).collect())
 }
 
-/// Names the keys instead of their positions, which are not those in the user's files.
-fn name_values(error: ConfigError) -> anyhow::Error {
-    let ConfigError::Mistakes { mistakes, .. } = &error else { return error.into() };
-    let lines = mistakes.iter().map(|mistake| {
-        let key = format!("config.{}", mistake.key);
-        format!("{}: {}", key.trim_end_matches('.'), mistake.reason)
-    });
-    anyhow!("{}", Vec::from_iter(lines).join("\n"))
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::input::Input;
     use super::*;
 
     const RUNNING: &str = "{zookeeper: {connect: 'zookeeper:2281', tls: {caFile: /ca}}, rules: [], \
                            sessions: {secret: second-sessions}, leaderElection: {lease: second}}";
 
     fn derived(files: &[&str], subchart: Option<&str>) -> anyhow::Result<Config> {
-        let mut merged = json!({});
-        for yaml in files {
-            merge(&mut merged, parse(yaml)?);
-        }
-        candidate(&with_defaults(merged, subchart)?, &Config::parse(RUNNING)?)
+        let values = with_defaults(parse(&files.join("\n---\n"))?, subchart)?;
+        Input::Values(values).candidate(&Config::parse(RUNNING)?)
     }
 
     #[test]
