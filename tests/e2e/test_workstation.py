@@ -6,6 +6,8 @@ import re
 import shlex
 import socket
 import ssl
+import time
+from datetime import datetime
 from pathlib import Path
 from urllib.error import HTTPError
 from urllib.request import urlopen
@@ -102,6 +104,7 @@ def test_tools_find_and_use_the_installation(installed, tmp_path):
     def preview(values, **expected):
         (tmp_path / "values.yaml").write_text(yaml.safe_dump(values))
         tool("preview", "-f", tmp_path / "values.yaml", **expected)
+        tool("preview", stdin=helm("template", RELEASE, CHART, values=values), **expected)
 
     preview(VALUES, says="^no name would gain or lose providers\n$")
     preview(with_config(rules=[{"namespaces": ["shpo"], "formats": ["curator"]}]), code=3, says=rf"{ORDERS} +loses 2 providers")
@@ -270,3 +273,19 @@ def test_manual_on_real_nodes(nodes, network, page, processes, major):
     guide.run_block("sh", "", install_command)
     guide.run_block("sh", "retry", "zoobridge verify")
     guide.check_output(f"{ORDERS} 2 ok")
+
+
+def test_tools_say_until_when_the_keepers_hold_the_endpoints(installed):
+    values = VALUES | {"keeper": {"enabled": True, "replicaCount": 1, "holdFor": "2h"}, "reloadRules": True}
+    helm("upgrade", RELEASE, CHART, "--no-hooks", "--wait", values=values)
+    assert "keepers" not in tool("status")
+    kubectl("patch", "configmap/zoobridge-config", "-p", '{"data": {"zoobridge.yaml": "invalid"}}', namespace=NAMESPACE)
+    before = int(time.time())
+    kubectl("delete", "pods", "-l", "app=zoobridge", namespace=NAMESPACE)
+    holds = r"the keepers hold the endpoints, including dead ones, until (\S+);"
+    for command in ("doctor", "status", "verify", "explain shop/orders"):
+        end = datetime.fromisoformat(re.search(holds, tool(*command.split(), code=1, says=holds))[1])
+        # The keeper updates the remaining time only at each poll.
+        assert before <= end.timestamp() - 2 * 3600 <= time.time() + TIMEOUT
+    kubectl("scale", "deployment/zoobridge", "--replicas=0", namespace=NAMESPACE)
+    tool("status", code=1, says="the keepers do not hold the endpoints")

@@ -94,7 +94,10 @@ groups:
           runbook: docs/runbook.md#zoobridgekeeperactive
           runbook_url: docs/runbook.md#zoobridgekeeperactive
       - alert: ZoobridgeKeeperNotReady
-        expr: max by (namespace, job, ensemble) (zoobridge_keeper_ready) == 0
+        expr: >-
+          max by (namespace, job, ensemble) (zoobridge_keeper_ready) == 0
+          or group by (namespace) (last_over_time(zoobridge_keeper_ready[1h]) unless on (namespace, job) zoobridge_keeper_ready)
+          or group by (namespace) (kube_deployment_status_replicas_available{deployment="zoobridge-keeper"} == 0)
         for: 15m
         labels: {severity: warning}
         annotations:

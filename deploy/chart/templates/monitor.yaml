@@ -26,6 +26,7 @@ metadata: {{- include "zoobridge.metadata" (dict "root" . "name" $name "componen
 {{- $text := .Files.Get "monitoring/rules.yaml" | replace "docs/runbook.md" (.Values.alerts.runbookUrl | default "docs/runbook.md") }}
 {{- $text = regexReplaceAll "(deploy/|app=)zoobridge" $text (print "${1}" $name) }}
 {{- $text = regexReplaceAll "(statefulset/|app=|cronjob=\")zookeeper" $text (print "${1}" $server) }}
+{{- $text = replace `deployment="zoobridge-keeper"` (printf `namespace="%s",deployment="%s-keeper"` (include "zoobridge.namespace" .) $name) $text }}
 {{- $rules := fromYaml $text }}
 {{- range $group := $rules.groups }}
 {{- range $rule := $group.rules }}

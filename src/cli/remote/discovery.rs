@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt;
+use std::net::SocketAddr;
 
 use anyhow::{anyhow, bail, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
@@ -12,6 +13,7 @@ use kube::{Api, ResourceExt};
 use zoobridge_io::kubernetes::api_error::said;
 
 use crate::cli::kubernetes::{context_name, has_namespace_option, kubernetes, named_installation};
+use crate::http::client::pod_address;
 
 /// The Deployment of a bridge. It counts even without replicas, so that stopping one bridge never selects another.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +27,8 @@ pub(in crate::cli) struct InstalledBridge {
 /// A pod whose bridge container is running.
 pub(super) struct Replica {
     pub(super) name: String,
+    /// Where it serves its probes and metrics.
+    pub(super) http_address: Option<SocketAddr>,
     pub(super) relay_command: Vec<String>,
 }
 
@@ -116,7 +120,11 @@ impl InstalledBridge {
             (pod.metadata.deletion_timestamp.is_some(), !is_ready(pod), Reverse(pod.creation_timestamp()))
         });
         let replica = |pod: &Pod| {
-            Some(Replica { name: pod.name_any(), relay_command: relay_command(pod.spec.as_ref()?)? })
+            Some(Replica {
+                name: pod.name_any(),
+                http_address: pod_address(pod, "http"),
+                relay_command: relay_command(pod.spec.as_ref()?)?,
+            })
         };
         let replicas: Vec<_> = pods.iter().filter_map(replica).collect();
         ensure!(
@@ -158,7 +166,7 @@ fn is_forbidden(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if status.code == 403)
 }
 
-fn is_running(pod: &Pod) -> bool {
+pub(super) fn is_running(pod: &Pod) -> bool {
     let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     containers.any(|container| {
         container.name == CONTAINER && container.state.as_ref().is_some_and(|state| state.running.is_some())

@@ -1,5 +1,6 @@
 //! Starts the relay in a replica.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
@@ -20,6 +21,7 @@ use crate::cli::kubernetes::transport;
 /// A relay that has responded. It ends when this is dropped.
 pub(super) struct RunningRelay {
     pub(super) pod: String,
+    http_address: Option<SocketAddr>,
     pub(super) description: Description,
     pub(super) multiplexer: Multiplexer,
     /// Returns the container runtime's message, if the process has failed.
@@ -27,12 +29,19 @@ pub(super) struct RunningRelay {
 }
 
 /// The pods of a lost node still count as running, so the next replica is tried after this time.
-const START_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(15);
+const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_HTTP_BYTES: u64 = 64 << 10;
+
+/// The pods in the bridge's namespace, with a client that suits `pods/exec`.
+pub(super) fn pods(bridge: &InstalledBridge) -> anyhow::Result<Api<Pod>> {
+    Ok(Api::<Pod>::namespaced(transport(IDLE_TIMEOUT)?.0, &bridge.namespace))
+}
 
 impl RunningRelay {
     /// Uses the first replica in which that succeeds.
     pub(super) async fn start(bridge: &InstalledBridge) -> anyhow::Result<RunningRelay> {
-        let api = Api::<Pod>::namespaced(transport(IDLE_TIMEOUT)?.0, &bridge.namespace);
+        let api = pods(bridge)?;
         let mut failures = Vec::new();
         for replica in bridge.running_replicas().await? {
             let reason = match timeout(START_TIMEOUT, Self::start_in(&api, &replica)).await {
@@ -45,7 +54,18 @@ impl RunningRelay {
         bail!("cannot start the relay in a replica of {bridge}:\n{}", failures.join("\n"))
     }
 
-    async fn start_in(api: &Api<Pod>, replica: &Replica) -> anyhow::Result<RunningRelay> {
+    /// The response of the pod's own HTTP port, with its status line.
+    pub(super) async fn get(&self, path: &str) -> anyhow::Result<String> {
+        let address = self.http_address.context("the pod has no HTTP port")?;
+        let connect = Request::Connect { host: address.ip().to_string(), port: address.port() };
+        let response = async {
+            let ((), stream) = call::<()>(&self.multiplexer, &connect).await?;
+            crate::http::client::request(stream, address, path, MAX_HTTP_BYTES).await
+        };
+        Ok(timeout(HTTP_TIMEOUT, response).await??)
+    }
+
+    pub(super) async fn start_in(api: &Api<Pod>, replica: &Replica) -> anyhow::Result<RunningRelay> {
         let params = AttachParams::default()
             .container(CONTAINER)
             .stdin(true)
@@ -76,6 +96,7 @@ impl RunningRelay {
             Ok((description, _)) => {
                 return Ok(RunningRelay {
                     pod: replica.name.clone(),
+                    http_address: replica.http_address,
                     description,
                     multiplexer,
                     _process: process,

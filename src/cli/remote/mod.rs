@@ -9,6 +9,7 @@
 
 mod discovery;
 mod exec;
+pub(super) mod keepers;
 mod multiplexer;
 mod protocol;
 pub(super) mod relay;
@@ -79,7 +80,16 @@ pub(super) fn announce() -> io::Result<()> {
 impl Remote {
     async fn start() -> anyhow::Result<Remote> {
         let bridge = InstalledBridge::find().await?;
-        let relay = RunningRelay::start(&bridge).await?;
+        let started = RunningRelay::start(&bridge).await;
+        // The pod's own condition stays true during an outage.
+        let is_working = match &started {
+            Ok(relay) => relay.get("/ready").await.is_ok_and(|response| response.starts_with("HTTP/1.1 200")),
+            Err(_) => false,
+        };
+        if !is_working && let Some(keepers) = keepers::describe(&bridge).await {
+            super::tools::error_line(&format!("warning: {keepers}"))?;
+        }
+        let relay = started?;
         let version = &relay.description.version;
         if version != VERSION {
             super::tools::error_line(&format!(

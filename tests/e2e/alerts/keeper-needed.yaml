@@ -10,9 +10,15 @@ tests:
       - {series: 'zoobridge_keeper_ready{job="one-blocked", instance="a"}', values: '0+0x80'}
       - {series: 'zoobridge_keeper_ready{job="one-blocked", instance="b"}', values: '1+0x80'}
       - {series: 'zoobridge_keeper_ready{job="all-blocked", instance="a"}', values: '0+0x80'}
+      - {series: 'zoobridge_keeper_ready{namespace="all-gone", instance="a"}', values: '1 1 stale'}
+      - {series: 'zoobridge_keeper_ready{job="replaced", instance="a"}', values: '1 1 stale'}
+      - {series: 'zoobridge_keeper_ready{job="replaced", instance="b"}', values: '_x8 1+0x72'}
+      - {series: 'kube_deployment_status_replicas_available{namespace="pending", deployment="zoobridge-keeper"}', values: '0+0x80'}
     promql_expr_test:
-      - expr: group by (alertname, job) (last_over_time(ALERTS{alertstate="firing"}[20m]))
+      - expr: group by (alertname, job, namespace) (last_over_time(ALERTS{alertstate="firing"}[20m]))
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="ZoobridgeKeeperActive", job="crash-loop"}', value: 1}
           - {labels: '{alertname="ZoobridgeKeeperNotReady", job="all-blocked"}', value: 1}
+          - {labels: '{alertname="ZoobridgeKeeperNotReady", namespace="all-gone"}', value: 1}
+          - {labels: '{alertname="ZoobridgeKeeperNotReady", namespace="pending"}', value: 1}

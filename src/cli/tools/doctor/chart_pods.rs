@@ -1,7 +1,5 @@
 //! Finds the chart's pods, and reads their probes and metrics.
 
-use std::net::SocketAddr;
-
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
@@ -45,19 +43,9 @@ fn phase(pod: &Pod) -> &str {
 
 /// The body of the response from the port with this name, whatever its status.
 pub(super) async fn fetch(pod: &Pod, port: &str, path: &str) -> Known<String> {
-    let address = address(pod, port).ok_or("it has no address")?;
+    let address = http::client::pod_address(pod, port).ok_or("it has no address")?;
     let request = http::client::get(address, path, MAX_RESPONSE_BYTES);
     let response = within(async { request.await.map_err(|error| error.to_string()) }).await?;
     let (_, body) = response.split_once("\r\n\r\n").ok_or("it closed the connection")?;
     Ok(body.trim_end().to_owned())
-}
-
-fn address(pod: &Pod, name: &str) -> Option<SocketAddr> {
-    let mut ports =
-        pod.spec.as_ref()?.containers.iter().flat_map(|container| container.ports.iter().flatten());
-    let port = ports.find(|port| port.name.as_deref() == Some(name))?;
-    Some(SocketAddr::new(
-        pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok()?,
-        port.container_port.try_into().ok()?,
-    ))
 }

@@ -6,6 +6,7 @@ use kube::ResourceExt;
 
 use super::chart_pods::{ChartPods, fetch};
 use super::judge::{Check, Verdict};
+use crate::cli::remote::keepers::end_of_hold;
 
 /// Names the Lease of a keeper's bridge, since a namespace may have several releases.
 const LEASE: &str = "chart.zoobridge.io/lease";
@@ -26,7 +27,14 @@ async fn check(pod: &Pod) -> Check {
     let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
     match fetch(pod, "http", "/ready").await.as_deref() {
-        Ok("ok") => Check::ok("keeper", format!("{name} is ready")),
+        Ok("ok") => match fetch(pod, "http", "/metrics").await.ok().as_deref().and_then(end_of_hold) {
+            None => Check::ok("keeper", format!("{name} is ready")),
+            Some(end) => {
+                let found = format!("{name} holds the endpoints, including dead ones, until {end:.0}");
+                Check::new("keeper", Verdict::Warning, found)
+                    .remedy("repair the bridge before then; see docs/runbook.md#zoobridgekeeperactive")
+            }
+        },
         Ok(problem) => Check::new("keeper", Verdict::Warning, format!("{name}: {problem}")).remedy(
             "until that is fixed, this keeper protects no endpoints. It needs the same access to ZooKeeper and to \
              the API server as the bridge",
