@@ -308,7 +308,7 @@ def test_bridge_and_keeper_at_the_connection_limit(processes, api, server):
     relay = Relay(server.port)
     published = Published(processes, api, server, connect=f"127.0.0.1:{relay.port}", sessionTimeout="20s")
     published.start_keeper()
-    pods = [f"10.245.{number // 250}.{number % 250 + 1}" for number in range(3000)]
+    pods = [f"10.245.{number // 250}.{number % 250 + 1}" for number in range(5000)]
 
     def publish(count):
         api.ready(pods[:count])
@@ -318,7 +318,7 @@ def test_bridge_and_keeper_at_the_connection_limit(processes, api, server):
     # As at maxClientCnxns, the open connections stay.
     relay.fault = "refuses"
     assert publish(1950) == published.first.ephemeralOwner
-    assert "cannot open another session" in processes.log("bridge")
+    eventually("the attempt has failed", lambda: "cannot open another session" in processes.log("bridge"))
     relay.heal()
     counts = itertools.count(1951)
     eventually("a second session is used", lambda: publish(next(counts)) != published.first.ephemeralOwner)

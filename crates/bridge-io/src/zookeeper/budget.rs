@@ -112,7 +112,7 @@ impl Room {
             && (self.znodes < PREFERRED_ZNODES || sessions > MAX_SESSIONS_BY_COUNT)
     }
 
-    fn fits_bytes(self, cost: usize, sessions: usize) -> bool {
+    pub(super) fn fits_bytes(self, cost: usize, sessions: usize) -> bool {
         self.used + cost <= if sessions < PACK_FROM { PREFERRED } else { SESSION_CAPACITY }
     }
 }

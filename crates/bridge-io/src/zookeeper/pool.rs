@@ -141,6 +141,10 @@ const MAX_LISTS: usize = 64;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a failure to open a session, how long to wait before the next attempt.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// How long a path waits for a new session if it also fits in an open one.
+const OPTIONAL_WAIT: Duration = Duration::from_millis(500);
+/// The delay after such an attempt has failed. Other clients need a free connection more urgently.
+const OPTIONAL_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 impl Pool {
     /// Like [`Pool::take_over`], with each inherited path in one piece.
@@ -443,23 +447,23 @@ impl Pool {
         self.0.tasks.wait().await;
     }
 
-    /// Tries to open another session in the background, unless an attempt has failed lately.
-    fn retry_opening(&self) {
-        match &mut *lock(&self.0.not_opened) {
-            Some(failed) if failed.elapsed() >= RETRY_DELAY => *failed = Instant::now(),
-            _ => return,
+    /// Opens a session that only the number of znodes asks for. After a short wait, that continues in the background.
+    async fn open_optional(&self) {
+        if lock(&self.0.not_opened).is_some_and(|at| at.elapsed() < OPTIONAL_RETRY_DELAY) {
+            return;
         }
+        // It counts as failed until it succeeds, so that no other placement waits or opens a second one.
+        *lock(&self.0.not_opened) = Some(Instant::now());
         let shared = Arc::clone(&self.0);
         let attempt = async move {
-            let _one_at_a_time = shared.opening.lock().await;
-            let is_needed = lock(&shared.not_opened).is_some();
-            if is_needed
-                && matches!(tokio::time::timeout(OPEN_TIMEOUT, shared.open_another()).await, Ok(Ok(())))
-            {
-                *lock(&shared.not_opened) = None;
+            match tokio::time::timeout(OPEN_TIMEOUT, shared.open_another()).await {
+                Ok(Ok(())) => *lock(&shared.not_opened) = None,
+                _ => tracing::warn!(
+                    "cannot open another session, so the others get more znodes; check maxClientCnxns"
+                ),
             }
         };
-        self.0.tasks.spawn(attempt.in_current_span());
+        let _ = tokio::time::timeout(OPTIONAL_WAIT, self.0.tasks.spawn(attempt.in_current_span())).await;
     }
 
     /// Reserves capacity without opening a session. The session of the last leaf is preferred, so that the leaves of
@@ -507,19 +511,21 @@ impl Sessions for Pool {
             Err(Placement::Nowhere) => return Err(full().into()),
             Err(_) => {}
         }
-        // Servers that have refused one session will probably refuse the next, so no endpoint waits for that.
-        let was_refused = lock(&self.0.not_opened).is_some();
-        let open = lock(&self.0.slots).len();
-        if was_refused && let Ok(session) = self.try_place(path, open) {
-            self.retry_opening();
-            return Ok(session);
-        }
         let _one_at_a_time = self.0.opening.lock().await;
         // A concurrent call may have opened one meanwhile.
         match self.try_place(path, limit) {
             Ok(session) => return Ok(session),
             Err(Placement::Nowhere) => return Err(full().into()),
             Err(_) => {}
+        }
+        let cost = cost(path.as_str().len(), self.0.chroot());
+        let slots = self.0.slots();
+        if slots.iter().any(|slot| slot.room().fits_bytes(cost, slots.len())) {
+            self.open_optional().await;
+            let open = lock(&self.0.slots).len();
+            if let Ok(session) = self.try_place(path, open) {
+                return Ok(session);
+            }
         }
         let failed_lately = lock(&self.0.not_opened).is_some_and(|at| at.elapsed() < RETRY_DELAY);
         let mut reason = "backing off after a failed attempt".to_owned();
