@@ -18,7 +18,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use sha1::{Digest, Sha1};
 use zk_client::{MultiFailure, RequestError, Session};
@@ -156,7 +156,13 @@ impl OwnZnodes {
             // The transaction failed only because of this record.
             attempts = attempts.saturating_sub(1);
             let place = records[record].0.clone();
-            if attempts == 0 || !self.make_way(session, &place, code).await {
+            // The later records probably lack their directories too, and each would fail another transaction.
+            let end = if code == ErrorCode::NoNode { records.len() } else { record + 1 };
+            let repairs = Vec::from_iter(
+                records[record..end].iter().map(|(place, _)| self.make_way(session, place, code)),
+            );
+            let is_repaired = join_all(repairs).await[0];
+            if attempts == 0 || !is_repaired {
                 tracing::warn!(%place, "cannot record that the bridge creates this directory, so `uninstall` will leave it: {code}");
                 records.remove(record);
             }
