@@ -2,17 +2,22 @@
 
 use zk_wire::acl::perms;
 
-/// Splits at the commas between entries, and not at those in the subject of a certificate.
+/// Splits at the commas, semicolons or spaces between entries, and not at those in the subject of a certificate.
 pub(crate) fn entries(list: &str) -> Vec<&str> {
     let mut entries = Vec::new();
     let mut start = 0;
-    for (at, comma) in list.match_indices([',', '，']) {
+    for (at, separator) in list.match_indices([',', '，', ';', '；', ' ', '\t', '\n']) {
         let entry = list[start..at].trim();
-        let rest = &list[at + comma.len()..];
-        // Either sign is enough, so that a typo in one entry is an error, and not part of a user's name.
-        if begins_with_scheme(rest) || (ends_with_permissions(entry) && !begins_with_attribute(rest)) {
+        let rest = &list[at + separator.len()..];
+        let ends_entry = if separator.trim().is_empty() {
+            ends_with_permissions(entry) && begins_with_scheme(rest)
+        } else {
+            // Either sign is enough, so that a typo in one entry is an error, and not part of a user's name.
+            begins_with_scheme(rest) || (ends_with_permissions(entry) && !begins_with_attribute(rest))
+        };
+        if ends_entry {
             entries.push(entry);
-            start = at + comma.len();
+            start = at + separator.len();
         }
     }
     entries.push(list[start..].trim());

@@ -39,7 +39,7 @@ impl Config {
             for (key, acl) in templates.into_iter().chain(of_bindings) {
                 if acl.iter().flatten().any(|item| acl_list::entries(item).len() > 1) {
                     cautions.push(format!(
-                        "{key}: entries that are joined by a comma count as the name of one user, so the intended \
+                        "{key}: entries that are joined in one string count as the name of one user, so the intended \
                          users get no access; write each entry as an item of the list"
                     ));
                 }

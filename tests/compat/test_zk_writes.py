@@ -57,7 +57,9 @@ def test_acl_is_split_at_commas_as_in_zkcli(processes, kind):
         zk(at, "setacl", "/set", typo, error="invalid value")
     zk(at, "setacl", "/set", "sasl:app:cdrwa,world:anyone:r")
     zk(at, "create", "/created", "--acl", "sasl:app:cdrwa, world:anyone:r")
-    for path in ("/set", "/created"):
+    zk(at, "create", "/space", "--acl", "sasl:app:cdrwa world:anyone:r")
+    zk(at, "create", "/semicolon", "--acl", "sasl:app:cdrwa;world:anyone:r")
+    for path in ("/set", "/created", "/space", "/semicolon"):
         assert [(*acl.id, acl.perms) for acl in client.get_acls(path)[0]] == [("sasl", "app", 31), ("world", "anyone", 1)]
 
 
@@ -73,7 +75,7 @@ def test_configuration_warns_of_such_a_list(tmp_path, item, is_joined):
     rule = {"formats": [], "bindings": {"paths": ["/a"]}}
     config.write_text(json.dumps({"zookeeper": zookeeper, "rules": [rule], "bindings": [binding]}))
     done = attempt(zoobridge(), "config", "check", config)
-    assert (done.returncode, (done.stdout + done.stderr).count("joined by a comma")) == (0, 2 * is_joined), done
+    assert (done.returncode, (done.stdout + done.stderr).count("joined in one string")) == (0, 2 * is_joined), done
 
 
 def test_protected_znodes(server, tmp_path):

@@ -71,8 +71,8 @@ fn explained(error: BoxError) -> BoxError {
         return error;
     }
     format!(
-        "{text}; the API server needs a certificate of X.509 version 3 that the kubeconfig's certificate-authority has \
-         issued. Unlike kubectl, zoobridge does not accept the server's own certificate there: name its CA, or run \
+        "{text}; check the kubeconfig's certificate-authority. If kubectl works, that may be the server's own \
+         certificate, or the server's may have X.509 version 1, and zoobridge accepts neither: name its CA, or run \
          this command in the bridge's pod with `kubectl exec`"
     )
     .into()

@@ -252,13 +252,14 @@ async fn open(config: &Config) -> Known<(zk_client::Session, SessionFacts)> {
         .map_err(|error| error.to_string())?;
     let awaits_api_server = Postponed::stored(&deletions).reason(None).is_some();
     let misplaced_watches = misplaced_watches(config, &session).await.map_err(|error| error.to_string())?;
+    let has_leader = leads.is_some();
     let facts = SessionFacts {
         granted,
         leads,
         expired,
         holds,
         capacity: CapacityWarning::stored(&capacity),
-        watched_znodes: stored_watch_count(&capacity),
+        watched_znodes: stored_watch_count(&capacity).filter(|_| has_leader),
         revocations: Revocations::stored(&deletions),
         failures,
         awaits_api_server,

@@ -296,7 +296,7 @@ impl<'a> Writer<'a> {
             Some(ErrorCode::NodeExists) => "it exists; use `zoobridge zk set`",
             Some(ErrorCode::NotEmpty) => "it has children; repeat the command with --recursive",
             Some(ErrorCode::InvalidAcl) => {
-                "the ACL is invalid; the scheme auth needs a login, as with --digest-file"
+                "the ACL is invalid; the scheme auth needs a login, as with --digest-file, and sasl a server with SASL"
             }
             Some(ErrorCode::BadVersion) => "it has another version; read it again",
             Some(ErrorCode::NoAuth) if self.options.servers.server.is_some() => {
