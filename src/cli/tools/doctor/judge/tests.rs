@@ -118,6 +118,7 @@ fn each_fault_has_its_check() {
         (
             |facts| {
                 facts.session = Ok(SessionFacts {
+                    watched_znodes: None,
                     capacity: None,
                     revocations: Default::default(),
                     granted: Duration::from_secs(30),
