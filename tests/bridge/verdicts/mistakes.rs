@@ -95,15 +95,15 @@ async fn is_unnoticed(working: &Value, mistaken: &Value, what: &str) -> bool {
     let is_not_served = fails || verdicts["refused"]["services"] != 0;
     eprintln!("{what}: found: {is_found}, not served: {is_not_served}, fails: {fails}");
     assert!(!(is_found && is_not_served), "{what}: a false alarm: {verdicts}");
+    // The Service in the former namespace follows its providers until it is deleted. The requested one is missing.
+    let is_renamed =
+        mistaken["config"]["imports"][0]["namespace"] != working["config"]["imports"][0]["namespace"];
     if let Some((code, text)) = preview {
-        // The Service in the former namespace follows its providers until it is deleted.
-        let is_renamed =
-            mistaken["config"]["imports"][0]["namespace"] != working["config"]["imports"][0]["namespace"];
         assert_eq!(code, if is_found && !is_renamed { 0 } else { 3 }, "{what}: preview: {text}");
     }
     if is_found || fails {
         let (code, report) = application.tool(&["verify", "--within", "0s"]).await;
-        assert_eq!(code, if fails { 3 } else { 0 }, "{what}: {report}");
+        assert_eq!(code, if fails || is_renamed { 3 } else { 0 }, "{what}: {report}");
     }
     application.stop().await;
     !is_found && !is_not_served
