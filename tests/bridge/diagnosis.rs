@@ -249,6 +249,9 @@ async fn a_large_installation_gets_the_same_answers_without_being_read() {
     assert!(files.run(&["explain", "ordrs"]).await.1.contains("add --registered"));
     let (_, reported) = files.json(&["status"]).await;
     full["reportedByLeader"] = true.into();
+    for uncounted in ["served", "refused", "unknown"] {
+        full["verdicts"][uncounted] = json!(null);
+    }
     full["leader"]["renewed"] = reported["leader"]["renewed"].clone();
     assert_eq!(reported, full);
     assert_eq!(check(&files, "refused Services").await, refused);

@@ -32,17 +32,16 @@ pub(super) struct Evidence {
     pods: ListedPods,
 }
 
-/// The verdicts of many Services.
+/// The verdicts of many Services. The leader counts only `not_served`, so in its report the others are `null`.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct VerdictCounts {
-    /// `null` if the leader has counted, which knows only `not_served`.
     pub(super) served: Option<usize>,
     /// Those that fail.
     pub(super) not_served: Unserved,
     /// Those that are not served because of refusals.
-    pub(super) refused: Unserved,
-    pub(super) unknown: Unserved,
+    pub(super) refused: Option<Unserved>,
+    pub(super) unknown: Option<Unserved>,
     /// Why pods were not checked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) unlisted_pods: Option<String>,
@@ -126,12 +125,28 @@ impl Evidence {
         }
         let pods = PodList::start(config, client, Some(&key.namespace), PodList::SHORT_TIMEOUT).await;
         let mut evidence = Self::gather(config, client, observed, pods, &|other| other == key).await?;
-        for provider in evidence.providers.values_mut().flat_map(Providers::values_mut) {
-            if observed.is_partial && matches!(provider.cause(), Some(Cause::Unregistered(_))) {
-                provider.visibility = Visibility::Unknown("has registrations that only --full reads");
-            }
+        if observed.is_partial {
+            evidence.correct_partial_read(observed, key);
         }
         Ok(evidence.verdicts().remove(key))
+    }
+
+    /// A read of one Service sees neither the staging root, nor what the other Services take away from this one.
+    fn correct_partial_read(&mut self, observed: &ObservedState, key: &ServiceKey) {
+        let refusals = Summary::refusals(&observed.records, key);
+        let by_others =
+            refusals.iter().find(|stored| matches!(&*stored.reason, "Conflict" | "NameTaken" | "OverBudget"));
+        for provider in self.providers.values_mut().flat_map(Providers::values_mut) {
+            provider.visibility = match (provider.cause(), by_others) {
+                (Some(Cause::Unregistered(_)), _) => {
+                    Visibility::Unknown("has registrations that only --full reads")
+                }
+                (Some(Cause::NotWritten), Some(refusal)) => {
+                    Visibility::Missing(Cause::Refused(refusal.message.clone()))
+                }
+                _ => continue,
+            };
+        }
     }
 
     /// A tool cannot wait for a grace period. It applies that to the age of pods which may be starting.
@@ -185,8 +200,8 @@ impl Evidence {
         VerdictCounts {
             served: Some(with(|verdict| verdict.state == State::Served).services),
             not_served: with(Verdict::fails),
-            refused: with(|verdict| verdict.refused),
-            unknown: with(|verdict| verdict.state == State::Unknown),
+            refused: Some(with(|verdict| verdict.refused)),
+            unknown: Some(with(|verdict| verdict.state == State::Unknown)),
             unlisted_pods: self.unlisted_pods.clone(),
         }
     }
@@ -201,9 +216,12 @@ impl VerdictCounts {
     /// The lines of `status`.
     pub(super) fn rows(&self) -> Vec<(&'static str, String)> {
         let mut rows = Vec::new();
-        for (name, Unserved { services, examples }) in
-            [("NOT SERVED", &self.not_served), ("not served", &self.refused), ("unknown", &self.unknown)]
-        {
+        for (name, counted) in [
+            ("NOT SERVED", Some(&self.not_served)),
+            ("not served", self.refused.as_ref()),
+            ("unknown", self.unknown.as_ref()),
+        ] {
+            let Some(Unserved { services, examples }) = counted else { continue };
             rows.extend(
                 examples.iter().map(|(service, verdict)| (name, printable(&format!("{service}: {verdict}")))),
             );

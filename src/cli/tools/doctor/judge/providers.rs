@@ -37,9 +37,14 @@ fn worst(
     VerdictCounts { served, not_served, refused, unknown, .. }: &VerdictCounts,
     has_refusals: bool,
 ) -> Check {
-    let all = [(Verdict::Problem, not_served), (Verdict::Warning, refused), (Verdict::CannotTell, unknown)];
-    let Some((result, Unserved { services, examples: first })) =
-        all.into_iter().find(|(_, some)| some.services > 0)
+    let all = [
+        (Verdict::Problem, Some(not_served)),
+        (Verdict::Warning, refused.as_ref()),
+        (Verdict::CannotTell, unknown.as_ref()),
+    ];
+    let Some((result, Unserved { services, examples: first })) = all
+        .into_iter()
+        .find_map(|(result, counted)| Some((result, counted.filter(|some| some.services > 0)?)))
     else {
         let found = match served {
             Some(served) => format!("{} served", count(*served, "Service is", "Services are")),
