@@ -14,7 +14,7 @@ use super::shares::{DirectoryId, Share, Shares};
 const PREFERRED: usize = 512 * 1024;
 /// It also opens another one at this number of znodes. Alibaba Cloud's MSE ZooKeeper allows 2,000 in a session.
 const PREFERRED_ZNODES: usize = 1_900;
-/// The number of znodes opens at most so many sessions, since servers also limit connections.
+/// The number of znodes opens at most this many sessions, since servers also limit connections.
 const MAX_SESSIONS_BY_COUNT: usize = 20;
 /// From this number of sessions on, another is opened only when all are full. It is the default of `sessions.limit`, so
 /// that what fits in the default never needs more connections than servers allow by default.
