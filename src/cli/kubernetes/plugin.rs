@@ -34,6 +34,7 @@ struct Plugin {
 struct Credential {
     status: CredentialStatus,
     renew_at: Option<Timestamp>,
+    expiry: Option<Timestamp>,
     /// Whether the API server has answered 401. As in client-go, the next request then runs the plugin.
     is_rejected: AtomicBool,
 }
@@ -44,7 +45,7 @@ struct ExecCredential {
     status: CredentialStatus,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct CredentialStatus {
     expiration_timestamp: Option<String>,
@@ -116,10 +117,26 @@ impl Plugin {
         }
         // The thread holds the lock, so a request that times out neither loses the result nor allows a second run.
         let renewal = tokio::task::spawn_blocking(move || {
-            *latest = run(&self.exec)?;
+            *latest = run(&self.exec).or_else(|error| latest.until_expiry().ok_or(error))?;
             anyhow::Ok(Arc::clone(&latest))
         });
         renewal.await?
+    }
+}
+
+impl Credential {
+    /// The same credential without an early renewal, if it is still valid.
+    fn until_expiry(&self) -> Option<Arc<Credential>> {
+        let is_valid = self.expiry? > Timestamp::now() && !self.is_rejected.load(Ordering::Relaxed);
+        let status = self.status.clone();
+        is_valid.then(|| {
+            Arc::new(Credential {
+                status,
+                renew_at: self.expiry,
+                expiry: self.expiry,
+                is_rejected: AtomicBool::new(false),
+            })
+        })
     }
 }
 
@@ -155,7 +172,7 @@ fn run(exec: &ExecConfig) -> anyhow::Result<Arc<Credential>> {
     let renew_at = expiry.map(|expiry| {
         expiry.checked_sub(MARGIN).ok().filter(|early| *early > Timestamp::now()).unwrap_or(expiry)
     });
-    Ok(Arc::new(Credential { status, renew_at, is_rejected: AtomicBool::new(false) }))
+    Ok(Arc::new(Credential { status, renew_at, expiry, is_rejected: AtomicBool::new(false) }))
 }
 
 fn command(program: &str, exec: &ExecConfig) -> Command {
@@ -174,4 +191,27 @@ fn command(program: &str, exec: &ExecConfig) -> Command {
         .stdin(if is_interactive { Stdio::inherit() } else { Stdio::null() })
         .stderr(Stdio::inherit());
     command
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_failed_early_renewal_keeps_the_credential_until_it_is_rejected() {
+        let status = serde_json::from_value(json!({"token": "valid"})).unwrap();
+        let due = Credential {
+            status,
+            renew_at: Some(Timestamp::MIN),
+            expiry: Some(Timestamp::MAX),
+            is_rejected: false.into(),
+        };
+        let exec = serde_json::from_value(json!({"command": "false", "interactiveMode": "Never"})).unwrap();
+        let plugin: &Plugin = Box::leak(Box::new(Plugin { exec, latest: Mutex::new(Arc::new(due)) }));
+        let kept = plugin.credential().await.unwrap();
+        assert_eq!(kept.status.token.as_deref(), Some("valid"));
+        assert!(Arc::ptr_eq(&kept, &plugin.credential().await.unwrap()), "the plugin has run again");
+        kept.is_rejected.store(true, Ordering::Relaxed);
+        assert!(plugin.credential().await.is_err_and(|error| error.to_string().contains("false failed")));
+    }
 }
