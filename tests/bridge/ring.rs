@@ -3,7 +3,6 @@
 //! Invariant (imports): Writes also stop in a ring of three clusters that publish and import.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -18,7 +17,7 @@ use zoobridge::dev::local::RunningBridge;
 use zoobridge_io::zookeeper::CredentialStore;
 
 use crate::sides::{Sides, kubernetes};
-use crate::world::{eventually, service, session, slice};
+use crate::world::{catch_up, eventually, service, session, slice};
 
 const CLUSTERS: u8 = 3;
 
@@ -36,7 +35,7 @@ impl Cluster {
         slice(&client, &format!("from-{number}"), &[number]).await;
         let config = Config::parse(&format!(
             "{{cluster: c{number}, zookeeper: {{connect: '{zookeeper}', sessionTimeout: 30s}}, paths: {{curator: {publishes}}}, \
-             rules: [{{formats: [curator], names: ['*'], addresses: [pod, custom], annotations: {{curator: '{{name}}'}}}}], \
+             rules: [{{services: ['from-*'], formats: [curator], names: ['*'], addresses: [pod, custom], annotations: {{curator: '{{name}}'}}}}], \
              imports: [{{name: ring, format: curator, root: {imports}, namespace: default, addresses: [10.0.0.0/8]}}]}}"
         ));
         let store = CredentialStore::secret(client.clone(), "default", "zoobridge-sessions");
@@ -82,11 +81,14 @@ async fn converge(root_of: impl Fn(u8) -> String, expected: impl Fn(u8) -> Vec<u
     let mut versions = Vec::new();
     let is_busy = |cluster: &Cluster| cluster.bridge.imports().pending + cluster.bridge.status().pending > 0;
     for cluster in &clusters {
+        catch_up(&cluster.client).await;
         eventually(async || !is_busy(cluster)).await;
         versions.push(cluster.versions().await);
     }
     let first = marker(&eye, "/first").await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    for cluster in &clusters {
+        catch_up(&cluster.client).await;
+    }
     assert_eq!(marker(&eye, "/second").await, first + 1, "somebody writes to ZooKeeper");
     for (cluster, versions) in clusters.iter().zip(versions) {
         assert_eq!(cluster.versions().await, versions, "somebody writes to Kubernetes");
