@@ -290,3 +290,31 @@ async fn a_share_of_a_namespace_survives_failovers_and_expiries() {
     let sides = Sides::new().await;
     capacity_stays_with_its_service(&sides, &sides.client, "namespace-shares").await;
 }
+
+/// Some managed services refuse more than 2,000.
+#[tokio::test]
+async fn sessions_have_at_most_1900_znodes() {
+    let sides = Sides::new().await;
+    let eye = session(sides.zookeeper()).await;
+    let bridge = start(&sides, &CredentialStore::memory(), "budgets: {service: 1Mi}").await;
+    let mut owners = std::collections::BTreeMap::<_, usize>::new();
+    // The last but one makes the bridge open a session, for which it waits only briefly.
+    for (number, count) in [190; 10].into_iter().chain([1, 190]).enumerate() {
+        let name = format!("orders-{number}");
+        service(&sides.client, &name, &[("curator", &name)]).await;
+        slice(&sides.client, &name, &Vec::from_iter(1..=count)).await;
+        let directory = format!("/services/{name}");
+        eventually(async || leaves(&eye, &directory).await.len() == usize::from(count)).await;
+        if count == 1 {
+            eventually(async || bridge.status().attached == 2).await;
+            continue;
+        }
+        for leaf in leaves(&eye, &directory).await {
+            let stat = eye.exists(&format!("{directory}/{leaf}")).await.unwrap().unwrap();
+            *owners.entry(stat.ephemeral_owner).or_default() += 1;
+        }
+    }
+    assert_eq!(owners.len(), 2);
+    assert!(owners.values().all(|znodes| *znodes <= 1_900), "{owners:?}");
+    bridge.stop().await.unwrap();
+}
