@@ -282,6 +282,38 @@ async fn verify_of_a_named_service_fails_while_its_strict_pods_register_themselv
 }
 
 #[tokio::test]
+async fn a_self_registered_pod_that_is_taken_offline_raises_no_alarm() {
+    let mut setup = staging();
+    let mut application = Application::start(&setup).await;
+    setup["roots"] = json!(["/dubbo"]);
+    application.replace_provider(&setup).await;
+    application.until_gate("True", "").await;
+    application.settle().await;
+    eventually(async || application.bridge.status().pending == 0).await;
+    let directory = "/dubbo/shop.A/providers";
+    let name = leaves(&application.session, directory).await.remove(0);
+    application.session.delete(&format!("{directory}/{name}"), -1).await.unwrap();
+    let application = application.with_configuration(&setup).await;
+    assert!(!application.is_found().await);
+    application.assert_no_alarm("offline after a failover").await;
+    assert_eq!(application.verdict().await["state"], "unknown");
+}
+
+#[tokio::test]
+async fn verify_of_a_named_service_fails_if_its_workload_neither_registers_nor_has_the_patch() {
+    let mut setup = annotated();
+    let mut application = Application::start(&setup).await;
+    setup["pod"] = unpatched()["pod"].take();
+    for (roots, expected) in [(json!(["/dubbo"]), 0), (json!([]), 3)] {
+        setup["roots"] = roots;
+        application.replace_provider(&setup).await;
+        application.settle().await;
+        let (code, text) = application.verify(&["default/orders-zk"]).await;
+        assert_eq!((code, text.contains("apply the whole patch")), (expected, expected == 3), "{text}");
+    }
+}
+
+#[tokio::test]
 async fn a_refusal_is_shown_and_fails_nothing() {
     let mut setup = unpatched();
     setup["service"] =

@@ -84,6 +84,30 @@ def test_self_registrations_are_found_in_any_directory(tmp_path, version):
         assert not shop.of_tools.requests_with("/consumers/"), command
 
 
+def test_doctor_and_status_leave_the_search_to_the_leader(tmp_path):
+    shop = SmallInstallation(tmp_path, "ours", AgedRegistry())
+    shop.stage(SLOW_POD)
+    assert shop.processes.end("bridge") == 0
+    for name in shop.client.get_children(STATE):
+        if name.startswith("further-directories-"):
+            shop.client.delete(f"{STATE}/{name}", recursive=True)
+    assert "may register itself" in shop.tool("status")[0]
+    for command in ("status", "doctor", "status --full"):
+        shop.tool(command)
+        assert bool(shop.of_tools.requests_with(FOREIGN)) == ("--full" in command), command
+
+
+def test_commands_about_an_imported_service_skip_the_other_names_of_its_import(tmp_path):
+    shop = SmallInstallation(tmp_path, "ours", AgedRegistry(), imports=[{**IMPORT, "names": [IMPORTED, "com.acme.New*"]}])
+    register(shop, "com.acme.New", "10.1.0.2")
+    shop.wait_for_imported(3)
+    services = shop.api.request("GET", "api/v1/services")["items"]
+    (metadata,) = (service["metadata"] for service in services if "com.acme.New" in json.dumps(service))
+    for command in ("explain", "verify", "diff"):
+        shop.tool(f"{command} {metadata['namespace']}/{metadata['name']}")
+        assert shop.of_tools.requests_with("com.acme.New") and not shop.of_tools.requests_with(IMPORTED), command
+
+
 def test_tools_find_kept_znodes_in_a_foreign_directory_that_nothing_requests(tmp_path):
     shop = SmallInstallation(tmp_path, "ours", AgedRegistry(), policy="upsert-only")
     shop.api.request("DELETE", "api/v1/namespaces/default/services/orders")

@@ -6,6 +6,7 @@ mod reader;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
@@ -25,7 +26,7 @@ use zoobridge_io::kubernetes::{LeaseObject, Observation, PodMetadata, Store};
 use zoobridge_io::zookeeper::{AttemptError, Ensemble, LEADER, Records, Tree, read_state, stored_holds};
 
 use super::SomeArgs;
-use super::imports::{Imports, imports};
+use super::imports::{Imports, import_of, imports};
 use super::installation::Installation;
 use super::terminal::error_line;
 use crate::config::Config;
@@ -77,13 +78,16 @@ const ATTEMPTS: usize = 5;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl ObservedState {
-    /// Reads both sides and does a dry run, which continues the leader's holds.
+    /// Reads both sides and does a dry run, which continues the leader's holds. Unless it `is_full`, it leaves the
+    /// search for self-registrations to the leader.
     pub(super) async fn read(
         config: &Config,
         client: &Client,
         namespace: &str,
+        is_full: bool,
     ) -> anyhow::Result<ObservedState> {
-        Self::read_selected(config, client, namespace, Selection::All, Holds::Continued).await
+        let selection = if is_full { Selection::All } else { Selection::AllWithoutSearch };
+        Self::read_selected(config, client, namespace, selection, Holds::Continued).await
     }
 
     /// Like [`ObservedState::read`], as if all holds had ended.
@@ -113,8 +117,9 @@ impl ObservedState {
         config: &Config,
         client: &Client,
         namespace: &str,
+        is_full: bool,
     ) -> anyhow::Result<(ObservedState, BTreeMap<SessionId, usize>)> {
-        let observed = Self::read(config, client, namespace).await?;
+        let observed = Self::read(config, client, namespace, is_full).await?;
         let mut leaves = BTreeMap::new();
         for (path, znode) in &observed.tree.znodes {
             if observed.tree.is_leaf_of(&observed.ours, path) {
@@ -162,9 +167,16 @@ impl ObservedState {
             config.imports.iter().any(|import| import.may_write_to(&key.namespace))
                 || observed.store.service(key).is_none_or(|service| service.is_imported)
         };
-        if !matches!(selection, Selection::Only(keys) if !keys.iter().any(may_be_imported)) {
-            observed.imports = imports(config, client, &namespace, &observed.ownership()).await?;
-        }
+        let ownership = observed.ownership();
+        observed.imports = match selection {
+            Selection::Only(keys) if !keys.iter().any(may_be_imported) => Imports::default(),
+            Selection::Only([key])
+                if config.imports.iter().any(|import| import.may_write_to(&key.namespace)) =>
+            {
+                import_of(config, client, &namespace, &ownership, key).await?
+            }
+            _ => imports(config, client, &namespace, &ownership).await?,
+        };
         Ok(observed)
     }
 
@@ -174,11 +186,12 @@ impl ObservedState {
         Registry { tree, ours: self.ours.clone(), ..Registry::default() }
     }
 
-    /// Plans everything but the imports.
+    /// Plans everything but the imports. For `searched`, see [`DryRun::set_searched`].
     async fn plan(
         config: &Config,
         store: Store,
         registry: Option<Registry>,
+        searched: Option<BTreeSet<IpAddr>>,
         holds: Holds,
     ) -> anyhow::Result<ObservedState> {
         let knows_zookeeper = registry.is_some();
@@ -188,6 +201,9 @@ impl ObservedState {
             Holds::Continued => dry_run.with_holds(&records, now_ms()),
             Holds::Ended => dry_run.with_records(&records),
         };
+        if let Some(addresses) = searched {
+            dry_run.set_searched(addresses);
+        }
         let dry_run_result = dry_run.settle(&store).await;
         let imports = Imports::default();
         Ok(ObservedState {

@@ -186,7 +186,7 @@ async fn status(config: &Config, client: &Client, namespace: &str, is_full: bool
         if !is_full && let Some(summary) = current_summary(config, &reader).await? {
             return Ok(reported(&summary));
         }
-        counts(config, client, namespace).await
+        counts(config, client, namespace, is_full).await
     };
     let (lease, ensemble, counts) = tokio::join!(lease, leads(config, &reader), counts);
     let _ = reader.close().await;
@@ -257,8 +257,8 @@ async fn leads(config: &Config, reader: &zk_client::Session) -> anyhow::Result<L
     })
 }
 
-async fn counts(config: &Config, client: &Client, namespace: &str) -> anyhow::Result<Counts> {
-    let (observed, leaves) = ObservedState::read_counting_leaves(config, client, namespace).await?;
+async fn counts(config: &Config, client: &Client, namespace: &str, is_full: bool) -> anyhow::Result<Counts> {
+    let (observed, leaves) = ObservedState::read_counting_leaves(config, client, namespace, is_full).await?;
     let pods = PodList::start(config, client, None, PodList::SHORT_TIMEOUT).await;
     let evidence = Evidence::gather(config, client, &observed, pods, &|_| true).await?;
     let of_session = |id: SessionId| leaves.get(&id).copied().unwrap_or(0);

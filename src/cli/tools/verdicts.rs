@@ -2,6 +2,7 @@
 
 mod imports;
 mod pods;
+mod unpatched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -105,7 +106,7 @@ impl Evidence {
                 providers.entry(key).or_default().extend(more);
             }
         }
-        pods::add_unpatched(store, &pods, &mut providers);
+        unpatched::add(store, &pods, &mut providers);
         Ok(Evidence { providers, unselected: UnselectedPods::group(&strict), unlisted_pods, pods })
     }
 
@@ -138,7 +139,7 @@ impl Evidence {
             refusals.iter().find(|stored| matches!(&*stored.reason, "Conflict" | "NameTaken" | "OverBudget"));
         for provider in self.providers.values_mut().flat_map(Providers::values_mut) {
             provider.visibility = match (provider.cause(), by_others) {
-                (Some(Cause::Unregistered(_)), _) => {
+                (Some(Cause::Unregistered { .. }), _) => {
                     Visibility::Unknown("has registrations that only --full reads")
                 }
                 (Some(Cause::NotWritten), Some(refusal)) => {
@@ -149,11 +150,17 @@ impl Evidence {
         }
     }
 
+    /// See [`unpatched::search`].
+    pub(super) async fn search_unpatched(&mut self, config: &Config, key: &ServiceKey) -> anyhow::Result<()> {
+        let Some(providers) = self.providers.get_mut(key) else { return Ok(()) };
+        unpatched::search(config, &self.pods, providers).await
+    }
+
     /// A tool cannot wait for a grace period. It applies that to the age of pods which may be starting.
     pub(super) fn verdicts(&self) -> BTreeMap<ServiceKey, Verdict> {
         let lasted = |id, cause: &Cause| match (cause, self.pods.get(&id)) {
-            (Cause::Unregistered(_) | Cause::NotWritten, Some(pod)) => pod.ready_for,
-            (Cause::Unregistered(_), None) => Duration::ZERO,
+            (Cause::Unregistered { .. } | Cause::Unpatched | Cause::NotWritten, Some(pod)) => pod.ready_for,
+            (Cause::Unregistered { .. }, None) => Duration::ZERO,
             _ => Duration::MAX,
         };
         self.providers.iter().map(|(key, providers)| (key.clone(), verdict(providers, lasted))).collect()

@@ -130,6 +130,12 @@ impl DryRun {
         self.planner.addresses_to_search(key)
     }
 
+    /// Says that the tree has the registrations only of these addresses, as of the leader's last search.
+    #[doc(hidden)]
+    pub fn set_searched(&mut self, addresses: BTreeSet<IpAddr>) {
+        self.planner.self_registered(RegistrationEvent::Searched(addresses));
+    }
+
     /// Queues Services that may have changed for a plan.
     pub fn observed(&mut self, changed: impl IntoIterator<Item = ServiceKey>) {
         self.planner.observed(changed.into_iter().map(Owner::decode));

@@ -26,6 +26,7 @@ use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publisher::{Planner, RegistrationEvent};
 use zoobridge_core::queue::Backoff;
 use zoobridge_core::read_scope::ReadScope;
+use zoobridge_core::verdict::MAX_SEARCH_PAUSE;
 use zoobridge_io::zookeeper::search::{Search, unless_hidden};
 use zoobridge_io::zookeeper::watcher::{TreeEvent, TreeWatch, TreeWatcher, WatchError, WatchOptions};
 use zoobridge_io::zookeeper::{Ensemble, Pace, Pool};
@@ -67,7 +68,7 @@ impl SearchedPods {
 const SEARCH_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(2_000).expect("it is not zero");
 const SEARCH_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
 /// The pause while a readiness gate may depend on the result.
-const WAITING_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+const WAITING_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), MAX_SEARCH_PAUSE);
 /// The number of directories that are read concurrently, and of znodes in each.
 const CONCURRENCY: usize = 32;
 

@@ -86,6 +86,11 @@ impl Comparison {
             && self.searched.as_ref().is_none_or(|searched| searched.contains(&ip))
     }
 
+    /// Whether the registrations come from a search, and not from a watch.
+    pub(crate) fn may_be_stale(&self) -> bool {
+        self.searched.is_some()
+    }
+
     /// The directories that have or recently had a registration at this address.
     pub(crate) fn directories_at(&self, ip: IpAddr) -> impl Iterator<Item = &ZnodePath> {
         self.directories.get(&ip).into_iter().chain(self.earlier_directories.get(&ip)).flatten()

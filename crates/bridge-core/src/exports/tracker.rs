@@ -86,6 +86,8 @@ struct PodRecord {
     /// See [`Absence::record`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lost_ms: Option<i64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_registered_itself: bool,
 }
 
 /// A pod's readiness gate stays closed until its exports have not changed for this long.
@@ -107,10 +109,10 @@ impl Tracker {
             );
             tracked.sets.insert(name.to_owned());
         }
-        for (&id, PodRecord { set, sessions, node, lost_ms }) in &tracked.index {
+        for (&id, record @ PodRecord { set, sessions, .. }) in &tracked.index {
             let pod = PodId::from_bits(id);
             let exports = sets.get(&**set).cloned().unwrap_or_default();
-            tracked.pods.insert(pod, TrackedPod::restored(&exports, *node, *lost_ms));
+            tracked.pods.insert(pod, TrackedPod::restored(&exports, record));
             for &(ip, session) in sessions {
                 self.owners.insert((ip, SessionId(session)), Ownership { pod, contested: None });
             }
@@ -245,9 +247,7 @@ impl Tracker {
         if self.registrations.is_complete() {
             let mut index = self.update_pods(&mut tracked, &by_pod, grants, now, &mut wake);
             self.keep_sessions_of_deleted_pods(key, &tracked.index, &mut index);
-            index.retain(|_, record| {
-                !record.set.is_empty() || !record.sessions.is_empty() || record.lost_ms.is_some()
-            });
+            index.retain(|_, record| !record.is_empty());
             changes = tracked.store(index);
         }
         self.services.insert(key.clone(), tracked);
@@ -394,7 +394,22 @@ impl Tracker {
         pod.node = pod.node.filter(|_| pod.has_exports());
         let set = if serves && pod.has_exports() { pod.set().to_owned() } else { String::new() };
         let sessions = sessions.own.into_iter().map(|(ip, session)| (ip, session.0)).collect();
-        PodRecord { set, sessions, node: pod.node, lost_ms: None }
+        PodRecord {
+            set,
+            sessions,
+            node: pod.node,
+            lost_ms: None,
+            has_registered_itself: pod.has_registered_itself,
+        }
+    }
+}
+
+impl PodRecord {
+    fn is_empty(&self) -> bool {
+        self.set.is_empty()
+            && self.sessions.is_empty()
+            && self.lost_ms.is_none()
+            && !self.has_registered_itself
     }
 }
 

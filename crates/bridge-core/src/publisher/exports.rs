@@ -127,6 +127,7 @@ impl Exports {
         if source == ExportSource::Registration {
             let overdue = since.iter().filter(|(_, since)| now >= **since + search_after).map(|(ip, _)| *ip);
             let found = comparison.self_registered(grants, &pod_slices, &overdue.collect());
+            self.tracker.record_self_registered(key, found.values().copied());
             self.self_registered.extend((!found.is_empty()).then(|| (key.clone(), found)));
         }
         let reports = since

@@ -20,9 +20,17 @@ pub enum Cause {
     /// The pod has a misspelled gate.
     #[error("it stays unready, because nothing opens its readiness gate {0}, which is not {GATE}")]
     UnknownGate(String),
-    /// The pod has no usable registration below this staging root.
-    #[error("it has no usable registration below {0}")]
-    Unregistered(String),
+    /// The pod has no usable registration.
+    #[error("it has no usable registration below {staging}")]
+    Unregistered {
+        /// The staging root.
+        staging: String,
+        /// Whether the pod may have registered itself since the last search for it.
+        may_be_stale: bool,
+    },
+    /// A pod lacks the patch that the Service from `adopt` needs.
+    #[error("it does not register itself, and lacks the label that the Service selects")]
+    Unpatched,
     /// A strict pod lacks the annotation of a format.
     #[error("neither the pod nor its Service has an annotation with a name to publish")]
     NoExports,
@@ -55,6 +63,8 @@ pub enum Cause {
 
 /// How long a provider may be missing before that counts.
 pub const GRACE: Duration = Duration::from_secs(30);
+/// The longest pause between two searches for a pod that may register itself.
+pub const MAX_SEARCH_PAUSE: Duration = Duration::from_secs(30);
 /// Without a readiness probe, a pod is ready long before its application registers.
 const STARTUP: Duration = Duration::from_secs(5 * 60);
 
@@ -66,11 +76,15 @@ impl Cause {
 
     /// Whether a new pod may have it for a while.
     pub fn is_part_of_startup(&self) -> bool {
-        matches!(self, Cause::Unregistered(_) | Cause::NotWritten)
+        matches!(self, Cause::Unregistered { .. } | Cause::NotWritten)
     }
 
     pub(super) fn grace(&self, are_others_found: bool) -> Duration {
-        if are_others_found && matches!(self, Cause::Unregistered(_)) { STARTUP } else { GRACE }
+        match self {
+            Cause::Unregistered { .. } if are_others_found => STARTUP,
+            Cause::Unregistered { may_be_stale: true, .. } => GRACE + MAX_SEARCH_PAUSE,
+            _ => GRACE,
+        }
     }
 
     pub(crate) fn remedy(&self) -> &'static str {
@@ -79,9 +93,12 @@ impl Cause {
             Cause::Invalid(_) => "correct the Service or the pod template",
             Cause::Disabled(_) => "have an administrator set that key under config in the bridge's values",
             Cause::UnknownGate(_) => "correct readinessGates in the pod template",
-            Cause::Unregistered(_) => {
+            Cause::Unregistered { .. } => {
                 "check that the application's registry address names that root, and that it registers the pod's IP \
                  address and a targetPort of the Service"
+            }
+            Cause::Unpatched => {
+                "apply the whole patch to the pod template, or turn the application's registration on"
             }
             Cause::NoExports => "add one to the pod template, such as zoobridge.io/spring",
             Cause::NotSelected => UnselectedPods::REMEDY,

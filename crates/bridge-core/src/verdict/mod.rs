@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use cause::{Cause, GRACE};
+pub use cause::{Cause, GRACE, MAX_SEARCH_PAUSE};
 pub use instances::DubboInterface;
 pub use listed_pod::{ListedPod, ListedPods};
 pub use lookups::Lookups;

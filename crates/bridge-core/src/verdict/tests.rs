@@ -5,7 +5,9 @@ use super::*;
 
 #[test]
 fn a_missing_provider_counts_after_its_grace_period() {
-    let unregistered = || Missing(Cause::Unregistered("/staging".to_owned()));
+    let not_found =
+        |may_be_stale| Missing(Cause::Unregistered { staging: "/staging".to_owned(), may_be_stale });
+    let unregistered = || not_found(false);
     let refused = || Missing(Cause::Refused("no rule".to_owned()));
     for (all, seconds, state, fails) in [
         (vec![], 30, State::NothingRunning, false),
@@ -14,6 +16,8 @@ fn a_missing_provider_counts_after_its_grace_period() {
         (vec![Found, Unknown("is offline")], 30, State::Served, false),
         (vec![unregistered()], 29, State::Unknown, false),
         (vec![unregistered()], 30, State::NotServed, true),
+        (vec![not_found(true)], 59, State::Unknown, false),
+        (vec![not_found(true)], 60, State::NotServed, true),
         (vec![Found, unregistered()], 299, State::Served, false),
         (vec![Found, unregistered()], 300, State::NotServed, true),
         (vec![Found, Missing(Cause::NotSelected)], 30, State::NotServed, true),

@@ -44,7 +44,7 @@ pub(super) async fn published(
             ..Published::default()
         }
     } else {
-        compared(config, client, namespace, is_confirming).await?
+        compared(config, client, namespace, is_full, is_confirming).await?
     };
     let bound = bindings::read(config, client, |_| true).await.what;
     published.refused_bindings = bound.into_iter().map(|bound| (bound.object, bound.refusals)).collect();
@@ -63,11 +63,12 @@ async fn compared(
     config: &Config,
     client: &Client,
     namespace: &str,
+    is_full: bool,
     is_confirming: &Cell<bool>,
 ) -> anyhow::Result<Published> {
     let read = async || {
         let (state, pods) = tokio::join!(
-            ObservedState::read(config, client, namespace),
+            ObservedState::read(config, client, namespace, is_full),
             PodList::start(config, client, None, PodList::SHORT_TIMEOUT)
         );
         let state = state?;

@@ -30,7 +30,7 @@ impl ObservedState {
         let both = async {
             let session = session(config).await?;
             let read = if is_full {
-                ObservedState::read(config, client, namespace).await
+                ObservedState::read(config, client, namespace, is_full).await
             } else if current_summary(config, &session).await?.is_some() {
                 read_one(config, client, namespace, key, &session).await
             } else {
@@ -44,7 +44,7 @@ impl ObservedState {
             Ok(observed) => Ok((observed, None)),
             Err(why) => {
                 let store = objects_of(config, client, key).await?;
-                Ok((ObservedState::plan(config, store, None, Holds::Continued).await?, Some(why)))
+                Ok((ObservedState::plan(config, store, None, None, Holds::Continued).await?, Some(why)))
             }
         }
     }

@@ -28,6 +28,8 @@ use crate::config::Config;
 #[derive(Clone, Copy)]
 pub(super) enum Selection<'a> {
     All,
+    /// The leader's records replace the search for self-registrations.
+    AllWithoutSearch,
     /// The plans of the others are meaningless.
     Only(&'a [ServiceKey]),
     /// The only one in the store. The leader's records replace the staging root and the search.
@@ -53,7 +55,7 @@ const CANNOT_READ: &str = "cannot read ZooKeeper";
 impl Selection<'_> {
     fn contains(self, key: &ServiceKey) -> bool {
         match self {
-            Selection::All => true,
+            Selection::All | Selection::AllWithoutSearch => true,
             Selection::Only(keys) => keys.contains(key),
             Selection::Alone(only) => only == key,
         }
@@ -87,7 +89,11 @@ impl<'a> RegistryReader<'a> {
         self.read_recorded(selection, &mut registry).await.context(CANNOT_READ)?;
         loop {
             self.find_statics(&mut registry.tree).await.context(CANNOT_READ)?;
-            let mut observed = ObservedState::plan(self.config, store, Some(registry), holds).await?;
+            let relies_on_leader =
+                matches!(selection, Selection::AllWithoutSearch) && !self.has_all_providers;
+            let searched = relies_on_leader.then(|| self.searched.clone());
+            let mut observed =
+                ObservedState::plan(self.config, store, Some(registry), searched, holds).await?;
             // The leaves of other Services decide what a budget leaves for the selected ones.
             let mut refusals = observed.dry_run_result.refusals.values().flatten();
             let needs_all = matches!(selection, Selection::Only(_))
@@ -151,7 +157,7 @@ impl<'a> RegistryReader<'a> {
         }
         let mut paths: BTreeSet<_> =
             recorded.directories.iter().filter_map(|path| ZnodePath::new(path).ok()).collect();
-        let is_about_all = matches!(selection, Selection::All);
+        let is_about_all = matches!(selection, Selection::All | Selection::AllWithoutSearch);
         if is_about_all && !ours.is_empty() && !is_complete {
             // The records are unreadable or those of an earlier release, so the bridge's leaves can be anywhere.
             *tree = self.read_all_providers().await?;
@@ -189,7 +195,10 @@ impl<'a> RegistryReader<'a> {
             paths.extend(dry_run.desired(store, &key).companions.into_iter().map(|znode| znode.path));
             addresses.extend(dry_run.addresses_to_search(&key).difference(&self.searched).copied());
         }
-        if !addresses.is_empty() && !self.has_all_providers && !matches!(selection, Selection::Alone(_)) {
+        if !addresses.is_empty()
+            && !self.has_all_providers
+            && matches!(selection, Selection::All | Selection::Only(_))
+        {
             paths.extend(self.search(&addresses).await?);
             self.searched.extend(addresses);
         }

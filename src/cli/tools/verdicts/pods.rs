@@ -5,12 +5,9 @@ use std::time::Duration;
 
 use kube::Client;
 use zoobridge_controllers::evidence::{list_running_pods, registered_addresses};
-use zoobridge_core::exports::SERVICE_LABEL;
-use zoobridge_core::model::{ServiceKey, is_label};
-use zoobridge_core::publish::{ExportSource, source};
+use zoobridge_core::model::is_label;
 use zoobridge_core::publisher::{Planner, UnpublishedRegistrations};
-use zoobridge_core::verdict::{ListedPods, Provider, Providers, Visibility};
-use zoobridge_io::kubernetes::Store;
+use zoobridge_core::verdict::ListedPods;
 
 use super::super::observed::{refused, session};
 use crate::config::Config;
@@ -89,25 +86,4 @@ pub(super) async fn find_self_registered(
     }
     let _ = session.close().await;
     Ok(())
-}
-
-/// Adds the pods of the workload `NAME` to an idle Service `NAME-zk` with `exports: pod`, as `adopt` prints it. Without
-/// its patch they have no name to look for.
-pub(super) fn add_unpatched(store: &Store, pods: &ListedPods, all: &mut BTreeMap<ServiceKey, Providers>) {
-    let unmarked: BTreeMap<_, _> =
-        pods.iter().filter(|(_, pod)| !pod.is_marked).map(|(id, pod)| (&pod.pod.key, *id)).collect();
-    for (key, providers) in all.iter_mut().filter(|(_, providers)| providers.is_empty()) {
-        let needs_patch = store.service(key).is_some_and(|service| {
-            service.annotations.get(source::ANNOTATION).is_some_and(|value| value == ExportSource::Pod.name())
-                && service.selector.iter().any(|(label, _)| &**label == SERVICE_LABEL)
-        });
-        let Some(workload) = key.name.strip_suffix("-zk").filter(|_| needs_patch) else { continue };
-        let [first, end] =
-            ['-', '.'].map(|suffix| ServiceKey::new(&key.namespace, &format!("{workload}{suffix}")));
-        providers.extend(unmarked.range::<ServiceKey, _>(first..end).map(|(pod, id)| {
-            let why =
-                "lacks the label that the Service selects, so callers find it only if it registers itself";
-            (*id, Provider { name: format!("the pod {}", pod.name), visibility: Visibility::Unknown(why) })
-        }));
-    }
 }

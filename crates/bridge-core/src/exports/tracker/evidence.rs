@@ -25,6 +25,17 @@ pub(crate) enum Staged {
 }
 
 impl Tracker {
+    /// Remembers that these pods register themselves, so that one that is taken offline does not seem misconfigured.
+    pub(crate) fn record_self_registered(&mut self, key: &ServiceKey, pods: impl Iterator<Item = PodId>) {
+        let Some(service) = self.services.get_mut(key) else { return };
+        for id in pods {
+            if let Some(pod) = service.pods.get_mut(&id).filter(|pod| !pod.has_registered_itself) {
+                pod.has_registered_itself = true;
+                self.due.insert(key.clone());
+            }
+        }
+    }
+
     pub(crate) fn staged(&self, grants: &Grants<'_>, member: &Member<'_>) -> Staged {
         let Some(pod) = self.pod(&grants.service.key, member.id()) else { return Staged::Nothing };
         if pod.absence.as_ref().is_some_and(|absence| absence.is_loss) {
@@ -51,7 +62,8 @@ impl Tracker {
                 Staged::Exports
             };
         }
-        let mut staged = if pod.is_revoked { Staged::Lost } else { Staged::Nothing };
+        let mut staged =
+            if pod.is_revoked || pod.has_registered_itself { Staged::Lost } else { Staged::Nothing };
         for address in self.addresses_of(pod, std::slice::from_ref(member), grants) {
             if let Some((format, name)) = self.ungranted(pod, &address).into_iter().min() {
                 return Staged::Unpublished(ExportProblem::NotGranted { format, name });

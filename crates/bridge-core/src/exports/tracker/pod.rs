@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use zk_wire::ids::SessionId;
 
+use super::PodRecord;
 use super::absence::{Absence, GRACE};
 use crate::exports::own_instance::OwnInstance;
 use crate::exports::registrations::{MAX_EXPORTS, StoredRegistration};
@@ -36,6 +37,8 @@ pub(in crate::exports) struct TrackedPod {
     pub(in crate::exports) withheld: Vec<Refusal>,
     /// Whether it has no exports because they no longer count.
     pub(in crate::exports) is_revoked: bool,
+    /// Whether it was ever found where consumers read.
+    pub(super) has_registered_itself: bool,
     /// Its last known options.
     pub(in crate::exports) options: PodOptions,
     pub(in crate::exports) absence: Option<Absence>,
@@ -56,10 +59,11 @@ pub(in crate::exports) struct TrackedPod {
 }
 
 impl TrackedPod {
-    pub(super) fn restored(exports: &[Arc<Export>], node: Option<IpAddr>, lost_ms: Option<i64>) -> Self {
+    pub(super) fn restored(exports: &[Arc<Export>], record: &PodRecord) -> Self {
+        let &PodRecord { node, lost_ms, has_registered_itself, .. } = record;
         let absence = lost_ms.map(|since_ms| Absence::restored(since_ms, exports.is_empty()));
         let exports = exports.iter().map(|export| (Arc::clone(export), SessionId::NONE)).collect();
-        TrackedPod { exports, node, absence, ..TrackedPod::default() }
+        TrackedPod { exports, node, absence, has_registered_itself, ..TrackedPod::default() }
     }
 
     pub(in crate::exports) fn exports(&self) -> impl Iterator<Item = &Arc<Export>> {

@@ -272,7 +272,10 @@ impl ServiceEvidence<'_> {
         let unregistered = || {
             Visibility::Missing(match &exports.sources.staging {
                 None => Cause::Disabled("paths.staging"),
-                Some(staging) => Cause::Unregistered(staging.to_string()),
+                Some(staging) => Cause::Unregistered {
+                    staging: staging.to_string(),
+                    may_be_stale: self.planner.comparison.may_be_stale(),
+                },
             })
         };
         let mut each = members.iter().map(|member| exports.tracker.staged(&self.grants, member));
