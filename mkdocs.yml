@@ -106,6 +106,7 @@ nav:
           - runbook.md
           - operations/tools.md
           - operations/dashboard.md
+          - operations/shared-dashboard.md
           - operations/status-page.md
       - Other ways to install:
           - operations/platforms.md

@@ -109,18 +109,6 @@ def bindings(program: str) -> str:
     return table(["Measurement", "Result"], rows)
 
 
-def dashboard(program: str) -> str:
-    figures = medians(program, "dashboard", rounds=1)
-    rows = [
-        ["First rows", number(figures["first_rows_s"], "s")],
-        ["Whole registry", number(figures["total_s"], "s")],
-        ["Slowest search", number(figures["search_max_ms"], "ms")],
-        ["Slowest overview", number(figures["overview_max_ms"], "ms")],
-        ["Peak resident memory", number(figures["rss_mb"], "MB")],
-    ]
-    return captioned(program, table(["Measurement", "Result"], rows))
-
-
 def replace_section(page: str, name: str, text: str) -> str:
     section = re.search(f"<!-- measured: {name} -->(.*?)<!-- end -->", page, flags=re.DOTALL)
     if not section:
@@ -131,7 +119,7 @@ def replace_section(page: str, name: str, text: str) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--zoobridge", metavar="PROGRAM", help="by default, the release build of this checkout")
-    separate = {measure.__name__: measure for measure in (publishing, exports, dashboard)}
+    separate = {measure.__name__: measure for measure in (publishing, exports)}
     parser.add_argument("--only", nargs="+", choices=separate, help="measure only these tables, which name their own version")
     arguments = parser.parse_args()
     program = arguments.zoobridge

@@ -201,6 +201,32 @@ BRIDGE: dict[str, list[Panel]] = {
 }
 
 
+def hosts(role: str, selector: str = "") -> str:
+    """During a rollout, two pods report the same hosts."""
+    return f"max by (application, location) (zoobridge_dashboard_{role}{{{INSTANCES}{selector}}})"
+
+
+OUTSIDE = ', location="outside"'
+MIGRATION_HEALTH = [Health("Registry read", "Otherwise the graphs have a gap.", "max(zoobridge_dashboard_current{})", ONE)]
+MIGRATION: dict[str, list[Panel]] = {
+    role.capitalize(): [
+        (
+            f"{role.capitalize()} by location",
+            "short",
+            "A host counts once for each application.",
+            {"{{location}}": f"sum by (location) ({hosts(role)})"},
+        ),
+        (
+            f"{role.capitalize()} outside the cluster",
+            "short",
+            "The ten applications with the most hosts left to move.",
+            {"{{application}}": f"topk(10, {hosts(role, OUTSIDE)})"},
+        ),
+    ]
+    for role in ("providers", "consumers")
+}
+
+
 def summary(metric: str) -> dict[str, str]:
     quantile = {"p50": "0.5", "p99": "0.99"}
     return {f"{name} {{{{pod}}}}": f'{metric}{{{INSTANCES}, quantile="{value}"}}' for name, value in quantile.items()}
@@ -344,10 +370,12 @@ def panel(title: str, unit: str, description: str, queries: dict[str, str]) -> t
     return built.height(8).span(12)
 
 
-def board(uid: str, title: str, metric: str, health: list[Health], rows: dict[str, list[Panel]]) -> str:
+def board(uid: str, title: str, metric: str, health: list[Health], rows: dict[str, list[Panel]], period: str = "1h") -> str:
     """The variables offer the targets that have `metric`."""
     source = dashboard.DatasourceVariable("datasource").label("Data source").type("prometheus")
-    built = dashboard.Dashboard(title).uid(uid).tags(["zoobridge"]).time("now-1h", "now").refresh("30s").with_variable(source)
+    built = (
+        dashboard.Dashboard(title).uid(uid).tags(["zoobridge"]).time(f"now-{period}", "now").refresh("30s").with_variable(source)
+    )
     built = built.tooltip(DashboardCursorSync.CROSSHAIR).with_variable(variable("namespace", metric))
     built = built.with_variable(variable("job", f'{metric}{{namespace=~"$namespace"}}'))
     for label in ("pod", "instance"):
@@ -369,6 +397,9 @@ def main() -> None:
     boards = {
         "bridge.json": board("zoobridge-bridge", "zoobridge", "zoobridge_leading", BRIDGE_HEALTH, BRIDGE),
         "server.json": board("zoobridge-server", "zoobridge: ZooKeeper server", "zoobridge_server_serving", SERVER_HEALTH, SERVER),
+        "migration.json": board(
+            "zoobridge-migration", "zoobridge: migration", "zoobridge_dashboard_current", MIGRATION_HEALTH, MIGRATION, "30d"
+        ),
     }
     for name, text in boards.items():
         file = FOLDER / name

@@ -82,7 +82,7 @@ enum Command {
     Confirm(tools::ConfirmArgs),
     /// Opens a page that shows who provides each name, who calls it, and how much runs outside the cluster. Read-only.
     ///
-    /// It reads the registry on its own session, and serves the page on 127.0.0.1. With --server it needs no
+    /// It reads the registry on its own session, and by default serves the page on 127.0.0.1. With --server it needs no
     /// installation. To tell pods from other hosts, it lists and watches pods, Services and EndpointSlices.
     #[command(after_help = examples(&["dashboard", "dashboard --server zk1.example:2181", "dashboard -o human"]))]
     Dashboard(tools::DashboardArgs),

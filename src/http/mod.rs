@@ -95,13 +95,14 @@ impl HttpServer {
         Ok(server)
     }
 
-    /// Starts the page of `zoobridge dashboard`. Port 0 takes a free port.
+    /// Starts the page of `zoobridge dashboard`, which also answers to these DNS names. Port 0 takes a free port.
     pub(crate) async fn start_dashboard(
         address: SocketAddr,
+        hosts: &[String],
         dashboard: Dashboard,
     ) -> Result<HttpServer, HttpError> {
         HttpServer::serve(address, "the dashboard", |address| {
-            page::protect(address, web::dashboard(dashboard))
+            page::protect(address, Some(hosts.into()), web::dashboard(dashboard))
         })
         .await
     }

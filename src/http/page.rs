@@ -2,7 +2,7 @@
 //!
 //! The page shows names of all tenants and has no authentication, so by default only this machine can open it. A web
 //! page that an operator visits could still reach it through a DNS name that resolves to this machine (DNS rebinding).
-//! So only requests that name an address or `localhost` are answered.
+//! So only requests that name an address, `localhost` or a listed host are answered.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -37,20 +37,31 @@ pub(super) fn router<S: Shown>(address: SocketAddr, shown: Arc<S>) -> Router {
         Json(shown.status(sought).await)
     };
     let data: Router = Router::new().route("/status.json", get(status)).with_state(shown);
-    protect(address, data.merge(zoobridge_dashboard::web::status_page()))
+    protect(address, None, data.merge(zoobridge_dashboard::web::status_page()))
 }
 
-/// Adds the check of `Host`, and the security headers.
-pub(super) fn protect(address: SocketAddr, router: Router) -> Router {
-    router.layer(from_fn(move |request: Request, next: Next| guarded(address, request, next)))
+/// Adds the check of `Host`, and the security headers. Only the dashboard has a list of further `hosts`.
+pub(super) fn protect(address: SocketAddr, hosts: Option<Arc<[String]>>, router: Router) -> Router {
+    router.layer(from_fn(move |request: Request, next: Next| guarded(address, hosts.clone(), request, next)))
 }
 
-async fn guarded(address: SocketAddr, request: Request, next: Next) -> Response {
-    let response = if is_allowed_host(request.headers(), address.ip()) {
+async fn guarded(
+    address: SocketAddr,
+    hosts: Option<Arc<[String]>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let name = authority(request.headers()).map(|host| host.host().to_ascii_lowercase());
+    let is_listed = hosts.as_ref().zip(name.as_ref()).is_some_and(|(hosts, name)| hosts.contains(name));
+    let response = if is_listed || is_allowed_host(request.headers(), address.ip()) {
         next.run(request).await
     } else {
         let port = address.port();
-        let message = format!("open this page at an address of its host, such as http://localhost:{port}/\n");
+        let mut message =
+            format!("open this page at an address of its host, such as http://localhost:{port}/\n");
+        if let Some(name) = hosts.and(name) {
+            message += &format!("or allow {name} with --allow-host, which is dashboard.hosts in the chart\n");
+        }
         (StatusCode::MISDIRECTED_REQUEST, message).into_response()
     };
     let headers = [
@@ -62,10 +73,13 @@ async fn guarded(address: SocketAddr, request: Request, next: Next) -> Response 
     (headers, response).into_response()
 }
 
+fn authority(headers: &HeaderMap) -> Option<Authority> {
+    Authority::try_from(headers.get(HOST)?.as_bytes()).ok()
+}
+
 /// Whether the Host header is `localhost` or an IP address of this machine, and not a DNS name.
 fn is_allowed_host(headers: &HeaderMap, address: IpAddr) -> bool {
-    let host = headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
-    host.is_some_and(|host| {
+    authority(headers).is_some_and(|host| {
         let name = host.host().trim_matches(['[', ']']);
         let is_ours = |ip: IpAddr| ip.is_loopback() || ip == address || address.is_unspecified();
         name.eq_ignore_ascii_case("localhost") || name.parse().is_ok_and(is_ours)

@@ -1,100 +1,28 @@
-"""`zoobridge dashboard` in Chromium, as JSON and on the command line. DASHBOARD_PICTURES=DIRECTORY saves screenshots."""
+"""`zoobridge dashboard` in Chromium, as JSON and on the command line."""
 
+import csv
 import json
 import os
 import re
 import urllib.error
-import urllib.parse
 import urllib.request
 
 import pytest
-from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
-from selenium.webdriver.common.keys import Keys
+from kazoo.security import OPEN_ACL_UNSAFE
+from selenium.webdriver.support.select import Select
 
 from e2e import pages
-from framework.browser import Browser
+from e2e.dashboard import PRIVATE, Dashboard, Page, Registry, add_pod
+from e2e.prometheus import MONITORING, Prometheus, panels, queries, scrape
 from framework.kubernetes import PODS, kubectl
+from framework.network import free_port
 from framework.process import TIMEOUT, attempt, eventually, run
-from framework.zookeeper import Server, connect
+from framework.small_installation import RecordingRelay
+from framework.zookeeper import Server
 
 MARKUP = "<img src=x onerror=document.title='taken'>"
 CHINESE = "订单服务 #1+%"
 LONG = "com.example.platform.settlement.reconciliation.api.facade.AccountReconciliationQueryFacade"
-PRIVATE = [make_digest_acl("team", "password", all=True)]
-
-
-class Registry:
-    def __init__(self, address):
-        self.client = connect(address, auth_data=[("digest", "team:password")])
-
-    def url(self, interface, category, url, root="/dubbo"):
-        return self.client.create(f"{root}/{interface}/{category}/{urllib.parse.quote_plus(url)}", ephemeral=True, makepath=True)
-
-    def provide(self, application, host, interface, more="", root="/dubbo"):
-        return self.url(
-            interface, "providers", f"dubbo://{host}:20880/{interface}?application={application}&version=1.0.0{more}", root
-        )
-
-    def consume(self, application, host, interface, version="1.0.0"):
-        return self.url(interface, "consumers", f"consumer://{host}/{interface}?application={application}&version={version}")
-
-    def instance(self, name, host, **fields):
-        data = json.dumps({"address": host, "port": 8080, **fields}).encode()
-        return self.client.create(f"/services/{name}/{host}", data, ephemeral=True, makepath=True)
-
-
-class Dashboard:
-    def __init__(self, zoobridge, processes, *arguments):
-        processes.start("dashboard", zoobridge, "dashboard", "--port", 0, *arguments)
-        self.url = processes.wait("dashboard", "it has a page", lambda: re.search(r"is at (\S+)\n", processes.log("dashboard")))[1]
-
-    def get(self, path, **query):
-        with urllib.request.urlopen(f"{self.url}{path}.json?{urllib.parse.urlencode(query)}", timeout=TIMEOUT) as response:
-            return json.load(response)
-
-    def name(self, name):
-        return self.get("details", kind="name", name=name)
-
-    def has_providers(self, name, field, expected):
-        eventually(
-            f"{name} has {expected}", lambda: {one["address"]: one[field] for one in self.name(name)["providers"]} == expected
-        )
-
-    def has_problems(self, expected):
-        def matches():
-            overview = self.get("overview")
-            return (
-                overview["status"]["state"] == "current"
-                and {one["name"]: one["reason"] for one in overview["problems"]} == expected
-            )
-
-        eventually(f"the problems are {expected}", matches)
-
-
-class Page(Browser):
-    def shows(self, selector, *texts):
-        eventually(f"{selector} shows {texts}", lambda: all(text in " ".join(self.text(selector).split()) for text in texts))
-
-    def click(self, selector, text):
-        script = """const found = [...document.querySelectorAll(arguments[0])].find((one) => one.textContent.startsWith(arguments[1]));
-            found?.click(); return Boolean(found)"""
-        eventually(f"{selector} has {text}", lambda: self.driver.execute_script(script, selector, text))
-
-    def open_match(self, text, title):
-        self.driver.execute_script("document.activeElement.blur()")
-        self.press("/", text, Keys.ENTER)
-        eventually(f"{text} opens {title}", lambda: self.text("h1") == title)
-
-    def check_layout(self, name):
-        overflows = "return [...document.querySelectorAll('html, .card')].filter((one) => one.scrollWidth > one.clientWidth).length"
-        for width in (390, 1200):
-            self.resize(width, 400)
-            assert not self.driver.execute_script(overflows), f"{name} is wider than {width}"
-            if directory := os.environ.get("DASHBOARD_PICTURES"):
-                self.resize(width, self.driver.execute_script("return document.documentElement.scrollHeight"), 1.5)
-                for scheme in ("dark", "light"):
-                    self.prefer(scheme)
-                    self.driver.save_screenshot(f"{directory}/{name}-{width}-{scheme}.png")
 
 
 def pod_addresses(application, count):
@@ -132,7 +60,8 @@ def test_a_migration_in_a_browser(zoobridge, processes, demo):
     page.driver.refresh()
     page.shows("#providers", "10.0.5.11:20880 Outside the cluster Ready", "Published pod Ready default/orders-")
     page.shows("#callers", "inventory storefront")
-    page.shows("#calls", "Called from 1 host outside the cluster")
+    page.shows("#hosts", "storefront 10.0.", "Pod default/inventory-")
+    page.shows("#progress", "Called from 1 host outside the cluster")
     page.shows("#callees", "CouponService No provider billing inventory")
     page.shows("#calls", "What the published pods of orders call is unknown", "billing and search-api may also call it")
     pod = re.search(r"default/(orders-\S+)", page.text("#providers"))[1]
@@ -346,10 +275,12 @@ def test_locations_beside_a_bridge(zoobridge, processes, api, server, monkeypatc
     dashboard.has_providers("a.Orders", "location", locations)
     dashboard.has_problems({})
     assert "published pods of orders call is unknown" in dashboard.name("a.Orders")["calls"]["unknown"][0]
-    assert json.loads(run(zoobridge, "dashboard", "-o", "json")) == dashboard.get("overview")
+    printed = json.loads(run(zoobridge, "dashboard", "-o", "json"))
+    eventually("the page has the same overview", lambda: dashboard.get("overview") == printed)
     for kind, name, *options in [("name", "a.Orders"), ("application", "orders", "--registered"), ("address", PODS[0])]:
         printed = json.loads(run(zoobridge, "explain", name, *options, "-o", "json"))
-        assert printed | {"history": []} == dashboard.get("details", kind=kind, name=name) | {"history": []}
+        changing = {"history": [], "warnings": []}
+        assert printed | changing == dashboard.get("details", kind=kind, name=name) | changing
         assert printed["history"][0]["service"] == printed["services"][0]["name"] == "default/orders"
     assert json.loads(run(zoobridge, "explain", "orders", "-o", "json"))["service"] == "default/orders"
     assert run(zoobridge, "explain", "blue/a.Orders:1.0.0").startswith("a.Orders: ")
@@ -361,6 +292,108 @@ def test_locations_beside_a_bridge(zoobridge, processes, api, server, monkeypatc
     dashboard.has_providers("a.Orders", "location", locations)
     processes.end("api")
     dashboard.has_providers("a.Orders", "location", locations | {"10.0.9.9:20880": "unknown"})
+
+
+def test_a_link_keeps_filters_and_order_and_the_table_downloads_in_either_language(zoobridge, processes, api, server, tmp_path):
+    registry = Registry(server.address)
+    add_pod(api, "orders-1", PODS[0])
+    registry.provide("orders", PODS[0], "a.Orders", "&owner=li,ann")
+    registry.provide("stock", "10.0.0.1", "a.Stock", "&organization=ann")
+    registry.consume("web", "10.0.1.1", "a.Orders")
+    for host in ("10.0.1.1", "10.0.1.2"):
+        registry.consume("web", host, "a.Stock")
+    registry.consume("web", "10.0.1.1", "a.Gone")
+    registry.client.create("/kafka")
+    texts = {"=1+1": "'=1+1", "007": "'007", 'a,"b";=c': 'a,"b";\'=c', CHINESE: CHINESE}
+    for name in texts:
+        registry.instance(name, "10.0.0.2")
+    dashboard = Dashboard(zoobridge, processes, "--server", server.address)
+    dashboard.has_problems({"a.Gone": "NoProvider"})
+    page = Page()
+    page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    page.driver.get(dashboard.url)
+
+    def lists(*names):
+        script = "return [...document.querySelectorAll('#applications a')].map((one) => one.textContent)"
+        eventually(f"the table has {names}", lambda: page.driver.execute_script(script) == list(names))
+
+    def downloaded():
+        file = tmp_path / "applications.csv"
+        page.click("#csv", "")
+        rows = eventually("the table is saved", lambda: file.exists() and file.read_text("utf-8-sig").splitlines())
+        file.unlink()
+        return {row["application"]: row["callersOutside"] for row in csv.DictReader(rows)}
+
+    page.shows("main", "Consumers outside the cluster: 2 of 2", "Not read: /kafka", "Not started 6", "1 problem")
+    assert set(downloaded()) == {*texts.values(), "orders", "stock", "web"}
+    Select(page.driver.find_element("name", "owner")).select_by_value("ann")
+    lists("orders", "stock")
+    page.click("th button", "Callers outside")
+    assert page.driver.current_url.endswith("#/?owner=ann&sort=-callersOutside")
+    page.driver.refresh()
+    lists("stock", "orders")
+    page.shows("#progress", "50%")
+    assert not page.text("#problems") and downloaded() == {"stock": "2", "orders": "1"}
+    page.driver.get(f"{dashboard.url}#/?namespace=default")
+    lists("orders")
+    page.open_match("eu/a.Stock:2.0.0", "eu/a.Stock:2.0.0")
+    page.shows("main", 'no provider has version "2.0.0" and group "eu"', "0 of 1 address ready")
+    page.open_match("10.0.1.1", "10.0.1.1")
+    page.shows("#called", "a.Gone a.Orders a.Stock")
+    page.shows("#calls", "does not show whether a host is unused")
+
+    page.driver.execute_cdp_cmd("Emulation.setUserAgentOverride", {"userAgent": "test", "acceptLanguage": "zh-CN,en"})
+    page.driver.get(dashboard.url)
+    page.shows("main", "概览", "web 在调用它，但没有已注册的提供者")
+    page.check_layout("overview-zh")
+    page.click("#applications a", "stock")
+    page.shows("main", "下一步", "集群外有 2 台主机调用它", "自行注册")
+    page.check_layout("application-zh")
+    page.click("#language", "English")
+    page.driver.refresh()
+    page.shows("#step", "Next step: Check that its callers' machines reach pods")
+    page.check_isolation(dashboard.url)
+
+
+def test_gauges_are_bounded_and_fill_the_grafana_panels(zoobridge, processes, api, server):
+    registry = Registry(server.address)
+    for number in range(510):
+        registry.provide(f"application-{number}", "10.0.0.1", "a.Api")
+    port = free_port()
+    dashboard = Dashboard(zoobridge, processes, "--server", server.address, "--metrics-port", port)
+    others = 'zoobridge_dashboard_providers{application="(others)",location="outside"} 10'
+    eventually("the smallest applications share a label", lambda: others in scrape(port))
+    assert sum(line.startswith("zoobridge_") for line in scrape(port)) == 501 * 7 + 1
+    for url in (f"{dashboard.url}metrics", f"http://127.0.0.1:{port}/overview.json"):
+        with pytest.raises(urllib.error.HTTPError, match="404"):
+            urllib.request.urlopen(url, timeout=TIMEOUT)
+    prometheus = Prometheus(processes, static_configs=[{"targets": [f"127.0.0.1:{port}"]}])
+    prometheus.wait_for_data(*queries(panels([(MONITORING / "migration.json").read_text()])))
+    server.stop()
+    eventually("old counts are not reported", lambda: scrape(port)[2:] == ["zoobridge_dashboard_current 0"])
+
+
+def test_viewers_send_nothing_to_zookeeper_and_need_a_listed_host(zoobridge, processes, server):
+    Registry(server.address).provide("api", "10.0.0.1", "a.Api")
+    relay = RecordingRelay(server.port)
+    dashboard = Dashboard(zoobridge, processes, "--server", f"127.0.0.1:{relay.port}", "--allow-host", "page.example")
+    dashboard.has_problems({})
+    before = relay.requests_with("/")
+    for _ in range(20):
+        assert (
+            dashboard.get("overview")["names"]
+            and dashboard.name("a.Api")["found"]
+            and dashboard.get("search", find="api")["matches"]
+        )
+    assert relay.requests_with("/") == before > 0
+
+    def open_as(host):
+        return urllib.request.urlopen(urllib.request.Request(dashboard.url, headers={"Host": host}), timeout=TIMEOUT)
+
+    assert open_as("Page.example:443").status == 200
+    with pytest.raises(urllib.error.HTTPError, match="421") as refused:
+        open_as("other.page.example")
+    assert b"allow other.page.example with --allow-host" in refused.value.read()
 
 
 def test_dashboard_page(demo, page, processes):

@@ -78,7 +78,7 @@ def test_demo_with_kubectl_and_zkcli(zoobridge, processes, demo):
         "bridge --services 200 --endpoints 3000 --seconds 2 --output json",
         "churn --pods 100 --consumers 5 --seconds 2 --output json",
         "reverse --services 200 --instances 2000 --seconds 2 --output json",
-        "dashboard --applications 6 --output json",
+        "dashboard --applications 6 --refreshes 1 --output json",
         "bindings --bindings 40 --seconds 1 --output json",
     ],
     ids=lambda arguments: arguments.split()[0],

@@ -14,6 +14,7 @@ from e2e.workloads import NAMESPACE
 from framework.process import eventually, run
 from framework.programs import TESTS, need
 
+BOARDS = [MONITORING / "bridge.json", MONITORING / "server.json"]
 POSITIVE = [
     "zoobridge_leading",
     "zoobridge_znodes",
@@ -129,7 +130,7 @@ def test_dashboards_and_rules_have_data_from_the_demo(demo, processes):
     url = demo.metrics.removesuffix("/metrics")
     prometheus = Prometheus(processes, static_configs=[{"targets": [url.removeprefix("http://")]}])
     prometheus.wait_for_data("up == 1", *(f"({query}) > 0" for query in POSITIVE))
-    all_panels = panels(file.read_text() for file in MONITORING.glob("*.json"))
+    all_panels = panels(file.read_text() for file in BOARDS)
     assert len(all_panels) > 10
     prometheus.wait_for_data(*queries(all_panels))
     health = lambda: {rule["health"] for group in prometheus.get("rules")["groups"] for rule in group["rules"]}  # noqa: E731
@@ -147,7 +148,7 @@ def test_dashboards_begin_with_the_health_and_name_pods(demo, processes):
     address = demo.metrics.removesuffix("/metrics").removeprefix("http://")
     elsewhere = {"targets": [address], "labels": {"job": "machines"}}
     prometheus = Prometheus(processes, static_configs=[{"targets": [address], "labels": {"pod": "demo-0"}}, elsewhere])
-    boards = [panels([file.read_text()]) for file in MONITORING.glob("*.json")]
+    boards = [panels([file.read_text()]) for file in BOARDS]
 
     def result(query):
         return prometheus.get("query", query=query)["result"]

@@ -48,7 +48,7 @@ class Browser:
         """The page has made only local requests, has logged no error, and is not served under a foreign host name."""
         events = [json.loads(entry["message"])["message"] for entry in self.driver.get_log("performance")]
         requests = [event["params"]["request"]["url"] for event in events if event["method"] == "Network.requestWillBeSent"]
-        places = {urllib.parse.urlsplit(request).hostname for request in requests if not request.startswith("data:")}
+        places = {urllib.parse.urlsplit(request).hostname for request in requests if not request.startswith(("data:", "blob:"))}
         assert places == {"127.0.0.1"}, places
         assert not (logged := self.driver.get_log("browser")), logged
         self.driver.get(url.replace("127.0.0.1", "foreign.example"))

@@ -13,6 +13,7 @@ use zoobridge::http::Monitored;
 use zoobridge::supervisor::MonitoredBridges;
 use zoobridge::telemetry::MonitoredServer;
 use zoobridge_controllers::publish::Instruments;
+use zoobridge_dashboard::metrics::families as dashboard_families;
 use zoobridge_io::metrics::catalogue::{CATALOGUE, Kind, Row};
 use zoobridge_io::zookeeper::keeper::keeper_families;
 
@@ -86,7 +87,10 @@ async fn the_metrics_page_is_current() {
         .map(|family| [code(family.name()), kind(family).to_owned(), family.help().to_owned()]);
     let keeper = keeper_families(&[]);
     let keeper = keeper.iter().map(|family| [code(family.name()), family.help().to_owned()]);
+    let dashboard = dashboard_families(None);
+    let dashboard = dashboard.iter().map(|family| [code(family.name()), family.help().to_owned()]);
     let parts = [
+        ("dashboard", table(["Gauge", "Description"], dashboard)),
         ("keeper", table(["Gauge", "Description"], keeper)),
         ("bridge", bridge),
         ("health", own),
@@ -162,10 +166,13 @@ fn each_alert_ends_with_a_command_and_has_an_entry_that_does_too() {
 
 #[tokio::test]
 async fn rules_and_dashboards_read_metrics_that_exist() {
-    let others = [families_of_a_server().await, keeper_families(&[])].concat();
+    let others = [families_of_a_server().await, keeper_families(&[]), dashboard_families(None)].concat();
     let mut texts: Vec<String> =
         rules().iter().map(|rule| rule["expr"].as_str().unwrap().to_owned()).collect();
-    texts.extend(["bridge.json", "server.json"].map(|name| read(format!("deploy/chart/monitoring/{name}"))));
+    texts.extend(
+        ["bridge.json", "server.json", "migration.json"]
+            .map(|name| read(format!("deploy/chart/monitoring/{name}"))),
+    );
     let is_inside = |c: char| c.is_ascii_alphanumeric() || "_:".contains(c);
     let words = texts.iter().flat_map(|text| text.split(|c| !is_inside(c)));
     let names: BTreeSet<_> = words.filter(|word| word.starts_with("zoobridge_")).collect();

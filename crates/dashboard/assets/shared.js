@@ -54,7 +54,7 @@ export function announce(text, tone) {
 
 // Fetches `url()` repeatedly while the page is visible. `show` renders the JSON, and returns the milliseconds until the
 // next request. The result is a function that fetches at once.
-export function poll(url, show) {
+export function poll(url, show, silence = (time) => `No response since ${time}`) {
   let latest;
   let timer;
   async function refresh() {
@@ -63,11 +63,12 @@ export function poll(url, show) {
     const request = (latest = new AbortController());
     timer = setTimeout(() => request.abort(), TIMEOUT_MS);
     const data = await fetch(url(), { signal: request.signal, cache: "no-store" })
-      .then((response) => response.json())
+      // The errors of the API server's proxy are JSON too.
+      .then((response) => response.ok && response.json())
       .catch(() => null);
     if (request !== latest) return;
     clearTimeout(timer);
-    if (!data && !document.body.classList.contains("silent")) announce(`No response since ${new Date().toLocaleTimeString()}`, "bad");
+    if (!data && !document.body.classList.contains("silent")) announce(silence(new Date().toLocaleTimeString()), "bad");
     document.body.classList.toggle("silent", !data);
     const delay = data ? show(data) : 2000;
     if (!document.hidden) timer = setTimeout(refresh, delay);

@@ -1,14 +1,16 @@
-//! The facts about pods, Services and EndpointSlices that the views need.
+//! The facts about pods, Services, EndpointSlices and Events that the views need.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;
+use serde::Serialize;
 use serde_json::Value;
+use zoobridge_core::exports::SERVICE_LABEL;
 use zoobridge_core::format::Format;
-use zoobridge_core::model::ANNOTATION_PREFIX;
 use zoobridge_core::model::managed::{MANAGER, SERVICE_NAME};
+use zoobridge_core::model::{ANNOTATION_PREFIX, GATE};
 use zoobridge_io::kubernetes::decode::{MANAGED_BY, OUR_SLICES, OURSELVES};
 
 #[derive(Default)]
@@ -16,6 +18,7 @@ pub(crate) struct Cluster {
     pub(crate) pods: Objects<Pod>,
     pub(crate) services: Objects<Service>,
     pub(crate) slices: Objects<Slice>,
+    pub(crate) warnings: Objects<Warning>,
 }
 
 /// The objects of one kind, by `namespace/name`.
@@ -34,6 +37,12 @@ pub(crate) struct Pod {
     pub(crate) node: Option<IpAddr>,
     pub(crate) host_ports: Vec<u16>,
     pub(crate) state: PodState,
+    /// The applications that its own annotations name.
+    pub(crate) applications: Vec<String>,
+    /// The Service in the bridge's label, as `namespace/name`.
+    pub(crate) service: Option<String>,
+    /// The message of the bridge's readiness gate, while that is closed.
+    pub(crate) closed_gate: Option<String>,
 }
 
 /// Of several pods with one address, the first in this order has it now.
@@ -52,6 +61,23 @@ pub(crate) struct Service {
     pub(crate) is_annotated: bool,
     /// The names under which its own annotations ask to be published.
     pub(crate) requests: Vec<String>,
+    /// The application and each interface that its annotations list for Dubbo 3 instances.
+    pub(crate) instance_interfaces: Vec<(String, String)>,
+}
+
+/// A Warning Event of a bridge.
+#[derive(Debug, Clone, Serialize)]
+pub struct Warning {
+    /// When it was last reported, in RFC 3339.
+    pub time: String,
+    /// The kind of its object.
+    pub kind: String,
+    /// `namespace/name`.
+    pub object: String,
+    /// The Event's reason.
+    pub reason: String,
+    /// The Event's message.
+    pub message: String,
 }
 
 pub(crate) struct Slice {
@@ -100,7 +126,17 @@ impl Pod {
         let ips = items(&status["podIPs"]).filter(|_| spec["hostNetwork"].as_bool() != Some(true));
         // With `hostNetwork`, the API server sets `hostPort` for each port.
         let ports = items(&spec["containers"]).flat_map(|container| items(&container["ports"]));
+        let applications = Format::ALL.into_iter().filter_map(|format| match format {
+            Format::Dubbo | Format::Dubbo3 => annotation(object, &format!("{format}-application")),
+            _ => annotation(object, format.name()),
+        });
+        let gate = items(&status["conditions"])
+            .find(|condition| condition["type"] == GATE && condition["status"] != "True");
+        let namespace = object.namespace().unwrap_or_default();
         Pod {
+            applications: applications.filter(|name| !name.is_empty()).map(str::to_owned).collect(),
+            service: object.labels().get(SERVICE_LABEL).map(|name| format!("{namespace}/{name}")),
+            closed_gate: gate.and_then(|gate| gate["message"].as_str()).map(str::to_owned),
             ips: ips.filter_map(|entry| ip(&entry["ip"])).collect(),
             node: ip(&status["hostIP"]),
             host_ports: ports.filter_map(|port| u16::try_from(port["hostPort"].as_u64()?).ok()).collect(),
@@ -112,8 +148,7 @@ impl Pod {
 impl Service {
     pub(crate) fn decode(object: &DynamicObject) -> Service {
         let annotations = object.annotations();
-        let annotation =
-            |name: &str| annotations.get(&format!("{ANNOTATION_PREFIX}{name}")).map(|value| value.trim());
+        let annotation = |name: &str| annotation(object, name);
         let or_own_name = |name: &str| if name.is_empty() { object.name_any() } else { name.to_owned() };
         let mut requests = Vec::new();
         let has_own_exports = annotation("exports").is_none_or(|source| source == "service");
@@ -128,7 +163,10 @@ impl Service {
             }
         }
         let is_imported = object.labels().get(MANAGER).is_some_and(|manager| manager == OURSELVES);
+        let application = or_own_name(annotation("dubbo3-application").unwrap_or_default());
+        let listed = interfaces(annotation("dubbo3").unwrap_or_default());
         Service {
+            instance_interfaces: listed.map(|interface| (application.clone(), interface)).collect(),
             source: annotation("source").filter(|_| is_imported).map(str::to_owned),
             is_annotated: annotations.keys().any(|key| key.starts_with(ANNOTATION_PREFIX)),
             requests,
@@ -148,6 +186,25 @@ impl Slice {
             endpoints: endpoints.collect(),
         }
     }
+}
+
+impl Warning {
+    pub(crate) fn decode(object: &DynamicObject) -> Warning {
+        let event = &object.data;
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let subject = &event["involvedObject"];
+        Warning {
+            time: text(&event["series"]["lastObservedTime"]).max(text(&event["eventTime"])),
+            kind: text(&subject["kind"]),
+            object: format!("{}/{}", text(&subject["namespace"]), text(&subject["name"])),
+            reason: text(&event["reason"]),
+            message: text(&event["message"]),
+        }
+    }
+}
+
+fn annotation<'o>(object: &'o DynamicObject, name: &str) -> Option<&'o str> {
+    object.annotations().get(&format!("{ANNOTATION_PREFIX}{name}")).map(|value| value.trim())
 }
 
 /// The interfaces in a list of `interface[:version[:group]][?parameters]`. Parameters end only at white space.

@@ -1,5 +1,5 @@
-//! Lists and watches pods, Services and EndpointSlices. Unlike the bridge's watches, these report their errors to the
-//! model, so that an answer can say what is unknown.
+//! Lists and watches pods, Services, EndpointSlices and Events. Unlike the bridge's watches, these report their errors
+//! to the model, so that an answer can say what is unknown.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,11 +12,13 @@ use kube::{Api, Client, ResourceExt};
 use zoobridge_io::kubernetes::api_error::said;
 use zoobridge_io::kubernetes::watch::WATCH_SECONDS;
 
-use crate::cluster::{Cluster, Objects, Pod, Service, Slice};
+use crate::cluster::{Cluster, Objects, Pod, Service, Slice, Warning};
 use crate::{Dashboard, Mode};
 
 /// A decoded pod can take 100 kB.
 const PAGE: u32 = 100;
+const EVENT: &str = "Event";
+const WARNINGS_OF_BRIDGES: &str = "type=Warning,reportingComponent=zoobridge";
 const FIRST_DELAY: Duration = Duration::from_secs(2);
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
@@ -43,7 +45,10 @@ pub(crate) async fn read(dashboard: &Dashboard, mode: Mode) {
         decode: Slice::decode,
         objects: |cluster| &mut cluster.slices,
     };
+    let warnings =
+        Kind { group: "", name: EVENT, decode: Warning::decode, objects: |cluster| &mut cluster.warnings };
     tokio::join!(
+        warnings.read(dashboard, client, mode),
         pods.read(dashboard, client, mode),
         services.read(dashboard, client, mode),
         slices.read(dashboard, client, mode)
@@ -109,6 +114,7 @@ fn watch(
 ) -> BoxStream<'static, watcher::Result<Event<DynamicObject>>> {
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1", kind));
     let config = watcher::Config::default().timeout(WATCH_SECONDS).page_size(PAGE);
+    let config = if kind == EVENT { config.fields(WARNINGS_OF_BRIDGES) } else { config };
     watcher::watcher(Api::<DynamicObject>::all_with(client.clone(), &resource), config).boxed()
 }
 

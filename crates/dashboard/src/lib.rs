@@ -9,6 +9,7 @@
 
 mod cluster;
 mod kubernetes;
+pub mod metrics;
 mod registry;
 pub mod view;
 pub mod web;
@@ -17,6 +18,7 @@ mod zookeeper;
 use std::num::NonZeroU32;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use zk_client::Auth;
 use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::Ensemble;
@@ -29,6 +31,8 @@ use self::view::View;
 pub struct Sources {
     /// The servers, and the identity with which to read.
     pub ensemble: Ensemble,
+    /// Further credentials, from a pasted address.
+    pub login: Option<Auth>,
     /// The roots of the registries. Duplicates are read once.
     pub roots: Vec<(Format, ZnodePath)>,
     /// The roots that the user has named. An empty one is probably mistyped.
@@ -41,6 +45,8 @@ pub struct Sources {
     pub kubernetes: Result<kube::Client, String>,
     /// The limit of requests to ZooKeeper. Each 4 KiB of a response count as one more.
     pub reads_per_second: NonZeroU32,
+    /// Whether other machines open the page. Their users have neither the bridge's identity nor its tools.
+    pub is_shared: bool,
 }
 
 /// The facts from a bridge's configuration.
@@ -50,6 +56,8 @@ pub struct Installation {
     pub cluster: String,
     /// Whether all that Services request belongs into this ensemble.
     pub has_one_ensemble: bool,
+    /// The root below which its pods register.
+    pub staging: Option<ZnodePath>,
 }
 
 /// What is known of both sides. Clones share it.
@@ -63,6 +71,8 @@ pub struct Dashboard {
 struct Model {
     registry: Registry,
     cluster: Cluster,
+    /// It increases whenever the other fields may have changed.
+    revision: u64,
 }
 
 /// Whether a reader ends after it has read everything.
@@ -70,6 +80,17 @@ struct Model {
 enum Mode {
     Once,
     Follow,
+}
+
+impl Sources {
+    fn staging(&self) -> Option<&ZnodePath> {
+        self.installation.as_ref()?.staging.as_ref()
+    }
+
+    /// The roots of the registries, and those of the bridge.
+    fn known_roots(&self) -> impl Iterator<Item = &ZnodePath> {
+        self.roots.iter().map(|(_, root)| root).chain([&self.own]).chain(self.staging())
+    }
 }
 
 impl Dashboard {
@@ -107,6 +128,8 @@ impl Dashboard {
     }
 
     fn model_mut(&self) -> RwLockWriteGuard<'_, Model> {
-        self.model.write().unwrap_or_else(PoisonError::into_inner)
+        let mut model = self.model.write().unwrap_or_else(PoisonError::into_inner);
+        model.revision += 1;
+        model
     }
 }

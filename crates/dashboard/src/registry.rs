@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use zk_wire::ids::SessionId;
 use zoobridge_core::format::Format;
+use zoobridge_core::format::dubbo_routing::ProviderSettings;
 use zoobridge_core::import::DubboRules;
 use zoobridge_core::model::{Host, ZnodePath};
 
@@ -18,8 +19,15 @@ pub(crate) struct Registry {
     pub(crate) phase: Phase,
     /// A name has one directory for each root that it is registered below.
     pub(crate) names: BTreeMap<String, Vec<Directory>>,
-    /// The Dubbo 3 applications of each interface.
-    pub(crate) mappings: BTreeMap<String, Vec<String>>,
+    /// The Dubbo 3 applications of each interface, each with the znode that names it.
+    pub(crate) mappings: BTreeMap<String, Vec<(String, ZnodePath)>>,
+    /// The name and the providers of each znode below the staging root.
+    pub(crate) staged: BTreeMap<ZnodePath, (String, Vec<Arc<Process>>)>,
+    pub(crate) staged_processes: HashSet<Arc<Process>>,
+    /// For each ancestor of a root, its children that lead to no root.
+    pub(crate) unread: BTreeMap<ZnodePath, Vec<ZnodePath>>,
+    /// Whether a replica of the installed bridge leads, if that is known.
+    pub(crate) has_leader: Option<bool>,
     pub(crate) rules: Option<DubboRules>,
     /// The names of the clusters whose bridges use the ensemble.
     pub(crate) bridges: Vec<String>,
@@ -53,6 +61,9 @@ pub(crate) enum Hidden {
     Owners,
     Rules,
     History,
+    Leader,
+    OtherRoots,
+    Staged,
 }
 
 /// The registrations of one name below one root.
@@ -66,6 +77,7 @@ pub(crate) struct Directory {
     pub(crate) hides_providers: bool,
     pub(crate) hides_consumers: bool,
     pub(crate) hides_overrides: bool,
+    pub(crate) hides_routes: bool,
     /// The number of znodes among the providers that are not in the format.
     pub(crate) malformed: usize,
     pub(crate) malformed_consumers: usize,
@@ -88,6 +100,17 @@ pub(crate) struct Process {
     /// Host and port, as text.
     pub(crate) address: String,
     pub(crate) owner: Owner,
+    /// The `owner` in a Dubbo URL, or empty.
+    pub(crate) team: String,
+    pub(crate) registers: Registers,
+}
+
+/// How a Dubbo provider has registered. One that uses both ways is two processes.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Registers {
+    Interfaces,
+    Instance,
+    Other,
 }
 
 /// Who has created a znode.
@@ -96,23 +119,26 @@ pub(crate) enum Owner {
     Session(SessionId),
     /// It is persistent, and a bridge has a record of its creation.
     Bridge,
+    /// It is persistent, and a record of a bridge may not be read.
+    Unverified,
     /// It is persistent, or its owner does not matter.
     Nobody,
     Unknown,
 }
 
 /// What a provider offers, or what a consumer asks for.
-#[derive(PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Offer {
     pub(crate) format: Format,
     pub(crate) version: String,
     pub(crate) group: String,
     pub(crate) parameters: String,
-    pub(crate) readiness: Readiness,
+    pub(crate) settings: ProviderSettings,
+    /// Why `settings` may be incomplete.
+    pub(crate) caveat: Option<&'static str>,
+    /// Whether this is a consumer that finds no instances of applications.
+    pub(crate) reads_only_interfaces: bool,
 }
-
-/// Whether the registry offers a provider to consumers, and what restricts that.
-pub(crate) type Readiness = (bool, Option<&'static str>);
 
 /// A change of one provider in one directory.
 pub(crate) struct Change {
@@ -134,6 +160,7 @@ impl Directory {
             hides_providers: false,
             hides_consumers: false,
             hides_overrides: false,
+            hides_routes: false,
             malformed: 0,
             malformed_consumers: 0,
         }
@@ -141,13 +168,29 @@ impl Directory {
 }
 
 impl Offer {
+    pub(crate) fn new(format: Format) -> Offer {
+        Offer {
+            format,
+            version: String::new(),
+            group: String::new(),
+            parameters: String::new(),
+            settings: ProviderSettings::default(),
+            caveat: None,
+            reads_only_interfaces: false,
+        }
+    }
+
+    pub(crate) fn is_dubbo(&self) -> bool {
+        matches!(self.format, Format::Dubbo | Format::Dubbo3)
+    }
+
     /// Whether this provider has a version and a group that a consumer accepts (Dubbo's `UrlUtils.isMatch`). Those of an
     /// application's instance are unknown.
     pub(crate) fn serves(&self, consumer: &Offer) -> bool {
         let has_version = consumer.version == "*" || consumer.version == self.version;
         let has_group = consumer.group == self.group
             || consumer.group.split(',').any(|group| group == "*" || group.trim() == self.group);
-        self.format != Format::Dubbo || has_version && has_group
+        if self.format == Format::Dubbo { has_version && has_group } else { !consumer.reads_only_interfaces }
     }
 }
 
@@ -202,6 +245,25 @@ impl Registry {
         }
     }
 
+    /// Replaces the applications that one znode names for its interface. `None` if it does not exist.
+    pub(crate) fn map(&mut self, znode: &ZnodePath, applications: Option<Vec<String>>) {
+        let mut all = self.mappings.remove(znode.name()).unwrap_or_default();
+        all.retain(|(_, other)| other != znode);
+        all.extend(applications.into_iter().flatten().map(|application| (application, znode.clone())));
+        all.sort_unstable();
+        if !all.is_empty() {
+            self.mappings.insert(znode.name().to_owned(), all);
+        }
+    }
+
+    /// Replaces or removes a directory below the staging root.
+    pub(crate) fn stage(&mut self, name: &str, path: ZnodePath, new: Option<Directory>) {
+        let Some(directory) = new else { return drop(self.staged.remove(&path)) };
+        let mut processes = Vec::from_iter(directory.providers.into_iter().map(|provider| provider.process));
+        processes.iter_mut().for_each(|process| intern(&mut self.staged_processes, process));
+        self.staged.insert(path, (name.to_owned(), processes));
+    }
+
     pub(crate) fn record(&mut self, change: Change) {
         if self.changes.len() == MAX_CHANGES {
             self.changes.pop_front();
@@ -212,6 +274,7 @@ impl Registry {
     /// Forgets the processes and offers that no registration has any more.
     pub(crate) fn drop_unused(&mut self) {
         self.processes.retain(|process| Arc::strong_count(process) > 1);
+        self.staged_processes.retain(|process| Arc::strong_count(process) > 1);
         self.offers.retain(|offer| Arc::strong_count(offer) > 1);
     }
 

@@ -1,12 +1,17 @@
 //! The routes of the dashboard, and the files of a replica's status page. The caller adds the check of `Host`.
 
+use std::sync::Arc;
+use std::time::Instant;
+
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use axum::{Json, Router};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use tokio::sync::{Mutex, Semaphore};
 
 use crate::Dashboard;
 use crate::view::{Kind, View};
@@ -14,6 +19,34 @@ use crate::view::{Kind, View};
 const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
+
+/// The modules that the dashboard's script imports.
+const MODULES: [(&str, &str); 6] = [
+    ("/chinese.js", include_str!("../assets/dashboard/chinese.js")),
+    ("/csv.js", include_str!("../assets/dashboard/csv.js")),
+    ("/details.js", include_str!("../assets/dashboard/details.js")),
+    ("/language.js", include_str!("../assets/dashboard/language.js")),
+    ("/overview.js", include_str!("../assets/dashboard/overview.js")),
+    ("/parts.js", include_str!("../assets/dashboard/parts.js")),
+];
+/// An overview is reused for this multiple of the time that it took, so that no number of viewers takes more of a CPU.
+const REUSE_FACTOR: u32 = 10;
+/// How many other answers are computed at once.
+const WORKERS: usize = 2;
+
+#[derive(Clone)]
+struct Pages {
+    dashboard: Dashboard,
+    overview: Arc<Mutex<Option<CachedOverview>>>,
+    workers: Arc<Semaphore>,
+}
+
+struct CachedOverview {
+    json: Bytes,
+    /// That of the model.
+    revision: u64,
+    reused_until: Instant,
+}
 
 #[derive(Deserialize)]
 struct Subject {
@@ -28,12 +61,14 @@ struct Search {
 
 /// The dashboard. No request causes a read of ZooKeeper or Kubernetes.
 pub fn dashboard(dashboard: Dashboard) -> Router {
-    Router::new()
+    MODULES
+        .into_iter()
+        .fold(Router::new(), |router, (path, text)| router.route_service(path, file(SCRIPT, text)))
         .route("/overview.json", get(overview))
         .route("/details.json", get(details))
         .route("/search.json", get(search))
-        .with_state(dashboard)
-        .merge(files(include_str!("../assets/dashboard.html"), include_str!("../assets/dashboard.js")))
+        .with_state(Pages { dashboard, overview: Arc::default(), workers: Arc::new(Semaphore::new(WORKERS)) })
+        .merge(files(include_str!("../assets/dashboard.html"), include_str!("../assets/dashboard/page.js")))
 }
 
 /// The status page, without its `/status.json`.
@@ -53,23 +88,45 @@ fn file(kind: &'static str, text: &'static str) -> MethodRouter {
     get(async move || ([(CONTENT_TYPE, kind)], text))
 }
 
-async fn overview(State(dashboard): State<Dashboard>) -> Response {
-    respond(dashboard, |view| view.overview()).await
+async fn overview(State(Pages { dashboard, overview, .. }): State<Pages>) -> Response {
+    let mut cached = overview.lock_owned().await;
+    compute(move || {
+        let began = Instant::now();
+        let revision = dashboard.model().revision;
+        cached.take_if(|cached| cached.revision != revision && cached.reused_until < began);
+        let overview = cached.get_or_insert_with(|| CachedOverview {
+            // Serializing strings and numbers never fails.
+            json: serde_json::to_vec(&dashboard.query(|view| view.overview())).unwrap_or_default().into(),
+            revision,
+            reused_until: began + began.elapsed() * REUSE_FACTOR,
+        });
+        ([(CONTENT_TYPE, "application/json")], overview.json.clone()).into_response()
+    })
+    .await
 }
 
-async fn details(State(dashboard): State<Dashboard>, Query(subject): Query<Subject>) -> Response {
-    respond(dashboard, move |view| view.details(subject.kind, &subject.name)).await
+async fn details(State(pages): State<Pages>, Query(subject): Query<Subject>) -> Response {
+    respond(pages, move |view| view.details(subject.kind, &subject.name)).await
 }
 
-async fn search(State(dashboard): State<Dashboard>, Query(search): Query<Search>) -> Response {
-    respond(dashboard, move |view| view.search(&search.find)).await
+async fn search(State(pages): State<Pages>, Query(search): Query<Search>) -> Response {
+    respond(pages, move |view| view.search(&search.find)).await
+}
+
+async fn respond<T: Serialize>(
+    Pages { dashboard, workers, .. }: Pages,
+    answer: impl FnOnce(&View<'_>) -> T + Send + 'static,
+) -> Response {
+    let permit = workers.acquire_owned().await;
+    compute(move || {
+        let _permit = permit;
+        Json(dashboard.query(answer)).into_response()
+    })
+    .await
 }
 
 /// An answer can visit every registration, so it is computed off the runtime's workers.
-async fn respond<T: Serialize>(
-    dashboard: Dashboard,
-    answer: impl FnOnce(&View<'_>) -> T + Send + 'static,
-) -> Response {
-    let response = tokio::task::spawn_blocking(move || Json(dashboard.query(answer)).into_response()).await;
+async fn compute(answer: impl FnOnce() -> Response + Send + 'static) -> Response {
+    let response = tokio::task::spawn_blocking(answer).await;
     response.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }

@@ -21,6 +21,8 @@ const HOSTS: u32 = 10;
 const INTERFACES: u32 = 25;
 /// How often the page asks for the overview while the registry is read.
 const POLL: Duration = Duration::from_millis(500);
+/// How often an open page asks afterwards.
+const REFRESH: Duration = Duration::from_millis(1_500);
 
 /// The command line of `bench dashboard`.
 #[derive(Debug, clap::Args)]
@@ -28,6 +30,12 @@ pub(super) struct Args {
     /// How many applications to register. Each has 500 registrations.
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u32).range(1..=2_000))]
     applications: u32,
+    /// How many pages are open after the registry has been read.
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(3..=60))]
+    viewers: u32,
+    /// How often each of them is refreshed, every 1.5 s.
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=200))]
+    refreshes: u32,
     #[command(flatten)]
     setting: Setting,
 }
@@ -43,11 +51,19 @@ struct Figures {
     search_max_ms: f64,
     overview_max_ms: f64,
     details_max_ms: f64,
+    /// The same for the viewers, while a registration changes before each round of their requests.
+    viewers_search_max_ms: f64,
+    viewers_overview_max_ms: f64,
+    viewers_details_max_ms: f64,
+    viewers_search_p50_ms: f64,
+    viewers_overview_p50_ms: f64,
+    viewers_details_p50_ms: f64,
+    viewers_cpu_percent: f64,
     /// The peak resident memory.
     rss_mb: f64,
 }
 
-pub(super) async fn run(Args { applications, setting }: Args) -> anyhow::Result<()> {
+pub(super) async fn run(Args { applications, viewers, refreshes, setting }: Args) -> anyhow::Result<()> {
     let stage = setting.stage().await?;
     let _sessions = register(&stage, applications).await?;
     create_pods(&stage, applications).await?;
@@ -77,15 +93,69 @@ pub(super) async fn run(Args { applications, setting }: Args) -> anyhow::Result<
     let pages =
         [("application", "application-0".to_owned()), ("name", interface(0, 0)), ("address", host(0, 0))];
     let pages = pages.map(|(kind, name)| format!("/details.json?kind={kind}&name={name}"));
+    let overviews = ["/overview.json".to_owned()];
+    let search_max_ms = slowest_ms(&stage, &searches).await?;
+    // Without a change, the dashboard would only repeat its last overview.
+    let (session, _) = stage.session().await?;
+    add_provider(&session, refreshes).await?;
+    tokio::time::sleep(REFRESH).await;
+    let overview_max_ms = slowest_ms(&stage, &overviews).await?;
+    let details_max_ms = slowest_ms(&stage, &pages).await?;
+    let cpu_before = dashboard.cpu()?;
+    let began = Instant::now();
+    let latencies = view(&stage, viewers, refreshes, [&overviews[..], &pages[..], &searches[..]]).await?;
+    let [overview, details, search] = latencies.map(Latencies::quantiles);
+    let ms = |duration: Duration| duration.as_secs_f64() * 1e3;
     setting.print(&Figures {
         registrations,
         first_rows_s,
         total_s,
-        search_max_ms: slowest_ms(&stage, &searches).await?,
-        overview_max_ms: slowest_ms(&stage, &["/overview.json".to_owned()]).await?,
-        details_max_ms: slowest_ms(&stage, &pages).await?,
+        search_max_ms,
+        overview_max_ms,
+        details_max_ms,
+        viewers_search_max_ms: ms(search.max),
+        viewers_overview_max_ms: ms(overview.max),
+        viewers_details_max_ms: ms(details.max),
+        viewers_search_p50_ms: ms(search.p50),
+        viewers_overview_p50_ms: ms(overview.p50),
+        viewers_details_p50_ms: ms(details.p50),
+        viewers_cpu_percent: 100.0 * ms(dashboard.cpu()? - cpu_before) / ms(began.elapsed()),
         rss_mb: dashboard.peak_bytes()? as f64 / 1e6,
     })
+}
+
+/// The latencies of each kind of page. The viewers are divided among the kinds, and spread over the refresh interval.
+async fn view(
+    stage: &Stage,
+    viewers: u32,
+    refreshes: u32,
+    kinds: [&[String]; 3],
+) -> anyhow::Result<[Latencies; 3]> {
+    let (session, _) = stage.session().await?;
+    let mut latencies: [Latencies; 3] = Default::default();
+    for round in 0..refreshes {
+        let next_round = tokio::time::sleep(REFRESH);
+        add_provider(&session, round).await?;
+        let requests = (0..viewers).map(|viewer| async move {
+            tokio::time::sleep(REFRESH * viewer / viewers).await;
+            let kind = viewer as usize % kinds.len();
+            let paths = kinds[kind];
+            let began = Instant::now();
+            get(stage, &paths[viewer as usize / kinds.len() % paths.len()]).await?;
+            anyhow::Ok((kind, began.elapsed()))
+        });
+        for (kind, latency) in futures::future::try_join_all(requests).await? {
+            latencies[kind].add(latency);
+        }
+        next_round.await;
+    }
+    Ok(latencies)
+}
+
+async fn add_provider(session: &Session, number: u32) -> anyhow::Result<()> {
+    let path = provider_path("application-0", &host(0, HOSTS + number), &interface(0, 0));
+    session.multi(vec![create(path, String::new(), CreateMode::Ephemeral)]).await?;
+    Ok(())
 }
 
 /// Returns one session for each application.

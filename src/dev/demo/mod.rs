@@ -92,7 +92,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let http = HttpServer::start(any_port, local.monitored()).await?;
     let page = HttpServer::start_page(any_port, local.bridge.overview()).await?;
-    let dashboard = HttpServer::start_dashboard(any_port, model).await?;
+    let dashboard = HttpServer::start_dashboard(any_port, &[], model).await?;
     let mut out = std::io::stdout();
     writeln!(out, "ZooKeeper    {}", local.zookeeper())?;
     writeln!(out, "Kubernetes   export KUBECONFIG={}", kubeconfig.display())?;

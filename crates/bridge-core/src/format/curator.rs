@@ -182,6 +182,15 @@ pub(super) fn record(
 /// - Its payload has an `instance_status` other than `UP`, as Spring Cloud writes.
 /// - Its payload has a `weight` of 0, as Dubbo writes.
 pub(super) fn registered(service: &str, data: &[u8]) -> Result<Registered, Unreadable> {
+    let (registered, has_weight) = registered_with_any_weight(service, data)?;
+    Ok(Registered { ready: registered.ready && has_weight, ..registered })
+}
+
+/// The instance regardless of its weight, and whether that differs from 0.
+pub(super) fn registered_with_any_weight(
+    service: &str,
+    data: &[u8],
+) -> Result<(Registered, bool), Unreadable> {
     let record = json(data)?;
     let host = member_host(record.get("address"))?;
     let port = member_port(record.get("port")).or_else(|_| member_port(record.get("sslPort")))?;
@@ -190,7 +199,7 @@ pub(super) fn registered(service: &str, data: &[u8]) -> Result<Registered, Unrea
     let is_up = status.trim().is_empty() || status.eq_ignore_ascii_case("UP");
     let has_weight = metadata("weight").and_then(integer) != Some(0);
     let is_enabled = record.get("enabled").is_none_or(is_true);
-    Ok(Registered { service: service.to_owned(), host, port, ready: is_enabled && is_up && has_weight })
+    Ok((Registered { service: service.to_owned(), host, port, ready: is_enabled && is_up }, has_weight))
 }
 
 fn is_true(value: &Value) -> bool {

@@ -22,6 +22,7 @@ mod dubbo_entry;
 mod dubbo_overrides;
 mod dubbo_parameters;
 mod dubbo_providers;
+pub mod dubbo_routes;
 pub mod dubbo_routing;
 mod dubbo_text;
 mod dubbo_url;

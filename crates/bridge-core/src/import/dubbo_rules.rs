@@ -59,17 +59,21 @@ struct Setting {
 }
 
 /// A provider, as rules select it.
-pub(super) struct RuleTarget<'p> {
+pub struct RuleTarget<'p> {
     /// `interface[:version[:group]]`; `None` for an instance of a whole application.
-    pub(super) service: Option<&'p str>,
-    pub(super) application: Option<&'p str>,
-    pub(super) host: &'p Host,
-    pub(super) port: u16,
+    pub service: Option<&'p str>,
+    /// Its application, if that is known.
+    pub application: Option<&'p str>,
+    /// Its registered host.
+    pub host: &'p Host,
+    /// Its registered port.
+    pub port: u16,
 }
 
 /// What the rules mean for a provider, from the most preferred to the least.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Routing {
+pub enum Routing {
+    /// Nothing restricts it.
     Called,
     /// It is called only if no other one is: its weight is 0, or only some interfaces of its application are disabled.
     Avoided,
@@ -77,6 +81,7 @@ pub(super) enum Routing {
     Tagged,
     /// It has a tag, and is avoided among those.
     TaggedAndAvoided,
+    /// It gets no calls.
     Excluded,
 }
 
@@ -185,7 +190,8 @@ impl DubboRules {
     }
 
     /// The rules for a provider that are not evaluated, each with its name and the reason.
-    pub(super) fn problems(&self, provider: &RuleTarget<'_>) -> Vec<(&str, &'static str)> {
+    #[must_use]
+    pub fn problems(&self, provider: &RuleTarget<'_>) -> Vec<(&str, &'static str)> {
         let mut rules = Vec::from_iter(self.of_application(provider));
         match provider.service {
             Some(service) => rules.extend(self.of_services.get(service).into_iter().flatten()),

@@ -15,6 +15,7 @@ mod claims;
 mod cluster;
 mod config;
 mod departures;
+mod dubbo_route;
 mod dubbo_rules;
 mod election;
 mod event;
@@ -37,7 +38,6 @@ mod reason;
 mod registry;
 mod resolved;
 mod restore;
-mod rule_effect;
 mod service;
 mod service_details;
 mod shape;
@@ -53,7 +53,8 @@ pub use backoff::{Admitted, ProblemKind, WriteBackoff, WriteError, WriteFailure}
 pub use caveat::{Caveat, CaveatKind};
 pub use cluster::{Cluster, endpoints_namespaces};
 pub use departures::{Departures, have_most_hosts_vanished};
-pub use dubbo_rules::{DUBBO_MAPPING, DUBBO_RULES, DubboRules};
+pub use dubbo_route::{Route, RoutingReason, route};
+pub use dubbo_rules::{DUBBO_MAPPING, DUBBO_RULES, DubboRules, Routing, RuleTarget};
 pub use event::{
     Backup, BridgeId, CachedEndpoints, CachedService, CachedSlice, ClusterEvent, Marks, ObjectEvent,
     OtherService, RegistryEvent, WatchedObject,
@@ -66,7 +67,6 @@ pub use pods::PodSlice;
 pub use problem::service_reference;
 pub use resolved::Lookup;
 pub use restore::{has_registered_since, revived};
-pub use rule_effect::rule_effect;
 pub use service_details::{PortDetails, PortOrigin, ServiceDetails};
 pub use shape::headless_caveat;
 pub use status::{ImportStatus, Obstacle};

@@ -167,7 +167,7 @@ impl Ensemble {
         let Proofs { auth, sasl, tls } = self.identity.proofs().await?;
         connector.secure(tls);
         Ok(Options {
-            auth,
+            auth: [auth, options.auth].concat(),
             sasl,
             chroot: self.connect.chroot().to_owned(),
             handshake: self.attempt(),

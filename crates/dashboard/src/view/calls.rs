@@ -7,6 +7,7 @@ use zoobridge_core::format::Format;
 
 use super::details::Selection;
 use super::{Counts, Kind, Location, View, enumerate};
+use crate::registry::{Process, Registers};
 
 /// The applications on both sides of a subject.
 #[derive(Debug, Serialize)]
@@ -16,10 +17,27 @@ pub struct Calls {
     pub callers: Vec<Neighbour>,
     /// The number of their hosts that are known to be outside the cluster.
     pub hosts_outside: usize,
+    /// All their hosts, those outside the cluster first.
+    pub hosts: Vec<Consumer>,
+    /// The names that it calls.
+    pub names: Vec<String>,
     /// The applications that it calls. A name without a known provider stands for itself, and comes first.
     pub callees: Vec<Neighbour>,
     /// Sentences that say which calls cannot be seen.
     pub unknown: Vec<String>,
+}
+
+/// An application on one host, as a consumer.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Consumer {
+    /// Where it runs. A consumer in a pod has always registered itself.
+    pub location: Location,
+    /// Its application.
+    pub application: String,
+    /// Its host.
+    pub address: String,
+    /// `namespace/name`.
+    pub pod: Option<String>,
 }
 
 /// A caller or a callee.
@@ -33,6 +51,8 @@ pub struct Neighbour {
     pub names: usize,
     /// The providers of the application.
     pub providers: Counts,
+    /// The hosts on which the application is a consumer.
+    pub consumers: Counts,
     /// Whether it is a name that certainly has no matching provider.
     pub missing: bool,
 }
@@ -42,15 +62,13 @@ type Edges<'m> = BTreeMap<(Kind, &'m str), BTreeSet<&'m str>>;
 impl<'m> View<'m> {
     pub(super) fn calls(&self, selection: &Selection<'m>, is_imported: bool) -> Calls {
         let mut callers = Edges::new();
-        let mut outside = HashSet::new();
+        let mut processes = HashSet::new();
         for (name, providers) in &selection.provided {
             for consumer in self.consumers(name) {
                 if selection.has_whole_names
                     || providers.iter().any(|provider| provider.offer.serves(&consumer.offer))
                 {
-                    if self.locate(&consumer.process).0 == Location::Outside {
-                        outside.insert(&consumer.process.host);
-                    }
+                    processes.insert(&*consumer.process);
                     callers
                         .entry((Kind::Application, consumer.process.application.as_str()))
                         .or_default()
@@ -76,18 +94,35 @@ impl<'m> View<'m> {
         let neighbours = |edges: Edges<'m>| {
             let mut all = Vec::from_iter(edges.into_iter().map(|((kind, name), names)| {
                 let providers = self.count(applications.get(name).into_iter().flatten().copied());
+                let consumers = self.count_consumers(applications.get(name).into_iter().flatten().copied());
                 let missing = kind == Kind::Name && self.has_all_providers(name);
-                Neighbour { kind, name: name.to_owned(), names: names.len(), providers, missing }
+                Neighbour { kind, name: name.to_owned(), names: names.len(), providers, consumers, missing }
             }));
             all.sort_by_key(|neighbour| neighbour.kind != Kind::Name);
             all
         };
+        let hosts = self.consumer_rows(&processes);
+        let outside = hosts.iter().filter(|host| host.location == Location::Outside);
         Calls {
             callers: neighbours(callers),
-            hosts_outside: outside.len(),
+            hosts_outside: outside.map(|host| &host.address).collect::<HashSet<_>>().len(),
+            hosts,
+            names: selection.consumed.keys().map(ToString::to_string).collect(),
             callees: neighbours(callees),
             unknown: self.unknown_calls(selection, is_imported),
         }
+    }
+
+    pub(super) fn consumer_rows(&self, processes: &HashSet<&Process>) -> Vec<Consumer> {
+        let mut rows = Vec::from_iter(processes.iter().map(|process| Consumer {
+            location: self.locate(process).0,
+            application: process.application.clone(),
+            address: process.address.clone(),
+            pod: self.pod_at(&process.host, None).map(|(_, key)| key.to_owned()),
+        }));
+        rows.sort_unstable();
+        rows.dedup();
+        rows
     }
 
     fn unknown_calls(&self, selection: &Selection<'m>, is_imported: bool) -> Vec<String> {
@@ -115,6 +150,16 @@ impl<'m> View<'m> {
         if directories.iter().any(|directory| directory.malformed_consumers > 0) {
             unknown.push("Some consumers are not shown, because their URLs have no valid host.".to_owned());
         }
+        if directories
+            .iter()
+            .flat_map(|directory| &directory.providers)
+            .any(|provider| provider.offer.format == Format::Dubbo3)
+        {
+            unknown.push("Dubbo 3 consumers that read only instances do not register.".to_owned());
+        }
+        if selection.host.is_some() {
+            unknown.push("The registry does not show whether a host is unused. It may run other software, or be called directly.".to_owned());
+        }
         if is_imported {
             unknown.push("Pods that call the imported Service are unknown.".to_owned());
         }
@@ -135,9 +180,8 @@ impl<'m> View<'m> {
         let consumers = self.registry.processes.iter().filter(|process| process.port.is_none());
         let hosts: HashSet<_> = consumers.map(|process| (&process.application, &process.host)).collect();
         let mut silent = BTreeSet::new();
-        for provider in self.registry.names.values().flatten().flat_map(|directory| &directory.providers) {
-            let process = &provider.process;
-            if matches!(provider.offer.format, Format::Dubbo | Format::Dubbo3)
+        for process in &self.registry.processes {
+            if process.registers != Registers::Other
                 && self.registry.is_published(process)
                 && !hosts.contains(&(&process.application, &process.host))
             {

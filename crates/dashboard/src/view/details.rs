@@ -6,10 +6,11 @@ use serde::Serialize;
 use zoobridge_core::format::Format;
 use zoobridge_core::model::Host;
 
-use super::search::interface_of;
-use super::{Calls, Counts, Kind, Location, Problem, RelatedService, Status, View};
-use crate::cluster::PodState;
-use crate::registry::{Offer, Owner, Process, Registration};
+use super::key::parse_key;
+use super::{
+    Calls, Consumer, Counts, Kind, NextStep, Problem, Provider, RelatedService, Status, View, Warning,
+};
+use crate::registry::{Hidden, Offer, Process, Registration};
 
 const MAX_HISTORY_LINES: usize = 30;
 
@@ -23,6 +24,8 @@ pub struct Details {
     pub kind: Kind,
     /// Its name or address.
     pub name: String,
+    /// The requested text, if it is an interface with a version or a group.
+    pub key: Option<String>,
     /// Whether anything is known of it.
     pub found: bool,
     /// Whether a provider that is not listed does not exist.
@@ -43,23 +46,16 @@ pub struct Details {
     pub calls: Calls,
     /// The latest changes, newest first.
     pub history: Vec<HistoryLine>,
-}
-
-/// One address.
-#[derive(Debug, Serialize)]
-pub struct Provider {
-    /// Host and port. A pod that is not registered has no port.
-    pub address: String,
-    /// `None` for a pod that is not registered.
-    pub location: Option<Location>,
-    /// `namespace/name`.
-    pub pod: Option<String>,
-    /// Whether the registry offers it to consumers.
-    pub ready: bool,
-    /// Why that is so.
-    pub reason: String,
-    /// The allowed parameters, for each different registration of a name. Empty for other subjects.
-    pub parameters: BTreeSet<String>,
+    /// Whether the changes that the bridge has made may not be read.
+    pub hides_history: bool,
+    /// The hosts on which an application or an address is registered as a consumer.
+    pub consumers: Vec<Consumer>,
+    /// Their number.
+    pub consumer_counts: Counts,
+    /// The bridge's latest Warnings about its Services and pods, newest first. `None` if Events cannot be read.
+    pub warnings: Option<Vec<Warning>>,
+    /// Only an application has one.
+    pub next_step: Option<NextStep>,
 }
 
 /// A name that the subject provides.
@@ -96,7 +92,13 @@ pub(super) struct Selection<'m> {
     /// Whether `provided` has all providers of its names.
     pub(super) has_whole_names: bool,
     /// The host of an address.
-    host: Option<Host>,
+    pub(super) host: Option<Host>,
+    /// The version and group in a key.
+    pub(super) wanted: Option<Offer>,
+    /// The pods that ask to be published as this application or name.
+    pub(super) requesting_pods: BTreeSet<&'m str>,
+    /// The subject's own processes that consume.
+    consumers: HashSet<&'m Process>,
 }
 
 impl<'m> View<'m> {
@@ -106,40 +108,66 @@ impl<'m> View<'m> {
         // Without an `application` parameter, an interface is also an application.
         let is_interface =
             self.registry.directories(text).iter().any(|directory| directory.format == Format::Dubbo);
-        let is_application = self.registry.processes.iter().any(|process| process.application == text);
+        let is_application = self.registry.processes.iter().any(|process| process.application == text)
+            || self.requesting_pods().contains_key(text);
         let first = if is_application && !is_interface { Kind::Application } else { Kind::Name };
-        let readings =
-            [(first, text), (Kind::Name, text), (Kind::Address, text), (Kind::Name, interface_of(text))];
+        let readings = [(first, text), (Kind::Name, text), (Kind::Address, text)];
         readings.into_iter().map(|(kind, name)| self.details(kind, name)).find(|details| details.found)
     }
 
     /// The page of one subject.
     #[must_use]
-    pub fn details(&self, kind: Kind, subject: &str) -> Details {
-        let selection = self.select(kind, subject);
+    pub fn details(&self, kind: Kind, typed: &str) -> Details {
+        let is_name = kind == Kind::Name;
+        let (interface, wanted) =
+            parse_key(typed).filter(|_| is_name && !self.names().contains(&typed)).unzip();
+        let subject = interface.unwrap_or(typed);
+        let selection = Selection { wanted, ..self.select(kind, subject) };
         let provided = &selection.provided;
-        let keys = BTreeSet::from_iter(
-            provided.iter().flat_map(|(name, providers)| self.services_of(name, providers)),
-        );
+        let mut keys: BTreeSet<&str> =
+            provided.iter().flat_map(|(name, providers)| self.services_of(name, providers)).collect();
+        keys.extend(selection.requesting_pods.iter().flat_map(|pod| self.services_of_pod(pod)));
+        if kind == Kind::Service
+            && self.cluster.services.all.get(subject).is_some_and(|service| service.is_annotated)
+        {
+            keys.insert(subject);
+        }
         let services = Vec::from_iter(keys.iter().map(|key| self.related_service(key)));
         let status = self.status();
         let has_all_providers = status.has_all_names
             && if selection.has_whole_names {
                 provided.keys().all(|name| self.has_all_providers(name))
             } else {
-                !self.registry.names.values().flatten().any(|directory| directory.hides_providers)
+                self.has_all_directories()
             };
-        let mut providers = self.registered_providers(&selection, kind == Kind::Name);
-        if has_all_providers && kind != Kind::Address {
+        let mut providers = self.registered_providers(&selection, is_name);
+        // Such a Service may be published in another ensemble.
+        let is_unknown_service = kind == Kind::Service && provided.is_empty();
+        if has_all_providers && kind != Kind::Address && !is_unknown_service {
             providers.extend(self.unregistered_pods(&selection, &keys));
         }
         providers.sort_by_key(|provider| (provider.ready, provider.location));
         let history = self.history(&selection);
-        Details {
+        let pods = providers.iter().filter_map(|provider| provider.pod.as_deref());
+        let warnings = self.warnings(
+            (kind == Kind::Application).then_some(subject),
+            &keys,
+            &pods.chain(selection.requesting_pods.iter().copied()).collect(),
+        );
+        let is_requested =
+            !selection.requesting_pods.is_empty() || warnings.iter().flatten().next().is_some();
+        let mut details = Details {
+            key: interface.map(|_| typed.to_owned()),
+            hides_history: self.registry.hides(Hidden::History),
+            consumers: self.consumer_rows(&selection.consumers),
+            consumer_counts: self.count_consumers(selection.consumers.iter().copied()),
+            warnings,
+            next_step: None,
             status,
             kind,
             name: subject.to_owned(),
-            found: !(provided.is_empty() && selection.consumed.is_empty() && history.is_empty()),
+            found: is_requested
+                || !(provided.is_empty() && selection.consumed.is_empty() && history.is_empty()),
             has_all_providers,
             applications: selection.applications.iter().map(ToString::to_string).collect(),
             counts: self.count(provided.values().flatten().copied().map(|provider| &*provider.process)),
@@ -149,7 +177,9 @@ impl<'m> View<'m> {
             calls: self.calls(&selection, services.iter().any(|service| service.imported)),
             services,
             history,
-        }
+        };
+        details.next_step = (kind == Kind::Application).then(|| self.next_step(&selection, &details));
+        details
     }
 
     fn select(&self, kind: Kind, subject: &str) -> Selection<'m> {
@@ -160,6 +190,11 @@ impl<'m> View<'m> {
         };
         let has_whole_names = matches!(kind, Kind::Name | Kind::Service);
         let mut selection = Selection { has_whole_names, host: host.clone(), ..Selection::default() };
+        selection.requesting_pods = match kind {
+            Kind::Application => self.requesting_pods().remove(subject).unwrap_or_default(),
+            Kind::Name => self.staged_pods(subject),
+            Kind::Service | Kind::Address => BTreeSet::new(),
+        };
         for name in self.names().into_iter().filter(|name| kind != Kind::Name || *name == subject) {
             let mut providers = self.providers(name);
             providers.retain(|provider| has_whole_names || is_selected(&provider.process));
@@ -183,6 +218,7 @@ impl<'m> View<'m> {
                     || is_on_host && selection.applications.contains(process.application.as_str())
                 {
                     selection.applications.insert(process.application.as_str());
+                    selection.consumers.extend((!has_whole_names).then_some(&**process));
                     let offers = selection.consumed.entry(name.as_str()).or_default();
                     offers.push(offer);
                     offers.dedup();
@@ -204,6 +240,9 @@ impl<'m> View<'m> {
                     .iter()
                     .any(|application| problem.applications.contains(*application))
         });
+        if let Some(wanted) = &selection.wanted {
+            problems.extend(selection.provided.keys().filter_map(|name| self.problem_of_key(name, wanted)));
+        }
         problems.sort();
         problems
     }
@@ -214,103 +253,6 @@ impl<'m> View<'m> {
             directories: self.directories(name).map(|directory| directory.path.to_string()).collect(),
             providers: self.count(self.providers(name).into_iter().map(|provider| &*provider.process)),
         }
-    }
-
-    fn registered_providers(&self, selection: &Selection<'m>, with_parameters: bool) -> Vec<Provider> {
-        let mut by_address: BTreeMap<_, Vec<(&str, &Registration)>> = BTreeMap::new();
-        for (name, providers) in &selection.provided {
-            for provider in providers {
-                let process = &provider.process;
-                by_address
-                    .entry((&process.host, process.port, self.locate(process).0))
-                    .or_default()
-                    .push((*name, *provider));
-            }
-        }
-        by_address
-            .values()
-            .filter_map(|registrations| self.provider(registrations, with_parameters))
-            .collect()
-    }
-
-    /// The row for the registrations at one address.
-    fn provider(&self, registrations: &[(&str, &Registration)], with_parameters: bool) -> Option<Provider> {
-        let process = &registrations.first()?.1.process;
-        let (location, evidence) = self.locate(process);
-        let pod = self.pod_at(&process.host, process.port);
-        let states =
-            Vec::from_iter(registrations.iter().map(|(name, provider)| self.readiness(name, provider)));
-        let restrictions = Vec::from_iter(states.iter().filter_map(|(_, restriction)| *restriction));
-        let mut reason = match (restrictions.first(), self.other_cluster(process)) {
-            (Some(first), _) if restrictions.len() == states.len() => (*first).to_owned(),
-            (Some(first), _) => {
-                format!("for {} of {} registrations, {first}", restrictions.len(), states.len())
-            }
-            (None, Some(cluster)) => format!("the bridge of cluster {cluster} publishes it"),
-            (None, None) => evidence.to_owned(),
-        };
-        if let Some(fault) = pod.and_then(|(state, _)| pod_fault(state)) {
-            reason = format!("{reason}; {fault}");
-        }
-        let offers =
-            registrations.iter().filter(|_| with_parameters).map(|(_, provider)| parameters(&provider.offer));
-        Some(Provider {
-            address: process.address.clone(),
-            location: Some(location),
-            pod: pod.map(|(_, key)| key.to_owned()),
-            ready: states.iter().any(|(is_ready, _)| *is_ready),
-            reason,
-            parameters: offers.filter(|text| !text.is_empty()).collect(),
-        })
-    }
-
-    fn other_cluster(&self, process: &Process) -> Option<&'m String> {
-        let Owner::Session(session) = process.owner else { return None };
-        let own = self.sources.installation.as_ref().map(|installation| &installation.cluster);
-        self.registry.sessions.get(&session).filter(|cluster| Some(*cluster) != own)
-    }
-
-    fn unregistered_pods(&self, selection: &Selection<'m>, services: &BTreeSet<&str>) -> Vec<Provider> {
-        let providers = Vec::from_iter(selection.provided.keys().flat_map(|name| self.providers(name)));
-        let mut hosts: HashSet<_> = providers.iter().map(|provider| provider.process.host.clone()).collect();
-        let mut pods = HashSet::new();
-        // Ready pods are then reached through a node port or a load balancer.
-        let mut has_shared_address = false;
-        for Registration { process, .. } in providers {
-            let pod = self.pod_at(&process.host, process.port);
-            has_shared_address |=
-                pod.is_none() && self.registry.is_published(process) && self.other_cluster(process).is_none();
-            pods.extend(pod);
-        }
-        let mut rows = Vec::new();
-        for service in services {
-            for (ip, is_ready) in self.endpoints(service, false) {
-                let pod = self.pod_at(&Host::Ip(ip), None);
-                if is_ready && has_shared_address
-                    || !hosts.insert(Host::Ip(ip))
-                    || pod.is_some_and(|pod| !pods.insert(pod))
-                {
-                    continue;
-                }
-                let reason = if is_ready {
-                    format!("its pod is ready; `zoobridge explain {service}` says why it is not published")
-                } else {
-                    pod.and_then(|(state, _)| pod_fault(state))
-                        .unwrap_or("its endpoint is not ready")
-                        .to_owned()
-                };
-                let pod = pod.map(|(_, key)| key.to_owned());
-                rows.push(Provider {
-                    address: ip.to_string(),
-                    location: None,
-                    pod,
-                    ready: false,
-                    reason,
-                    parameters: BTreeSet::new(),
-                });
-            }
-        }
-        rows
     }
 
     /// A change in several directories at once is one line.
@@ -343,19 +285,4 @@ fn parse_address(text: &str) -> (Option<Host>, Option<u16>) {
         Some(host) => (Some(host), None),
         None => Host::parse_with_port(text).unzip(),
     }
-}
-
-fn pod_fault(state: PodState) -> Option<&'static str> {
-    match state {
-        PodState::Ready => None,
-        PodState::NotReady => Some("its pod is not ready"),
-        PodState::Terminating => Some("its pod is terminating"),
-        PodState::Gone => Some("its pod has stopped"),
-    }
-}
-
-fn parameters(Offer { version, group, parameters, .. }: &Offer) -> String {
-    let named = [("version=", version), ("group=", group), ("", parameters)];
-    let present = named.into_iter().filter(|(_, value)| !value.is_empty());
-    Vec::from_iter(present.map(|(name, value)| format!("{name}{value}"))).join(" ")
 }

@@ -105,7 +105,12 @@ impl<'m> View<'m> {
         if self.registry.is_published(process) {
             return (Location::Published, "the bridge publishes it");
         }
-        let knows_owner = process.owner != Owner::Unknown && !self.registry.hides(Hidden::Owners);
+        if process.owner == Owner::Unverified {
+            return (Location::Unknown, "it is registered, by itself or by a bridge");
+        }
+        // No bridge registers consumers.
+        let knows_owner =
+            process.port.is_none() || process.owner != Owner::Unknown && !self.registry.hides(Hidden::Owners);
         let is_node = || process.host.ip().is_some_and(|ip| self.pods().nodes.contains(&ip));
         match self.pod_at(&process.host, process.port) {
             Some((PodState::Gone, _)) => (Location::Unknown, "another host may have this address now"),
@@ -115,16 +120,23 @@ impl<'m> View<'m> {
             None if is_node() => {
                 (Location::Unknown, "it is registered at a node, where no pod declares this port")
             }
-            None if process.owner == Owner::Nobody => {
-                (Location::Outside, "its znode is persistent, so it stays if the provider stops")
-            }
             None => (Location::Outside, "it registers itself"),
         }
     }
 
+    /// Counts the providers among these processes.
     pub(super) fn count(&self, processes: impl IntoIterator<Item = &'m Process>) -> Counts {
+        self.count_hosts(processes.into_iter().filter(|process| process.port.is_some()))
+    }
+
+    /// Counts the consumers among these processes. Those in pods count as self-registered.
+    pub(super) fn count_consumers(&self, processes: impl IntoIterator<Item = &'m Process>) -> Counts {
+        self.count_hosts(processes.into_iter().filter(|process| process.port.is_none()))
+    }
+
+    fn count_hosts(&self, processes: impl Iterator<Item = &'m Process>) -> Counts {
         let mut hosts = HashMap::new();
-        for process in processes.into_iter().filter(|process| process.port.is_some()) {
+        for process in processes {
             let (location, _) = self.locate(process);
             let known = hosts.entry((&process.application, &process.host)).or_insert(location);
             *known = location.min(*known);

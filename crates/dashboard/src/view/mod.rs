@@ -2,9 +2,13 @@
 
 mod calls;
 mod details;
+mod key;
 mod location;
+mod migration;
 mod overview;
 mod problems;
+mod providers;
+mod readiness;
 mod search;
 mod services;
 mod status;
@@ -14,20 +18,24 @@ use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
 use zoobridge_core::format::Format;
-use zoobridge_core::import::rule_effect;
 
-pub use self::calls::{Calls, Neighbour};
-pub use self::details::{Details, HistoryLine, NameRow, Provider};
+pub use self::calls::{Calls, Consumer, Neighbour};
+pub use self::details::{Details, HistoryLine, NameRow};
 use self::location::PodIndex;
 pub use self::location::{Counts, Location};
+pub use self::migration::NextStep;
 pub use self::overview::{Application, Overview};
 pub use self::problems::Problem;
+pub use self::providers::Provider;
+use self::readiness::AddressIndex;
+pub use self::readiness::Offered;
 pub use self::search::{Match, Matches};
 pub use self::services::RelatedService;
 use self::services::ServiceIndex;
 pub use self::status::Status;
 use crate::cluster::Cluster;
-use crate::registry::{Directory, Phase, Readiness, Registration, Registry};
+pub use crate::cluster::Warning;
+use crate::registry::{Directory, Phase, Registration, Registry};
 use crate::{Model, Sources};
 
 /// One state of the model.
@@ -37,6 +45,7 @@ pub struct View<'m> {
     sources: &'m Sources,
     pods: OnceCell<PodIndex<'m>>,
     services: OnceCell<ServiceIndex<'m>>,
+    addresses: OnceCell<AddressIndex<'m>>,
 }
 
 /// What can have a page.
@@ -55,8 +64,15 @@ pub enum Kind {
 
 impl<'m> View<'m> {
     pub(crate) fn new(model: &'m Model, sources: &'m Sources) -> View<'m> {
-        let Model { registry, cluster } = model;
-        View { registry, cluster, sources, pods: OnceCell::new(), services: OnceCell::new() }
+        let Model { registry, cluster, .. } = model;
+        View {
+            registry,
+            cluster,
+            sources,
+            pods: OnceCell::new(),
+            services: OnceCell::new(),
+            addresses: OnceCell::new(),
+        }
     }
 
     fn is_current(&self) -> bool {
@@ -76,12 +92,27 @@ impl<'m> View<'m> {
     /// The directories of the Dubbo 3 applications that are mapped to an interface.
     fn mapped_directories(&self, name: &str) -> impl Iterator<Item = &'m Directory> + use<'m> {
         let registry = self.registry;
-        registry
-            .mappings
-            .get(name)
-            .into_iter()
-            .flatten()
-            .flat_map(move |application| registry.directories(application))
+        let mapped = registry.mappings.get(name).map_or(&[][..], Vec::as_slice);
+        let distinct = mapped.chunk_by(|(one, _), (other, _)| one == other);
+        distinct.flat_map(move |same| registry.directories(&same[0].0))
+    }
+
+    /// The instances in those directories. The consumers of one directory find none in another registry group.
+    fn mapped_instances(
+        &self,
+        name: &str,
+        of_consumers: Option<&'m Directory>,
+    ) -> impl Iterator<Item = &'m Registration> + use<'m> {
+        let roots = &self.sources.roots;
+        let reachable = self.mapped_directories(name).filter(move |directory| {
+            let mut groups = roots
+                .iter()
+                .filter(|(format, root)| *format == Format::Dubbo && directory.path.is_below(root));
+            of_consumers.is_none_or(|own| groups.all(|(_, root)| own.path.is_below(root)))
+        });
+        reachable
+            .flat_map(|directory| &directory.providers)
+            .filter(|instance| instance.offer.format == Format::Dubbo3)
     }
 
     /// The directories in which consumers of a name find providers.
@@ -91,18 +122,18 @@ impl<'m> View<'m> {
 
     /// The providers of a name. One that registers both its interface and its application appears once.
     fn providers(&self, name: &str) -> Vec<&'m Registration> {
-        self.providers_in(name, self.registry.directories(name))
+        self.providers_in(name, None)
     }
 
-    /// The providers that consumers find in these directories of a name, or through its mapping.
-    fn providers_in(&self, name: &str, directories: &'m [Directory]) -> Vec<&'m Registration> {
+    /// The providers that consumers find in one directory of a name or in all, or through its mapping.
+    fn providers_in(&self, name: &str, directory: Option<&'m Directory>) -> Vec<&'m Registration> {
+        let directories = directory.map_or_else(|| self.registry.directories(name), std::slice::from_ref);
         let mut providers = Vec::from_iter(directories.iter().flat_map(|directory| &directory.providers));
         if self.registry.mappings.contains_key(name) {
             let hosts: HashSet<_> =
                 providers.iter().copied().map(|provider| &provider.process.host).collect();
-            let instances = self.mapped_directories(name).flat_map(|directory| &directory.providers);
-            providers.extend(instances.filter(|instance| {
-                instance.offer.format == Format::Dubbo3 && !hosts.contains(&instance.process.host)
+            providers.extend(self.mapped_instances(name, directory).filter(|instance| {
+                !hosts.contains(&instance.process.host) && !self.has_left(name, &instance.process)
             }));
         }
         providers
@@ -112,21 +143,18 @@ impl<'m> View<'m> {
         self.registry.directories(name).iter().flat_map(|directory| &directory.consumers)
     }
 
-    /// Whether the registry offers a provider to consumers, and what restricts that.
-    fn readiness(&self, name: &str, Registration { process, offer, .. }: &Registration) -> Readiness {
-        let Some(rules) = self.registry.rules.as_ref().filter(|_| offer.readiness.0) else {
-            return offer.readiness;
-        };
-        let key = format!("{name}:{}:{}", offer.version, offer.group);
-        let service = match offer.format {
-            Format::Dubbo => Some(key.trim_end_matches(':')),
-            Format::Dubbo3 => None,
-            _ => return offer.readiness,
-        };
-        let effect =
-            rule_effect(rules, service, &process.application, &process.host, process.port.unwrap_or(0));
-        effect.map_or(offer.readiness, |(is_ready, reason)| (is_ready, Some(reason)))
+    /// The command with which the page's user learns more about a Service.
+    fn diagnosis(&self, service: &str) -> String {
+        match service.split_once('/').filter(|_| self.sources.is_shared) {
+            Some((namespace, name)) => format!("kubectl -n {namespace} describe service {name}"),
+            None => format!("zoobridge explain {service}"),
+        }
     }
+}
+
+/// The first part of `namespace/name`.
+fn namespace_of(key: &str) -> &str {
+    key.split_once('/').map_or(key, |(namespace, _)| namespace)
 }
 
 /// The first few of some names, for a sentence.

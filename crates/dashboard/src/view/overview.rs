@@ -1,10 +1,11 @@
 //! The progress of all applications.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::{Counts, Problem, Status, View};
+use super::{Counts, Location, Problem, Status, View, namespace_of};
 
 /// The whole registry.
 #[derive(Debug, Serialize)]
@@ -14,6 +15,8 @@ pub struct Overview {
     pub status: Status,
     /// The providers of all applications.
     pub providers: Counts,
+    /// The hosts on which they are consumers. Those in pods count as self-registered.
+    pub consumers: Counts,
     /// The number of names.
     pub names: usize,
     /// The number of providers' and consumers' znodes.
@@ -26,6 +29,7 @@ pub struct Overview {
 
 /// One row of the overview.
 #[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Application {
     /// Its name.
     pub name: String,
@@ -35,31 +39,60 @@ pub struct Application {
     pub names: usize,
     /// The number of problems that affect it.
     pub problems: usize,
+    /// The hosts on which it is a consumer.
+    pub consumers: Counts,
+    /// The number of hosts outside the cluster that call it.
+    pub callers_outside: usize,
+    /// The number of its pods that ask to be published, by staging or by their own annotations, and are not.
+    pub unpublished: usize,
+    /// Those of its pods, and of the Services that request its names.
+    pub namespaces: BTreeSet<String>,
+    /// The owners in its Dubbo URLs.
+    pub owners: BTreeSet<String>,
 }
 
-impl View<'_> {
+impl<'m> View<'m> {
+    /// The providers and consumers of each application, without the figures about names. `None` unless they are current.
+    #[must_use]
+    pub fn progress(&self) -> Option<Vec<Application>> {
+        self.is_current().then(|| self.rows().into_values().collect())
+    }
+
     /// The progress of all applications.
     #[must_use]
     pub fn overview(&self) -> Overview {
-        let mut rows = BTreeMap::new();
+        let mut rows = self.rows();
         let mut total = Counts::default();
-        for (name, processes) in self.applications() {
-            let providers = self.count(processes);
-            total.add(providers);
-            rows.insert(name, Application { name: name.to_owned(), providers, ..Application::default() });
+        let mut consumers = Counts::default();
+        for row in rows.values() {
+            total.add(row.providers);
+            consumers.add(row.consumers);
         }
         let names = self.names();
         let mut problems = Vec::new();
+        // Equal processes share one allocation, and an address is quicker to compare.
+        let mut callers: HashMap<&str, BTreeMap<_, _>> = HashMap::new();
         for name in &names {
-            let providers = self.providers(name);
-            for application in
-                BTreeSet::from_iter(providers.iter().map(|provider| provider.process.application.as_str()))
-            {
-                if let Some(row) = rows.get_mut(application) {
-                    row.names += 1;
-                }
-            }
+            let mut providers = self.providers(name);
             problems.extend(self.problem(name, &providers));
+            providers.sort_unstable_by_key(|provider| provider.process.application.as_str());
+            for own in providers.chunk_by(|one, other| one.process.application == other.process.application) {
+                let application = own[0].process.application.as_str();
+                let Some(row) = rows.get_mut(application) else { continue };
+                row.names += 1;
+                let services = self.service_index().requests.get(name).into_iter().flatten();
+                row.namespaces.extend(services.map(|key| namespace_of(key).to_owned()));
+                let served = self
+                    .consumers(name)
+                    .filter(|consumer| own.iter().any(|provider| provider.offer.serves(&consumer.offer)));
+                let processes = served.map(|consumer| (Arc::as_ptr(&consumer.process), &*consumer.process));
+                callers.entry(application).or_default().extend(processes);
+            }
+        }
+        for (application, row) in &mut rows {
+            let processes = callers.remove(application).unwrap_or_default().into_values();
+            let outside = processes.filter(|process| self.locate(process).0 == Location::Outside);
+            row.callers_outside = outside.map(|process| &process.host).collect::<HashSet<_>>().len();
         }
         problems.sort();
         for application in problems.iter().flat_map(|problem| &problem.applications) {
@@ -75,10 +108,40 @@ impl View<'_> {
         Overview {
             status: self.status(),
             providers: total,
+            consumers,
             names: names.len(),
             registrations,
             problems,
             applications,
         }
+    }
+
+    /// What follows from the processes and pods of each application.
+    fn rows(&self) -> BTreeMap<&'m str, Application> {
+        let mut requesting = self.requesting_pods();
+        let mut applications = self.applications();
+        for name in requesting.keys() {
+            applications.entry(name).or_default();
+        }
+        let has_all_providers = self.has_all_directories();
+        let mut rows = BTreeMap::new();
+        for (name, processes) in applications {
+            let requesting = requesting.remove(name).unwrap_or_default();
+            let pods =
+                processes.iter().filter_map(|process| Some(self.pod_at(&process.host, process.port)?.1));
+            let owners = processes.iter().flat_map(|process| process.team.split(',')).map(str::trim);
+            let may_wait = has_all_providers && !requesting.is_empty();
+            let row = Application {
+                name: name.to_owned(),
+                providers: self.count(processes.iter().copied()),
+                consumers: self.count_consumers(processes.iter().copied()),
+                unpublished: if may_wait { self.unpublished(&requesting, &processes).len() } else { 0 },
+                namespaces: pods.chain(requesting).map(|key| namespace_of(key).to_owned()).collect(),
+                owners: owners.filter(|owner| !owner.is_empty()).map(str::to_owned).collect(),
+                ..Application::default()
+            };
+            rows.insert(name, row);
+        }
+        rows
     }
 }

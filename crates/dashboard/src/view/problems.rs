@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use zoobridge_core::format::Format;
 
-use super::{Location, View, enumerate};
+use super::{Location, View, enumerate, namespace_of};
 use crate::registry::{Hidden, Offer, Registration};
 
 /// Dubbo 3 consumers register for it, but call it at the addresses of instances.
@@ -21,6 +22,8 @@ pub struct Problem {
     pub message: String,
     /// The applications that provide the name, or that miss a provider.
     pub applications: BTreeSet<String>,
+    /// Those of the Services that request the name.
+    pub namespaces: BTreeSet<String>,
 }
 
 impl View<'_> {
@@ -29,11 +32,26 @@ impl View<'_> {
         self.is_current() && !self.registry.hides(Hidden::Names) && self.unreadable(name).is_none()
     }
 
+    /// Whether no ACL hides a provider of any name.
+    pub(super) fn has_all_directories(&self) -> bool {
+        self.is_current()
+            && !self.registry.hides(Hidden::Names)
+            && !self.registry.names.values().flatten().any(|directory| directory.hides_providers)
+    }
+
     /// The worst problem of a name with these providers.
     pub(super) fn problem(&self, name: &str, providers: &[&Registration]) -> Option<Problem> {
         let problem = |reason: &'static str, message: String, consumers: &[&Registration]| {
             let affected = providers.iter().chain(consumers).map(|one| one.process.application.clone());
-            Some(Problem { reason, name: name.to_owned(), message, applications: affected.collect() })
+            let services = self.service_index().requests.get(name).into_iter().flatten();
+            let namespaces = services.map(|key| namespace_of(key).to_owned()).collect();
+            Some(Problem {
+                reason,
+                name: name.to_owned(),
+                message,
+                applications: affected.collect(),
+                namespaces,
+            })
         };
         if let Some(message) = self.unreadable(name) {
             return problem("Unreadable", message, &[]);
@@ -43,8 +61,8 @@ impl View<'_> {
         }
         // A consumer finds no providers below another root.
         for directory in self.registry.directories(name) {
-            let providers = self.providers_in(name, std::slice::from_ref(directory));
-            let ready = providers.iter().filter(|provider| self.readiness(name, provider).0);
+            let providers = self.providers_in(name, Some(directory));
+            let ready = providers.iter().filter(|provider| self.is_ready(name, provider));
             let mut offers: Vec<&Offer> = ready.map(|provider| &*provider.offer).collect();
             offers.dedup();
             let mut unserved = Vec::from_iter(&directory.consumers);
@@ -53,25 +71,33 @@ impl View<'_> {
             let alike = unserved.iter().filter(|consumer| consumer.offer == first.offer);
             let callers =
                 enumerate(BTreeSet::from_iter(alike.map(|consumer| consumer.process.application.as_str())));
-            let (reason, fault) = if providers.is_empty() {
-                ("NoProvider", "no provider is registered".to_owned())
-            } else if providers.iter().any(|provider| provider.offer.serves(&first.offer)) {
-                ("NoReadyProvider", "no provider accepts calls".to_owned())
-            } else {
-                let Offer { version, group, .. } = &*first.offer;
-                ("NoProvider", format!("no provider has version {version:?} and group {group:?}"))
-            };
+            let (reason, fault) = fault(&providers, &first.offer);
             return problem(
                 reason,
                 format!("Called by {callers}, but {fault} in {}.", directory.path),
                 &unserved,
             );
         }
-        if !providers.is_empty() && !providers.iter().any(|provider| self.readiness(name, provider).0) {
+        if !providers.is_empty() && !providers.iter().any(|provider| self.is_ready(name, provider)) {
             return problem("NoReadyProvider", "No provider accepts calls.".to_owned(), &[]);
         }
         let (reason, message) = self.empty_import(name).or_else(|| self.unmet_request(name, providers))?;
         problem(reason, message, &[])
+    }
+
+    /// The problem of a consumer that asks for this version and group, whether or not it is registered.
+    pub(super) fn problem_of_key(&self, name: &str, wanted: &Offer) -> Option<Problem> {
+        let providers = self.providers(name);
+        let is_served =
+            providers.iter().any(|provider| provider.offer.serves(wanted) && self.is_ready(name, provider));
+        let (reason, fault) = fault(&providers, wanted);
+        (!is_served && self.has_all_providers(name)).then(|| Problem {
+            reason,
+            name: name.to_owned(),
+            message: format!("For this key, {fault}."),
+            applications: BTreeSet::new(),
+            namespaces: BTreeSet::new(),
+        })
     }
 
     fn unreadable(&self, name: &str) -> Option<String> {
@@ -100,11 +126,16 @@ impl View<'_> {
     fn empty_import(&self, name: &str) -> Option<(&'static str, String)> {
         self.registry.directories(name).iter().filter(|_| self.expects_requests()).find_map(|directory| {
             let related = self.service_index().by_directory.get(directory.path.as_str())?.iter();
-            let imported: Vec<_> = related.map(|key| self.related_service(key)).filter(|service| service.imported).collect();
-            let service = &imported.first().filter(|_| imported.iter().all(|service| service.ready == Some(0)))?.name;
-            let providers = self.providers_in(name, std::slice::from_ref(directory));
-            let message = format!("The imported Service {service} has no ready endpoint. `zoobridge explain {service}` says why.");
-            providers.iter().any(|provider| self.readiness(name, provider).0).then_some(("NotImported", message))
+            let imported: Vec<_> =
+                related.map(|key| self.related_service(key)).filter(|service| service.imported).collect();
+            let service =
+                &imported.first().filter(|_| imported.iter().all(|service| service.ready == Some(0)))?.name;
+            let providers = self.providers_in(name, Some(directory));
+            let message = format!(
+                "The imported Service {service} has no ready endpoint. `{}` says why.",
+                self.diagnosis(service)
+            );
+            providers.iter().any(|provider| self.is_ready(name, provider)).then_some(("NotImported", message))
         })
     }
 
@@ -118,7 +149,8 @@ impl View<'_> {
             |service: &&&str| self.endpoints(service, false).values().any(|is_ready| *is_ready);
         if let Some(service) = services.iter().find(has_ready_pods) {
             let message = format!(
-                "The ready pods of {service} are not in the registry. `zoobridge explain {service}` says why."
+                "The ready pods of {service} are not in the registry. `{}` says why.",
+                self.diagnosis(service)
             );
             return Some(("NotPublished", message));
         }
@@ -129,9 +161,23 @@ impl View<'_> {
     }
 
     /// Whether what Services request must be in this registry.
-    fn expects_requests(&self) -> bool {
+    pub(super) fn expects_requests(&self) -> bool {
         let has_one_ensemble =
             self.sources.installation.as_ref().is_some_and(|bridge| bridge.has_one_ensemble);
         has_one_ensemble && self.cluster.services.is_current() && self.cluster.slices.is_current()
+    }
+}
+
+/// Why none of these providers serves a consumer: the reason of a problem, and a clause.
+fn fault(providers: &[&Registration], wanted: &Offer) -> (&'static str, String) {
+    let Offer { version, group, .. } = wanted;
+    if providers.is_empty() {
+        ("NoProvider", "no provider is registered".to_owned())
+    } else if providers.iter().any(|provider| provider.offer.serves(wanted)) {
+        ("NoReadyProvider", "no provider accepts calls".to_owned())
+    } else if providers.iter().all(|provider| provider.offer.format == Format::Dubbo3) {
+        ("NoProvider", "Dubbo 2 does not read instances, and no provider is registered".to_owned())
+    } else {
+        ("NoProvider", format!("no provider has version {version:?} and group {group:?}"))
     }
 }

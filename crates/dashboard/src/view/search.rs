@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use serde::Serialize;
 
+use super::key::parse_key;
 use super::{Kind, Status, View};
 
 /// The limit for each [`Kind`].
@@ -29,6 +30,8 @@ pub struct Match {
     pub name: String,
     /// The application of an address or a name, or empty.
     pub application: String,
+    /// The sought text, if it is this interface with a version or a group.
+    pub key: Option<String>,
 }
 
 /// The best matches of each kind. The key says whether a match is inexact.
@@ -67,8 +70,14 @@ impl View<'_> {
             }
             best.consider(sought, Kind::Address, &process.address, &process.application);
         }
-        for name in self.names().into_iter().filter(|name| !applications.contains(name)) {
-            best.consider(interface_of(sought), Kind::Name, name, "");
+        for application in self.requesting_pods().into_keys().filter(|name| applications.insert(*name)) {
+            best.consider(sought, Kind::Application, application, "");
+        }
+        let interface = parse_key(sought).map(|(interface, _)| interface);
+        for name in
+            self.names().into_iter().filter(|name| !applications.contains(name) || Some(*name) == interface)
+        {
+            best.consider(interface.unwrap_or(sought), Kind::Name, name, "");
         }
         for key in self.cluster.services.all.keys() {
             best.consider(sought, Kind::Service, key, "");
@@ -79,9 +88,10 @@ impl View<'_> {
                 let provider = (kind == Kind::Name).then(|| self.providers(name).pop()).flatten();
                 let application =
                     provider.map_or(application, |provider| provider.process.application.as_str());
+                let key = (kind == Kind::Name && Some(name) == interface).then(|| sought.to_owned());
                 matches.push((
                     is_inexact,
-                    Match { kind, name: name.to_owned(), application: application.to_owned() },
+                    Match { kind, name: name.to_owned(), application: application.to_owned(), key },
                 ));
             }
         }
@@ -89,10 +99,4 @@ impl View<'_> {
         let matches = matches.into_iter().map(|(_, found)| found).collect();
         Matches { status: self.status(), matches, truncated: best.truncated }
     }
-}
-
-/// The interface in `[group/]interface[:version]`, as a consumer's error has it. Other texts stay as they are.
-pub(super) fn interface_of(text: &str) -> &str {
-    let interface = text.rsplit('/').next().and_then(|rest| rest.split(':').next());
-    interface.filter(|interface| interface.contains('.')).unwrap_or(text)
 }

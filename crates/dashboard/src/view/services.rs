@@ -1,6 +1,6 @@
 //! The Kubernetes Services that belong to a name.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 
 use serde::Serialize;
@@ -26,6 +26,8 @@ pub(super) struct ServiceIndex<'m> {
     pub(super) requests: HashMap<&'m str, BTreeSet<&'m str>>,
     /// The Services that were imported from each directory, or that the bridge's history names for it.
     pub(super) by_directory: HashMap<&'m str, BTreeSet<&'m str>>,
+    /// The applications and interfaces that annotations list for Dubbo 3 instances.
+    pub(super) instance_interfaces: HashSet<(&'m str, &'m str)>,
     slices: HashMap<&'m str, Vec<&'m Slice>>,
     /// The Services at each address that leave the names to their pods.
     by_pod: HashMap<IpAddr, Vec<&'m str>>,
@@ -39,6 +41,9 @@ impl<'m> View<'m> {
             for (key, service) in services {
                 for name in &service.requests {
                     index.requests.entry(name.as_str()).or_default().insert(key.as_str());
+                }
+                for (application, interface) in &service.instance_interfaces {
+                    index.instance_interfaces.insert((application.as_str(), interface.as_str()));
                 }
                 if let Some(source) = &service.source {
                     index.by_directory.entry(source.as_str()).or_default().insert(key.as_str());
@@ -75,6 +80,16 @@ impl<'m> View<'m> {
             services.extend(selecting.into_iter().flatten().copied());
         }
         services
+    }
+
+    /// The existing Services that may publish what a pod requests.
+    pub(super) fn services_of_pod(&self, key: &str) -> Vec<&'m str> {
+        let Some(pod) = self.cluster.pods.all.get(key) else { return Vec::new() };
+        let selecting =
+            pod.ips.iter().filter_map(|ip| self.service_index().by_pod.get(ip)).flatten().copied();
+        let labelled =
+            pod.service.as_deref().filter(|service| self.cluster.services.all.contains_key(*service));
+        selecting.chain(labelled).collect()
     }
 
     /// The imported or the other addresses of a Service, and whether each is ready.

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::{View, enumerate};
-use crate::registry::{Hidden, Phase};
+use crate::registry::{Hidden, Owner, Phase};
+
+const MAX_UNREAD: usize = 50;
 
 /// The state of the readers.
 #[derive(Debug, Serialize)]
@@ -15,6 +17,14 @@ pub struct Status {
     pub zookeeper: String,
     /// The roots that are read.
     pub roots: BTreeSet<String>,
+    /// The first znodes beside the roots, which may be other registries.
+    pub unread: Vec<String>,
+    /// The number of all such znodes.
+    pub unread_count: usize,
+    /// Whether the bridge may have further ensembles, which are not read.
+    pub has_other_ensembles: bool,
+    /// Whether a replica of the bridge leads; `None` without an installation, or if that is unknown.
+    pub bridge_leads: Option<bool>,
     /// The bridge's name for the cluster; `None` without an installation.
     pub cluster: Option<String>,
     /// `connecting`, `reading`, `current` or `unavailable`.
@@ -39,7 +49,18 @@ impl View<'_> {
             Phase::Current => ("current", None, None),
             Phase::Unavailable(error) => ("unavailable", None, Some(error.clone())),
         };
+        let unread = &self.registry.unread;
+        let bridge_leads =
+            self.registry.has_leader.filter(|_| error.is_none() && !self.registry.hides(Hidden::Leader));
         Status {
+            unread: unread.values().flatten().take(MAX_UNREAD).map(ToString::to_string).collect(),
+            unread_count: unread.values().map(Vec::len).sum(),
+            has_other_ensembles: self
+                .sources
+                .installation
+                .as_ref()
+                .is_some_and(|bridge| !bridge.has_one_ensemble),
+            bridge_leads,
             zookeeper: self.sources.ensemble.connect.to_string(),
             roots: self.sources.roots.iter().map(|(_, root)| root.to_string()).collect(),
             cluster: self.sources.installation.as_ref().map(|installation| installation.cluster.clone()),
@@ -51,6 +72,7 @@ impl View<'_> {
                 .denials()
                 .into_iter()
                 .chain(self.empty_roots())
+                .chain(self.persistent_providers())
                 .chain(self.cluster_warnings())
                 .collect(),
         }
@@ -58,7 +80,9 @@ impl View<'_> {
 
     /// What to do about an ACL.
     pub(super) fn access_remedy(&self) -> &'static str {
-        if self.sources.installation.is_some() {
+        if self.sources.is_shared {
+            "Grant the dashboard's identity READ."
+        } else if self.sources.installation.is_some() {
             "Grant the bridge's identity READ."
         } else {
             "Pass credentials with --digest-file."
@@ -69,16 +93,46 @@ impl View<'_> {
         let consequences = [
             (Hidden::Names, "names and providers may be missing"),
             (Hidden::Owners, "it is unknown which pods a bridge publishes"),
-            (Hidden::Rules, "providers that a Dubbo rule disables are shown as ready"),
+            (Hidden::Rules, "it is unknown which providers a Dubbo rule disables"),
             (Hidden::History, "the bridge's history is missing"),
+            (Hidden::Leader, "it is unknown whether the bridge runs"),
+            (Hidden::OtherRoots, "other registries may exist"),
+            (Hidden::Staged, "pods that wait to be published may be missing"),
         ];
         let present = consequences.into_iter().filter(|(hidden, _)| self.registry.hides(*hidden));
+        // Only the bridge's identity reads a protected history. Each page says so where it shows the history.
+        let present = present.filter(|(hidden, _)| !(self.sources.is_shared && *hidden == Hidden::History));
         let sentences = present.map(|(hidden, consequence)| {
             let denied = self.registry.denied.iter().filter(|(_, other)| **other == hidden);
             let paths = enumerate(denied.map(|(path, _)| path.as_str()));
             format!("No permission to read {paths}, so {consequence}. {}", self.access_remedy())
         });
         sentences.collect()
+    }
+
+    fn persistent_providers(&self) -> impl Iterator<Item = String> {
+        let consequences = [
+            (Owner::Nobody, "They are counted, although they may have stopped."),
+            (
+                Owner::Unverified,
+                "There is no permission to read the bridge's records, so it is unknown whether it publishes them.",
+            ),
+        ];
+        consequences.into_iter().filter_map(|(owner, consequence)| {
+            let processes = self
+                .registry
+                .processes
+                .iter()
+                .filter(|process| process.port.is_some() && process.owner == owner);
+            let hosts =
+                BTreeSet::from_iter(processes.map(|process| (process.application.as_str(), &process.host)));
+            let applications =
+                enumerate(BTreeSet::from_iter(hosts.iter().map(|(application, _)| *application)));
+            let number = hosts.len();
+            (number > 0).then(|| {
+                format!("Providers of {applications} have persistent znodes ({number} in all). {consequence}")
+            })
+        })
     }
 
     fn empty_roots(&self) -> Vec<String> {

@@ -7,8 +7,9 @@ use std::sync::{Arc, PoisonError};
 use futures::future::join_all;
 use zk_wire::ids::SessionId;
 use zk_wire::stat::Stat;
-use zoobridge_core::format::description::{Description, describe_url, is_enabled, read_provider};
-use zoobridge_core::format::dubbo_routing::revision;
+use zoobridge_core::format::description::{Description, describe_url, read_provider};
+use zoobridge_core::format::dubbo_routes::{AdminRoute, ROUTERS};
+use zoobridge_core::format::dubbo_routing::{ProviderSettings, revision};
 use zoobridge_core::format::{Format, Overrides, Registered};
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::Own;
@@ -16,15 +17,17 @@ use zoobridge_io::zookeeper::own::created::CreationRecord;
 
 use super::job::{Finding, Job, Role, Round};
 use super::paced::Unread;
-use crate::registry::{Directory, Offer, Owner, Process, Readiness, Registration};
+use crate::registry::{Directory, Offer, Owner, Process, Registers, Registration};
 
 /// How many children of one directory are read together.
 const CHUNK: usize = 32;
 /// Names with more path components are not read.
 const MAX_DEPTH: usize = 8;
-const DISABLED: &str = "its registration is disabled, out of service, or has weight 0";
-const OVERRIDDEN: &str = "a Dubbo override disables it";
-const ZERO_WEIGHT: &str = "it has weight 0, so other providers are called first";
+/// Each route is compared with all providers, so further ones are not evaluated.
+const MAX_ROUTES: usize = 100;
+/// Dubbo's own services, which an application may register in any register mode.
+const BUILT_IN: &str = "org.apache.dubbo.metadata.";
+const UNKNOWN_ROUTE: &str = "a Dubbo route that is unreadable or not evaluated may exclude it";
 const HIDDEN_OVERRIDES: &str = "it is registered, but an unreadable override may disable it";
 
 /// A znode in a directory of providers.
@@ -61,18 +64,31 @@ impl Round<'_> {
         let known = self.unchanged_providers(name, &directory.path);
         let mut context =
             Context { name, format, overrides: Overrides::default(), hides_overrides: false, known };
-        let mut children = self.session.list(&job.path).await?;
+        // Consumers create all directories of an interface. So if it has this one, listing the interface is saved.
+        let mut routes = if format == Format::Dubbo { self.list_routes(job).await? } else { None };
+        let mut children = if routes.is_some() { Vec::new() } else { self.session.list(&job.path).await? };
         if format.between().is_some() {
             let of_consumers = (format == Format::Dubbo).then_some("consumers");
-            if !children.iter().any(|child| [format.between(), of_consumers].contains(&Some(child.as_str())))
-            {
-                return Ok((Finding::Nothing, Vec::new()));
+            let existing = routes.is_none().then_some(&children[..]);
+            let is_expected =
+                |child: &String| [format.between(), of_consumers].contains(&Some(child.as_str()));
+            if existing.is_some_and(|existing| !existing.iter().any(is_expected)) {
+                // With a registry group, the applications of Dubbo 3 are beside the interfaces.
+                let has_instances = format == Format::Dubbo
+                    && children.iter().any(|child| Format::Dubbo3.host(child).is_some());
+                let application =
+                    Job { role: Role::Name(name.to_owned(), Format::Dubbo3), path: job.path.clone() };
+                return Ok((Finding::Nothing, Vec::from_iter(has_instances.then_some(application))));
             }
             let (providers, consumers, overrides) = tokio::try_join!(
-                self.list_child(job, &children, format.between()),
-                self.list_child(job, &children, of_consumers),
-                self.list_child(job, &children, format.overrides()),
+                self.list_child(job, existing, format.between()),
+                self.list_child(job, existing, of_consumers),
+                self.list_child(job, existing, format.overrides()),
             )?;
+            if routes.is_none() {
+                routes = self.list_child(job, existing, (format == Format::Dubbo).then_some(ROUTERS)).await?;
+            }
+            directory.hides_routes = routes.is_none();
             directory.hides_providers = providers.is_none();
             directory.hides_consumers = consumers.is_none();
             directory.consumers = consumers.iter().flatten().filter_map(|url| consumer(url)).collect();
@@ -103,6 +119,7 @@ impl Round<'_> {
                 }
             }
         }
+        apply_routes(&mut directory, &routes.unwrap_or_default());
         let is_only_a_parent = !nested.is_empty() && nested.len() == paths.len();
         if !format.nests() || name.matches('/').count() + 1 >= MAX_DEPTH {
             nested.clear();
@@ -110,19 +127,27 @@ impl Round<'_> {
         Ok((if is_only_a_parent { Finding::Nothing } else { Finding::Directory(directory) }, nested))
     }
 
+    /// `None` if their directory is missing, or may not be read.
+    async fn list_routes(&self, job: &Job) -> Result<Option<Vec<String>>, Unread> {
+        let Ok(path) = job.path.child(ROUTERS) else { return Ok(None) };
+        match self.session.list(&path).await {
+            Err(Unread::Missing | Unread::Denied) => Ok(None),
+            listed => listed.map(Some),
+        }
+    }
+
     /// Lists a child of the job's znode. It is empty if it is not among `existing`, and `None` if it may not be read.
     async fn list_child(
         &self,
         job: &Job,
-        existing: &[String],
+        existing: Option<&[String]>,
         child: Option<&str>,
     ) -> Result<Option<Vec<String>>, Unread> {
-        let child = child.filter(|child| existing.iter().any(|name| name == child));
+        let child = child.filter(|child| existing.is_none_or(|all| all.iter().any(|name| name == child)));
         let Some(path) = child.and_then(|child| job.path.child(child).ok()) else {
             return Ok(Some(Vec::new()));
         };
-        match self.session.list(&path).await {
-            Err(Unread::Missing) => Ok(Some(Vec::new())),
+        match self.list_or_watch(&path).await {
             Err(Unread::Denied) => Ok(None),
             listed => listed.map(Some),
         }
@@ -155,14 +180,12 @@ impl Round<'_> {
         };
         let owner = self.owner_of(path, &stat).await?;
         let description = Description { application: context.name.to_owned(), ..Description::default() };
-        let readiness = if registered.ready {
-            (true, None)
-        } else if is_dubbo3 && without_weight(context.name, path, &data).is_some_and(|other| other.ready) {
-            (true, Some(ZERO_WEIGHT))
+        let (settings, registers) = if is_dubbo3 {
+            (ProviderSettings::of_instance(&data), Registers::Instance)
         } else {
-            (false, Some(DISABLED))
+            (ProviderSettings::of_readiness(&registered), Registers::Other)
         };
-        Ok(provider(id, format, registered, description, owner, readiness))
+        Ok(provider(id, registered, description, owner, registers, Offer { settings, ..Offer::new(format) }))
     }
 
     async fn read_url(&self, context: &Context<'_>, path: &ZnodePath, id: u64) -> Result<Child, Unread> {
@@ -182,14 +205,14 @@ impl Round<'_> {
         if description.application.is_empty() {
             context.name.clone_into(&mut description.application);
         }
-        let readiness = if context.overrides.ready(&registered, path.name()) {
-            (true, context.hides_overrides.then_some(HIDDEN_OVERRIDES))
-        } else if is_enabled(&context.overrides, &registered, path.name()) {
-            (true, Some(ZERO_WEIGHT))
-        } else {
-            (false, Some(if registered.ready { OVERRIDDEN } else { DISABLED }))
+        let offer = Offer {
+            settings: ProviderSettings::of_url(&context.overrides, &registered, path.name()),
+            caveat: context.hides_overrides.then_some(HIDDEN_OVERRIDES),
+            ..Offer::new(Format::Dubbo)
         };
-        Ok(provider(id, Format::Dubbo, registered, description, owner, readiness))
+        let registers =
+            if context.name.starts_with(BUILT_IN) { Registers::Other } else { Registers::Interfaces };
+        Ok(provider(id, registered, description, owner, registers, offer))
     }
 
     async fn owner_of_process(&self, path: &ZnodePath, process: String) -> Result<Owner, Unread> {
@@ -212,45 +235,75 @@ impl Round<'_> {
             return Ok(Owner::Session(stat.ephemeral_owner));
         }
         let clusters = self.dashboard.model().registry.bridges.clone();
+        let mut owner = Owner::Nobody;
         for cluster in clusters {
             let Ok(own) = Own::new(&self.dashboard.sources.own, &cluster) else { continue };
             let Some(record) = CreationRecord::leaf(path.clone()).place(&own.created) else { continue };
             match self.session.stat(&record, false).await {
                 Ok(recorded) if recorded.czxid == stat.czxid => return Ok(Owner::Bridge),
+                Err(Unread::Denied) => owner = Owner::Unverified,
                 Err(error @ Unread::Failed(_)) => return Err(error),
                 _ => {}
             }
         }
-        Ok(Owner::Nobody)
+        Ok(owner)
     }
 }
 
-/// Reads a Dubbo 3 instance as if it had no weight.
-fn without_weight(name: &str, path: &ZnodePath, data: &[u8]) -> Option<Registered> {
-    let mut record: serde_json::Value = serde_json::from_slice(data).ok()?;
-    record.pointer_mut("/payload/metadata")?.as_object_mut()?.remove("weight");
-    read_provider(Format::Dubbo3, name, path.name(), record.to_string().as_bytes())
+/// Marks the providers that the routes with these znode names exclude, or may exclude.
+fn apply_routes(directory: &mut Directory, names: &[String]) {
+    if directory.hides_routes || names.len() > MAX_ROUTES {
+        for provider in &mut directory.providers {
+            Arc::make_mut(&mut provider.offer).caveat.get_or_insert(UNKNOWN_ROUTE);
+        }
+        return;
+    }
+    for route in names.iter().filter_map(|name| AdminRoute::read(name)) {
+        let available = Vec::from_iter(directory.providers.iter_mut().filter(|provider| {
+            let Offer { settings, version, group, .. } = &*provider.offer;
+            !settings.is_disabled && !settings.is_excluded_by_route && route.applies_to(version, group)
+        }));
+        let excluded =
+            route.excludes(&Vec::from_iter(available.iter().map(|provider| &provider.process.host)));
+        for (index, provider) in available.into_iter().enumerate() {
+            let offer = Arc::make_mut(&mut provider.offer);
+            match &excluded {
+                Some(excluded) => offer.settings.is_excluded_by_route = excluded[index],
+                None => offer.caveat = Some(UNKNOWN_ROUTE),
+            }
+        }
+    }
 }
 
 fn provider(
     id: u64,
-    format: Format,
     Registered { host, port, .. }: Registered,
-    Description { application, version, group, parameters, .. }: Description,
+    Description { application, version, group, parameters, team, .. }: Description,
     owner: Owner,
-    readiness: Readiness,
+    registers: Registers,
+    offer: Offer,
 ) -> Child {
-    let process = Process { application, address: host.with_port(port), host, port: Some(port), owner };
-    let offer = Offer { format, version, group, parameters, readiness };
+    let address = host.with_port(port);
+    let process = Process { application, address, host, port: Some(port), owner, team, registers };
+    let offer = Offer { version, group, parameters, ..offer };
     Child::Provider(Registration { id, process: Arc::new(process), offer: Arc::new(offer) })
 }
 
 fn consumer(url: &str) -> Option<Registration> {
-    let Description { host, application, version, group, .. } = describe_url(url)?;
+    let Description { host, application, version, group, team, reads_only_interfaces, .. } =
+        describe_url(url)?;
     let host = host?;
     let application = if application.is_empty() { "(unnamed)".to_owned() } else { application };
-    let process = Process { application, address: host.to_string(), host, port: None, owner: Owner::Nobody };
-    let offer =
-        Offer { format: Format::Dubbo, version, group, parameters: String::new(), readiness: (true, None) };
+    let address = host.to_string();
+    let process = Process {
+        application,
+        address,
+        host,
+        port: None,
+        owner: Owner::Nobody,
+        team,
+        registers: Registers::Other,
+    };
+    let offer = Offer { version, group, reads_only_interfaces, ..Offer::new(Format::Dubbo) };
     Some(Registration { id: 0, process: Arc::new(process), offer: Arc::new(offer) })
 }

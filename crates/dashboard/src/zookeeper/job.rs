@@ -6,11 +6,12 @@ use std::sync::{Arc, Mutex};
 use futures::future::join_all;
 use tokio::sync::OnceCell;
 use zk_wire::ids::SessionId;
+use zoobridge_core::exports::RegistrationRoots;
 use zoobridge_core::format::Format;
 use zoobridge_core::import::{DUBBO_MAPPING, DUBBO_RULES, DubboRules};
 use zoobridge_core::model::ZnodePath;
-use zoobridge_io::zookeeper::Own;
 use zoobridge_io::zookeeper::own::members::named;
+use zoobridge_io::zookeeper::{LEADER, Own};
 
 use super::paced::{PacedSession, Unread};
 use crate::registry::{Change, Directory, Hidden, Owner, Registry};
@@ -29,6 +30,10 @@ pub(super) enum Role {
     Bridges,
     /// Those of the bridge of this cluster.
     Sessions(String),
+    /// The directory of the installed bridge's fence.
+    Leader,
+    /// A znode above a root.
+    Ancestor,
     Root(Format),
     Mappings,
     Name(String, Format),
@@ -42,6 +47,8 @@ pub(super) enum Finding {
     Denied(Hidden),
     Bridges(Vec<String>),
     Sessions(Vec<SessionId>),
+    Leader(bool),
+    OtherRoots(Vec<ZnodePath>),
     Directory(Directory),
     Mapping(Vec<String>),
     Rules(DubboRules),
@@ -69,6 +76,8 @@ impl Job {
             if !sources.roots[..index].iter().any(is_duplicate) {
                 jobs.push(Job { role: Role::Root(*format), path: root.clone() });
             }
+            let ancestors = std::iter::successors(root.parent(), ZnodePath::parent);
+            jobs.extend(ancestors.map(|path| Job { role: Role::Ancestor, path }));
             if *format == Format::Dubbo {
                 jobs.extend(root.child("mapping").map(|path| Job { role: Role::Mappings, path }));
             }
@@ -80,8 +89,19 @@ impl Job {
         {
             jobs.push(Job { role: Role::Sessions(installation.cluster.clone()), path: own.sessions });
             jobs.push(Job { role: Role::History, path: own.history });
+            jobs.push(Job { role: Role::Leader, path: own.fence });
         }
+        let mut staged = sources.staging().map(RegistrationRoots::staging).unwrap_or_default().0;
+        // The job for Dubbo's root also finds the instances there.
+        staged.dedup_by(|(_, one), (_, other)| one == other);
+        jobs.extend(staged.into_iter().map(|(format, path)| Job { role: Role::Root(format), path }));
         jobs
+    }
+
+    /// A root that the user has named is shown as a registry, wherever it is.
+    fn is_staged(&self, sources: &Sources) -> bool {
+        sources.staging().is_some_and(|staging| self.path.is_below(staging))
+            && !sources.named_roots.iter().any(|root| self.path.is_below(root))
     }
 
     /// The parent of the providers of a [`Role::Name`].
@@ -96,6 +116,9 @@ impl Job {
     pub(super) fn denial(&self, sources: &Sources) -> Finding {
         let own_cluster = sources.installation.as_ref().map(|installation| &installation.cluster);
         match &self.role {
+            _ if self.is_staged(sources) => Finding::Denied(Hidden::Staged),
+            Role::Leader => Finding::Denied(Hidden::Leader),
+            Role::Ancestor => Finding::Denied(Hidden::OtherRoots),
             // The pods of other clusters then count as outside.
             Role::Bridges if own_cluster.is_some() => Finding::Bridges(Vec::from_iter(own_cluster.cloned())),
             Role::Sessions(cluster) if own_cluster.is_some_and(|own| own != cluster) => Finding::Nothing,
@@ -111,7 +134,13 @@ impl Job {
         }
     }
 
-    pub(super) fn store(&self, finding: Finding, registry: &mut Registry, time_ms: Option<i64>) {
+    pub(super) fn store(
+        &self,
+        finding: Finding,
+        sources: &Sources,
+        registry: &mut Registry,
+        time_ms: Option<i64>,
+    ) {
         registry.denied.remove(&self.path);
         match (finding, &self.role) {
             (Finding::Denied(hidden), _) => {
@@ -121,14 +150,22 @@ impl Job {
             (Finding::Sessions(ids), Role::Sessions(cluster)) => {
                 registry.sessions.extend(ids.into_iter().map(|id| (id, cluster.clone())));
             }
-            (Finding::Directory(directory), Role::Name(name, format)) => {
-                registry.replace(name, &self.directory(*format), Some(directory), time_ms);
+            (Finding::Leader(exists), _) => registry.has_leader = Some(exists),
+            (Finding::OtherRoots(paths), _) => drop(registry.unread.insert(self.path.clone(), paths)),
+            (finding, Role::Name(name, format)) => {
+                let directory =
+                    if let Finding::Directory(directory) = finding { Some(directory) } else { None };
+                if self.is_staged(sources) {
+                    if directory.as_ref().is_some_and(|directory| directory.hides_providers) {
+                        registry.denied.insert(self.path.clone(), Hidden::Staged);
+                    }
+                    registry.stage(name, self.directory(*format), directory);
+                } else {
+                    registry.replace(name, &self.directory(*format), directory, time_ms);
+                }
             }
-            (_, Role::Name(name, format)) => registry.replace(name, &self.directory(*format), None, time_ms),
-            (Finding::Mapping(applications), _) => {
-                registry.mappings.insert(self.path.name().to_owned(), applications);
-            }
-            (_, Role::Mapping) => drop(registry.mappings.remove(self.path.name())),
+            (Finding::Mapping(applications), _) => registry.map(&self.path, Some(applications)),
+            (_, Role::Mapping) => registry.map(&self.path, None),
             (Finding::Rules(rules), _) => registry.rules = (rules != DubboRules::default()).then_some(rules),
             (Finding::History(changes, newest), _) => {
                 registry.last_record = newest;
@@ -143,7 +180,10 @@ impl Finding {
     pub(super) fn is_denied(&self) -> bool {
         match self {
             Finding::Directory(directory) => {
-                directory.hides_providers || directory.hides_consumers || directory.hides_overrides
+                directory.hides_providers
+                    || directory.hides_consumers
+                    || directory.hides_overrides
+                    || directory.hides_routes
             }
             other => matches!(other, Finding::Denied(_)),
         }
@@ -176,11 +216,21 @@ impl<'r> Round<'r> {
             Role::Sessions(_) => Finding::Sessions(
                 self.list_or_watch(path).await?.iter().filter_map(|name| named(name)).collect(),
             ),
+            Role::Leader => {
+                Finding::Leader(self.list_or_watch(path).await?.iter().any(|name| name == LEADER))
+            }
+            Role::Ancestor => Finding::OtherRoots(self.read_other_roots(path).await?),
             Role::Root(format) => {
                 for child in self.list_or_watch(path).await? {
-                    let Some(name) = format.service_of(&child) else { continue };
-                    children
-                        .extend(path.child(&child).map(|path| Job { role: Role::Name(name, *format), path }));
+                    let role = match format.service_of(&child) {
+                        Some(name) => Role::Name(name, *format),
+                        // The name of an interface is encoded, and that of an application is not.
+                        None if *format == Format::Dubbo && !child.is_ascii() => {
+                            Role::Name(child.clone(), Format::Dubbo3)
+                        }
+                        None => continue,
+                    };
+                    children.extend(path.child(&child).map(|path| Job { role, path }));
                 }
                 Finding::Nothing
             }
@@ -210,6 +260,17 @@ impl<'r> Round<'r> {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    async fn read_other_roots(&self, ancestor: &ZnodePath) -> Result<Vec<ZnodePath>, Unread> {
+        let names = self.list_or_watch(ancestor).await?;
+        let mut paths = Vec::from_iter(names.iter().filter_map(|name| ancestor.child(name).ok()));
+        paths.retain(|path| {
+            let is_related = |root: &ZnodePath| root == path || root.is_below(path) || path.is_below(root);
+            path.as_str() != "/zookeeper" && !self.dashboard.sources.known_roots().any(is_related)
+        });
+        paths.sort_unstable();
+        Ok(paths)
     }
 
     /// Dubbo 3 has the applications in the data, and Dubbo 2.7 as children.

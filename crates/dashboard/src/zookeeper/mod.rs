@@ -94,7 +94,8 @@ impl Reader<'_> {
         let mut reason = String::new();
         for _ in 0..ATTEMPTS {
             let permit = std::future::ready(Permit::grant());
-            let options = Options { max_frame: MAX_RESPONSE_BYTES, ..Options::default() };
+            let auth = Vec::from_iter(sources.login.clone());
+            let options = Options { auth, max_frame: MAX_RESPONSE_BYTES, ..Options::default() };
             match ensemble.attach(connector, permit, ensemble.new_session(), options).await {
                 Ok((session, events)) => {
                     if let Some(error) = ensemble.missing_chroot(&session).await {
@@ -175,7 +176,7 @@ impl Reader<'_> {
             if finding.is_denied() {
                 self.denied.insert(job.clone());
             }
-            job.store(finding, &mut self.dashboard.model_mut().registry, time_ms);
+            job.store(finding, &self.dashboard.sources, &mut self.dashboard.model_mut().registry, time_ms);
         }
         // This comes last, because a parent may have listed a znode that was created again after it was found missing.
         discovered.retain(|job| self.add(job));

@@ -1,17 +1,20 @@
 //! `zoobridge dashboard`: serves the page of a registry, or prints its overview.
 
+mod address;
+mod monitored;
 pub(super) mod print;
 mod sources;
 
 use std::io::{self, IsTerminal as _, Write as _};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context, bail};
-use zoobridge_core::model::EnsembleName;
+use zoobridge_core::model::{EnsembleName, is_subdomain};
 use zoobridge_dashboard::Dashboard;
 use zoobridge_dashboard::view::Details;
 
+use self::monitored::MonitoredDashboard;
 pub(crate) use self::sources::RegistryOptions;
 use super::output::{Output, json};
 use super::terminal::{error_line, with_progress};
@@ -33,19 +36,36 @@ pub(in crate::cli) struct Args {
     /// An ensemble of the configuration. By default, the first one.
     #[arg(long, value_name = "NAME")]
     ensemble: Option<EnsembleName>,
-    /// The port on 127.0.0.1. By default 19465, or any other if that is in use.
-    #[arg(long, conflicts_with = "output")]
-    port: Option<u16>,
-    /// Only print the page's address. Without a terminal, this is the default.
-    #[arg(long, conflicts_with = "output")]
-    no_browser: bool,
+    #[command(flatten)]
+    serving: ServingOptions,
     /// Print the overview and exit, instead of serving the page.
     #[arg(short, long, value_enum)]
     output: Option<Output>,
 }
 
+// The options for serving the page.
+#[derive(Debug, clap::Args)]
+struct ServingOptions {
+    /// The address to listen on. The page has no login, and shows all namespaces to everyone who reaches it.
+    #[arg(long, value_name = "IP", default_value_t = Ipv4Addr::LOCALHOST.into(), conflicts_with = "output")]
+    address: IpAddr,
+    /// The port of the page. By default 19465, or any other if that is in use.
+    #[arg(long, conflicts_with = "output")]
+    port: Option<u16>,
+    /// A DNS name at which the page may be opened, besides `localhost` and IP addresses. It can be repeated.
+    #[arg(long = "allow-host", value_name = "NAME", value_parser = host_name, conflicts_with = "output")]
+    hosts: Vec<String>,
+    /// Serve /metrics, /live and /ready on this port of the same address.
+    #[arg(long, value_name = "PORT", conflicts_with = "output")]
+    metrics_port: Option<u16>,
+    /// Only print the page's address. Without a terminal, this is the default.
+    #[arg(long, conflicts_with = "output")]
+    no_browser: bool,
+}
+
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
-    let Args { registry, file, ensemble, port, no_browser, output } = args;
+    let Args { mut registry, file, ensemble, serving, output } = args;
+    registry.is_shared = !serving.address.is_loopback();
     let client = async {
         if output.is_some() {
             anyhow::Ok(kubernetes().await?.0)
@@ -65,7 +85,7 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         }
         registry.of_bridge(config, others.is_empty() && options.ensemble.is_none(), client.await)?
     };
-    let Some(output) = output else { return serve(dashboard, port, no_browser).await };
+    let Some(output) = output else { return serve(dashboard, serving).await };
     with_progress(read_once(&dashboard)).await?;
     let overview = dashboard.query(|view| view.overview());
     match output {
@@ -101,9 +121,15 @@ async fn read_once(dashboard: &Dashboard) -> anyhow::Result<()> {
     }
 }
 
-async fn serve(dashboard: Dashboard, port: Option<u16>, no_browser: bool) -> anyhow::Result<ExitCode> {
-    let start =
-        |port: u16| HttpServer::start_dashboard((Ipv4Addr::LOCALHOST, port).into(), dashboard.clone());
+async fn serve(dashboard: Dashboard, options: ServingOptions) -> anyhow::Result<ExitCode> {
+    let ServingOptions { address, port, hosts, metrics_port, no_browser } = options;
+    let _metrics = match metrics_port {
+        Some(port) => {
+            Some(HttpServer::start((address, port).into(), MonitoredDashboard(dashboard.clone())).await?)
+        }
+        None => None,
+    };
+    let start = |port: u16| HttpServer::start_dashboard((address, port).into(), &hosts, dashboard.clone());
     let server = match start(port.unwrap_or(DEFAULT_PORT)).await {
         Err(_) if port.is_none() => start(0).await?,
         started => started?,
@@ -118,6 +144,11 @@ async fn serve(dashboard: Dashboard, port: Option<u16>, no_browser: bool) -> any
         () = dashboard.follow() => {}
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn host_name(text: &str) -> Result<String, &'static str> {
+    let name = text.to_ascii_lowercase();
+    is_subdomain(&name).then_some(name).ok_or("expected a DNS name without a scheme, a port or a wildcard")
 }
 
 /// If no browser opens, the user still has the printed address.

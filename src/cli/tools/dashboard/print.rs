@@ -4,7 +4,9 @@ use std::io;
 
 use jiff::Timestamp;
 use zoobridge_core::format::printable;
-use zoobridge_dashboard::view::{Counts, Details, Kind, Location, Neighbour, Overview, Problem, Status};
+use zoobridge_dashboard::view::{
+    Consumer, Counts, Details, Kind, Location, Neighbour, Offered, Overview, Problem, Status, Warning,
+};
 
 use crate::cli::tools::output::count;
 use crate::cli::tools::table::{lines, table};
@@ -22,32 +24,55 @@ pub(super) fn overview(overview: &Overview) -> io::Result<()> {
             self_registered.to_string(),
             published.to_string(),
             unknown.to_string(),
+            application.consumers.outside.to_string(),
         ]
     });
-    table(["APPLICATION", "OUTSIDE", "SELF-REGISTERED", "PUBLISHED", "UNKNOWN"], &Vec::from_iter(rows))?;
+    let headings = ["APPLICATION", "OUTSIDE", "SELF-REGISTERED", "PUBLISHED", "UNKNOWN", "CONSUMERS-OUTSIDE"];
+    table(headings, &Vec::from_iter(rows))?;
     let is_complete = overview.status.has_all_names
         && overview.problems.iter().all(|problem| problem.reason != "Unreadable");
-    if overview.providers.total() == 0 {
+    if overview.providers.total() == 0 || !overview.status.unread.is_empty() {
         error_line(&format!("note: {}", roots(&overview.status)))?;
+    }
+    if overview.consumers.outside > 0 {
+        let consumers = count(overview.consumers.total(), "consumer", "consumers");
+        line(&format!("{} of {consumers} outside the cluster", overview.consumers.outside))?;
     }
     line(&progress(overview.providers, is_complete))
 }
 
-/// Where the command has looked, for when it has found nothing.
+/// Where the command has looked, and where it has not.
 pub(super) fn roots(status: &Status) -> String {
-    format!("the roots are {}; add others with --root FORMAT=PATH", join(status.roots.iter()))
+    let mut unread = printable(&join(status.unread.iter()));
+    if status.unread_count > status.unread.len() {
+        unread += &format!(" and {} more", status.unread_count - status.unread.len());
+    }
+    let unread = if unread.is_empty() { unread } else { format!("; not read: {unread}") };
+    format!("the roots are {}{unread}; add others with --root FORMAT=PATH", join(status.roots.iter()))
 }
 
 pub(in crate::cli::tools) fn details(details: &Details) -> io::Result<()> {
     line(&format!("{}: {}", printable(&details.name), progress(details.counts, details.has_all_providers)))?;
     problems(&details.status, &details.problems)?;
+    if !details.status.unread.is_empty() {
+        error_line(&format!("note: {}", roots(&details.status)))?;
+    }
     let rows = details.providers.iter().map(|provider| {
         [
             format!("  {}", provider.address),
             location(provider.location).to_owned(),
             provider.pod.clone().unwrap_or_else(|| "-".to_owned()),
-            if provider.ready { "yes" } else { "no" }.to_owned(),
-            provider.reason.clone(),
+            match provider.offered {
+                Offered::No => "no",
+                Offered::Unknown => "unknown",
+                Offered::Limited | Offered::Yes => "yes",
+            }
+            .to_owned(),
+            if provider.parameters.is_empty() {
+                provider.reason.clone()
+            } else {
+                format!("{} ({})", provider.reason, join(provider.parameters.iter()))
+            },
         ]
     });
     table(["  ADDRESS", "LOCATION", "POD", "READY", "BECAUSE"], &Vec::from_iter(rows))?;
@@ -69,6 +94,16 @@ pub(in crate::cli::tools) fn details(details: &Details) -> io::Result<()> {
         ("called by", neighbours(&details.calls.callers)),
         ("calls", neighbours(&details.calls.callees)),
     ];
+    facts.extend(details.calls.hosts.iter().map(|host| ("caller", consumer(host))));
+    facts.extend(details.consumers.iter().map(|host| ("consumer", consumer(host))));
+    for provider in &details.providers {
+        facts
+            .extend(provider.import_difference.map(|note| ("note", format!("{}: {note}", provider.address))));
+    }
+    for warning in details.warnings.iter().flatten() {
+        let Warning { time, object, reason, message, .. } = warning;
+        facts.push(("warning", format!("{time} {object} {reason}: {message}")));
+    }
     if details.calls.hosts_outside > 0 {
         let hosts = count(details.calls.hosts_outside, "host", "hosts");
         facts.push(("note", format!("It is called from {hosts} outside the cluster.")));
@@ -100,6 +135,11 @@ fn progress(counts: Counts, is_complete: bool) -> String {
         (_, unknown) => format!("{providers}, {unknown} of unknown location"),
     };
     if is_complete { known } else { format!("{known}; others may be unreadable") }
+}
+
+fn consumer(host: &Consumer) -> String {
+    let place = host.pod.as_deref().unwrap_or(location(Some(host.location)));
+    format!("{} at {} ({place})", host.application, host.address)
 }
 
 fn location(location: Option<Location>) -> &'static str {

@@ -5,16 +5,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use kube::Client;
-use zk_client::ConnectString;
 use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_dashboard::{Dashboard, Installation, Sources};
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::zookeeper::{Acls, Ensemble, IdentityFiles, Pace};
 
+use super::address::{AddressParser, RegistryAddress};
 use crate::cli::kubernetes::context_name;
 use crate::cli::tools::terminal::error_line;
-use crate::config::{Config, Paths, connect_string};
+use crate::config::{Config, Paths};
 
 /// The session owns no znodes, so it need not outlive its connection for long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(15);
@@ -22,9 +22,10 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(15);
 // The options for reading a whole registry.
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct RegistryOptions {
-    /// Read these servers, without an installation or a configuration file.
-    #[arg(long, value_name = "HOST:PORT,…/CHROOT", value_parser = connect_string, conflicts_with = "ensemble")]
-    pub(in crate::cli) server: Option<ConnectString>,
+    /// Read these servers, without an installation or a configuration file. It can also be the address of a Dubbo
+    /// registry, such as `zookeeper://zk1:2181?backup=zk2:2181&group=prod`.
+    #[arg(long, value_name = "HOST:PORT,…/CHROOT", value_parser = AddressParser, conflicts_with = "ensemble")]
+    pub(in crate::cli) server: Option<RegistryAddress>,
     /// A file with one `user:password` per line, for znodes that need a login. Only with --server.
     #[arg(long, value_name = "FILE", requires = "server")]
     digest_file: Option<PathBuf>,
@@ -34,13 +35,15 @@ pub(crate) struct RegistryOptions {
     /// The limit of requests while reading the registry. Each 4 KiB of a response count as one more. Default: 5000.
     #[arg(long, value_name = "NUMBER")]
     reads_per_second: Option<NonZeroU32>,
+    #[arg(skip)]
+    pub(super) is_shared: bool,
 }
 
 impl RegistryOptions {
     /// The dashboard of some servers, with the default paths.
     pub(in crate::cli) fn of_servers(
         &self,
-        servers: &ConnectString,
+        address: &RegistryAddress,
         client: anyhow::Result<Client>,
     ) -> anyhow::Result<Dashboard> {
         if client.is_ok() {
@@ -49,8 +52,15 @@ impl RegistryOptions {
         }
         let files = IdentityFiles { digest_file: self.digest_file.clone(), ..IdentityFiles::default() };
         let acls = Acls::defaults(files.is_somebody());
-        let ensemble = Ensemble::new(servers.clone(), SESSION_TIMEOUT, files, acls);
-        Ok(Dashboard::new(self.sources(ensemble, &Paths::default(), client)?))
+        let ensemble = Ensemble::new(address.servers.clone(), SESSION_TIMEOUT, files, acls);
+        if address.has_others {
+            error_line("note: only the first registry of --server is read")?;
+        }
+        let mut sources = self.sources(ensemble, &Paths::default(), client)?;
+        sources.login.clone_from(&address.login);
+        sources.roots.extend(address.group.clone().map(|root| (Format::Dubbo, root)));
+        sources.named_roots.extend(address.group.clone());
+        Ok(Dashboard::new(sources))
     }
 
     /// The dashboard of one ensemble of a bridge.
@@ -64,7 +74,9 @@ impl RegistryOptions {
         let imports =
             config.imports.iter().filter(|import| import.ensemble == config.ensemble && !import.election);
         sources.roots.extend(imports.map(|import| (import.format, import.root.clone())));
-        sources.installation = Some(Installation { cluster: config.cluster.clone(), has_one_ensemble });
+        let staging = config.export_sources().staging;
+        sources.installation =
+            Some(Installation { cluster: config.cluster.clone(), has_one_ensemble, staging });
         Ok(Dashboard::new(sources))
     }
 
@@ -80,6 +92,8 @@ impl RegistryOptions {
             named_roots: self.roots.iter().map(|(_, root)| root.clone()).collect(),
             own: paths.own()?,
             installation: None,
+            login: None,
+            is_shared: self.is_shared,
             kubernetes: client.map_err(|error| with_causes(error.as_ref())),
             reads_per_second: self.reads_per_second.unwrap_or(Pace::TOOLS),
         })

@@ -1,17 +1,20 @@
 //! Where Dubbo's consumers call other providers than an import makes ready: routes of Dubbo 2.6, and providers that all
 //! have weight 0.
 
-use std::collections::BTreeMap;
-
 use registry_reader::Reader;
+use zoobridge_core::format::dubbo_routes::{AdminRoute, ROUTERS};
+use zoobridge_core::format::dubbo_routing::ProviderSettings;
+use zoobridge_core::format::{Format, Overrides, Registered};
+use zoobridge_core::import::{DubboRules, Route, Routing, RuleTarget, route};
+use zoobridge_core::model::Host;
 
 use super::Verified;
-use crate::cli::tools::readable;
 
 /// A provider of one imported Service.
 pub(super) struct Provider<'a> {
     /// The name of its znode.
     pub(super) name: &'a str,
+    pub(super) registered: Registered,
     /// Its endpoint in the Service.
     pub(super) address: String,
     pub(super) is_reached: bool,
@@ -19,12 +22,9 @@ pub(super) struct Provider<'a> {
 
 /// What dubbo-admin has written beside the providers of an interface.
 pub(super) struct AdminRules {
-    routes: Vec<Parameters>,
+    routes: Vec<AdminRoute>,
     has_overrides: bool,
 }
-
-/// The query of the URL in a znode's name.
-struct Parameters(BTreeMap<String, String>);
 
 impl AdminRules {
     pub(super) async fn read(
@@ -32,10 +32,10 @@ impl AdminRules {
         providers: &str,
     ) -> Result<Self, registry_reader::ReadError> {
         let interface = providers.trim_end_matches("providers");
-        let routes = reader.children(&format!("{interface}routers")).await?;
+        let routes = reader.children(&format!("{interface}{ROUTERS}")).await?;
         let overrides = reader.children(&format!("{interface}configurators")).await?;
         Ok(AdminRules {
-            routes: routes.keys().map(|name| Parameters::of(name)).collect(),
+            routes: routes.keys().filter_map(|name| AdminRoute::read(name)).collect(),
             has_overrides: !overrides.is_empty(),
         })
     }
@@ -44,20 +44,17 @@ impl AdminRules {
     pub(super) fn compare(&self, providers: &[Provider<'_>], result: &mut Verified) {
         let reached: Vec<_> = providers.iter().filter(|provider| provider.is_reached).collect();
         let Some(first) = reached.first() else { return self.compare_weights(providers, result) };
-        let service = Parameters::of(first.name);
-        for route in self.routes.iter().filter(|route| route.applies_to(&service)) {
-            let rule = route.rule();
-            let Some(hosts) = excluded_hosts(&rule) else {
+        let [_, version, group] = Format::Dubbo.identity(&first.registered.service);
+        let hosts = Vec::from_iter(reached.iter().map(|provider| provider.host()));
+        for route in self.routes.iter().filter(|route| route.applies_to(version, group)) {
+            let rule = &route.rule;
+            let Some(excluded) = route.excludes(&Vec::from_iter(&hosts)) else {
                 result.notes.push(format!("the route {rule:?} is not evaluated"));
                 continue;
             };
-            let addresses = reached.iter().map(|provider| &provider.address);
-            let excluded: Vec<_> = addresses
-                .filter(|address| address.rsplit_once(':').is_some_and(|(host, _)| hosts.contains(&host)))
-                .collect();
-            // Consumers ignore a route that leaves no provider, unless it is forced.
-            if !excluded.is_empty() && (excluded.len() < reached.len() || route.get("force") == "true") {
-                result.stale.extend(excluded.into_iter().cloned());
+            let stale = reached.iter().zip(&excluded).filter(|(_, is_excluded)| **is_excluded);
+            result.stale.extend(stale.map(|(provider, _)| provider.address.clone()));
+            if excluded.contains(&true) {
                 result.notes.push(format!("imports ignore the route {rule:?}, so disable those providers"));
             }
         }
@@ -65,12 +62,9 @@ impl AdminRules {
 
     /// For a Service that reaches no provider. An override may have disabled them.
     fn compare_weights(&self, providers: &[Provider<'_>], result: &mut Verified) {
-        let is_called = |provider: &&Provider<'_>| {
-            let parameters = Parameters::of(provider.name);
-            parameters.get("enabled") != "false" && parameters.get("disabled") != "true"
-        };
-        let called: Vec<_> = providers.iter().filter(is_called).collect();
-        let is_weightless = called.iter().all(|provider| Parameters::of(provider.name).get("weight") == "0");
+        let called: Vec<_> =
+            providers.iter().filter(|provider| provider.route().routing != Routing::Excluded).collect();
+        let is_weightless = called.iter().all(|provider| provider.route().imported.is_none());
         if is_weightless && !called.is_empty() && !self.has_overrides {
             result.missing.extend(called.iter().map(|provider| provider.address.clone()));
             result.notes.push(
@@ -81,37 +75,19 @@ impl AdminRules {
     }
 }
 
-impl Parameters {
-    fn of(name: &str) -> Self {
-        let url = readable::url(name).unwrap_or_default();
-        let query = url.split_once('?').map_or("", |(_, query)| query);
-        let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-        Parameters(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+impl Provider<'_> {
+    /// What follows from its registration alone.
+    fn route(&self) -> Route {
+        let Registered { service, host, port, .. } = &self.registered;
+        let settings = ProviderSettings::of_url(&Overrides::default(), &self.registered, self.name);
+        let target = RuleTarget { service: Some(service), application: None, host, port: *port };
+        route(settings, &DubboRules::default(), &target)
     }
 
-    /// Empty if the parameter is absent.
-    fn get(&self, key: &str) -> &str {
-        self.0.get(key).or_else(|| self.0.get(&format!("default.{key}"))).map_or("", String::as_str)
+    /// The IP address of its endpoint, also if it has registered a hostname.
+    fn host(&self) -> Host {
+        Host::parse_with_port(&self.address).map_or_else(|| self.registered.host.clone(), |(host, _)| host)
     }
-
-    fn applies_to(&self, service: &Parameters) -> bool {
-        self.get("enabled") != "false"
-            && ["group", "version"].iter().all(|key| self.get(key) == service.get(key))
-    }
-
-    /// A route's rule, which is encoded a second time.
-    fn rule(&self) -> String {
-        let encoded = self.get("rule").replace('+', " ");
-        percent_encoding::percent_decode_str(&encoded).decode_utf8_lossy().trim().to_owned()
-    }
-}
-
-/// The hosts of a rule such as `=> host != 10.0.0.1,10.0.0.2`, which applies to every consumer and call.
-fn excluded_hosts(rule: &str) -> Option<Vec<&str>> {
-    let (key, hosts) = rule.strip_prefix("=>")?.split_once("!=")?;
-    let hosts: Vec<_> = hosts.split(',').map(str::trim).collect();
-    let are_addresses = hosts.iter().all(|host| host.parse::<std::net::Ipv4Addr>().is_ok());
-    (are_addresses && matches!(key.trim(), "host" | "provider.host")).then_some(hosts)
 }
 
 #[cfg(test)]
@@ -125,9 +101,10 @@ mod tests {
     }
 
     fn compare(rules: &AdminRules, queries: [&str; 2], is_reached: bool) -> Verified {
-        let names = queries.map(|query| encoded(&format!("dubbo://host/a.B?{query}")));
+        let names = queries.map(|query| encoded(&format!("dubbo://host:80/a.B?{query}")));
         let providers = (1..).zip(&names).map(|(host, name)| Provider {
             name,
+            registered: Format::Dubbo.registered("a.B", name, &[]).unwrap(),
             address: format!("10.0.0.{host}:80"),
             is_reached,
         });
@@ -150,7 +127,7 @@ mod tests {
             ("=> host != 10.0.0.*", "", 0, 1),
         ] {
             let name = encoded(&format!("route://0.0.0.0/a.B?rule={}&{more}", encoded(rule)));
-            let rules = AdminRules { routes: vec![Parameters::of(&name)], has_overrides: false };
+            let rules = AdminRules { routes: Vec::from_iter(AdminRoute::read(&name)), has_overrides: false };
             let result = compare(&rules, ["", ""], true);
             assert_eq!((result.stale.len(), result.notes.len()), (stale, notes), "{rule} {more}");
         }

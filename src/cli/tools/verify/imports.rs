@@ -142,7 +142,13 @@ impl Comparison<'_> {
                 for address in resolved(&instance.address, self.import, &self.observed.imports.hosts) {
                     if address.parse().is_ok_and(|address: SocketAddr| planned.wanted.contains_key(&address))
                     {
-                        providers.push(Provider { name, is_reached: ready.contains(&address), address });
+                        let is_reached = ready.contains(&address);
+                        providers.push(Provider {
+                            name,
+                            registered: registered.clone(),
+                            is_reached,
+                            address,
+                        });
                     }
                 }
             }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use zk_wire::ids::SessionId;
 
 use super::{Registry, Source};
-use crate::format::dubbo_routing::{application, has_tag};
+use crate::format::dubbo_routing::{ProviderSettings, application, has_tag};
 use crate::format::{Format, Registered, shortened};
 use crate::import::caveat::{Caveat, CaveatKind};
+use crate::import::dubbo_route::route;
 use crate::import::dubbo_rules::{DUBBO_RULES, DubboRules, Routing, RuleTarget};
 use crate::model::ZnodePath;
 
@@ -174,10 +175,14 @@ impl Registry {
         let mut verdicts = Vec::new();
         for (name, _, instance) in self.instances(path, |_, _| false) {
             let registered = &instance.registered;
-            if directory.overrides.ready(registered, name) {
-                let verdict = self.with_provider(name, registered, |provider| self.rules.verdict(provider));
-                verdicts.push((name.as_str(), registered, verdict.with_tag(is_tagged(name))));
-            }
+            let settings = if self.import.format == Format::Dubbo {
+                ProviderSettings::of_url(&directory.overrides, registered, name)
+            } else {
+                ProviderSettings::of_readiness(registered)
+            };
+            let route =
+                self.with_provider(name, registered, |provider| route(settings, &self.rules, provider));
+            verdicts.extend(route.imported.map(|verdict| (name.as_str(), registered, verdict)));
         }
         verdicts
     }

@@ -1,0 +1,13 @@
+// Saves a table as CSV.
+
+// A spreadsheet reads a cell that does not begin with a letter as a formula, a number or a date, unless an apostrophe
+// precedes it. In some locales, a semicolon begins a cell too.
+const asText = (text) => `"${text.replace(/(^|[;\t\r\n])(?=\P{L})/gu, "$1'").replaceAll('"', '""')}"`;
+
+export function download(name, rows) {
+  const lines = rows.map((row) => `${row.map((value) => (typeof value === "number" ? value : asText(value))).join(",")}\r\n`);
+  // Excel needs the byte order mark to recognize UTF-8.
+  const href = URL.createObjectURL(new Blob(["\ufeff", ...lines], { type: "text/csv" }));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  URL.revokeObjectURL(href);
+}

@@ -1,0 +1,148 @@
+// The page of an application, a name, a Service or an address.
+import { language, some, t, translated } from "./language.js";
+import { KINDS, badge, bar, capitalized, card, cell, dim, empty, heading, href, key, limited, link, meter, notes, problems, progress, table, total, uncertain, unread } from "./parts.js";
+import { count, make, sentence, wrapped } from "./shared.js";
+
+const LOCATIONS = { published: "Published pod", selfRegistered: "Self-registered pod", outside: "Outside the cluster", unknown: "Unknown" };
+const STATES = { yes: ["good", "Ready"], limited: ["warning", "Some calls"], unknown: ["warning", "Cannot tell"], no: ["bad", "Not ready"] };
+const STEPS = {
+  unknown: "Unknown, because some providers or locations cannot be read.",
+  fixPods: "Some pods are not published. Unless they are still starting, fix the cause that the Warnings and the providers below name.",
+  fixProblems: "Solve the problems below before you move anything.",
+  deploy: "Check that its callers' machines reach pods. Then release it to Kubernetes with the zoobridge snippet, and keep the VMs running.",
+  publish: "Its pods register themselves. Release it with the zoobridge snippet, and wait for `kubectl rollout status`.",
+  checkPersistent: "The providers outside the cluster have persistent znodes. Check whether they still run, and delete the znodes of those that do not.",
+  completePods: "Keep the VMs running. They offer a name, a version or a group that no ready pod offers.",
+  stopOutside: "Its pods are published. Check that they get calls, and then stop the providers outside the cluster, one at a time.",
+  moveConsumers: "It still calls others from outside the cluster. Move those processes to pods; they need no change for the bridge.",
+  nothing: "Nothing is left to move. Keep its Service while its pods are published.",
+};
+const UNITS = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
+
+const inline = (...children) => make("td", { class: "inline" }, children);
+const podCell = (pod) => make("td", { class: !pod && "zero" }, pod ? wrapped(pod) : "–");
+const calledFrom = ({ hostsOutside }) => hostsOutside && t("Called from {0} outside the cluster", some(hostsOutside, "host"));
+
+export function details(data) {
+  const { kind, name, status } = data;
+  const trail = make("nav", { "aria-label": t("Breadcrumb") }, make("a", { href: "#/" }, t("Overview")), dim(` / ${t(KINDS[kind])}`));
+  const title = wrapped(data.key ?? name);
+  if (!data.found) return [trail, heading(title), make("section", { class: "card" }, empty(data.hasAllProviders ? absence(kind) : uncertain(status))), unread(status)];
+  const owners = kind === "application" ? [] : data.applications.map((application, index) => [index ? ", " : `${t("Application")} `, link("application", application)]);
+  const directories = kind === "name" && data.names[0]?.directories.map((path, index) => [(index || owners.length) && " · ", wrapped(path)]);
+  const nameCells = (row) => [cell(link("name", row.name)), make("td", { class: "wide" }, total(row.providers) && meter(row.providers))];
+  const list = (id, label, names, cells) => names.length && card(id, label, dim(some(names.length, "name")), table(id, [], names, 8, cells));
+  return [
+    trail,
+    heading(title, owners, directories),
+    data.nextStep && make("p", { id: "step", class: "notice" }, make("strong", {}, t("Next step:")), " ", sentence(t(STEPS[data.nextStep]))),
+    total(data.counts) && progress(data.counts, calledFrom(data.calls)),
+    problems(data.problems),
+    warnings(data),
+    providerTable(data),
+    calls(data),
+    consumerTable("hosts", t("Callers"), data.calls.hosts),
+    kind === "application" && consumerTable("consumers", t("Its own consumers"), data.consumers),
+    kind !== "name" && list("names", t("Provides"), data.names, nameCells),
+    kind === "address" && list("called", t("Calls"), data.calls.names, (called) => cell(link("name", called))),
+    make("div", { class: "columns" }, services(data), recentChanges(data)),
+    unread(status),
+  ];
+}
+
+function absence(kind) {
+  if (kind === "service") return t("No name in the registry is known to belong to this Service.");
+  return kind === "address" ? t("It is not in the registry. That does not show that the host is unused.") : t("It is not in the registry.");
+}
+
+function age(time) {
+  const seconds = Math.max(1, (Date.now() - Date.parse(time)) / 1000);
+  const [unit, length] = UNITS.find(([, least]) => seconds >= least) ?? [];
+  return unit ? new Intl.RelativeTimeFormat(language()).format(-Math.floor(seconds / length), unit) : t("Unknown");
+}
+
+function warnings({ warnings: list, status }) {
+  const title = t("Warnings of the bridge");
+  if (!list) return status.cluster && card("warnings", title, dim(t("Unknown, because Events cannot be read.")));
+  const cells = ({ time, kind, object, reason, message }) => [
+    inline(make("time", { class: "dim", datetime: time, title: time }, age(time))),
+    inline(badge("warning", reason)),
+    make("td", { lang: "en" }, sentence(message), make("small", {}, `${kind} ${object}`)),
+  ];
+  return list.length && card("warnings", title, dim(t("A Warning stays for a while after its cause has ended")), table("warnings", [], list, 4, cells));
+}
+
+function providerTable({ providers, hasAllProviders, status }) {
+  const cells = ({ address, location, pod, offered, reason, importDifference, parameters }) => [
+    cell(location ? link("address", address) : make("span", { class: "address" }, address)),
+    inline(location ? key(location, t(LOCATIONS[location])) : key("none", t("Not registered"))),
+    inline(badge(STATES[offered][0], t(STATES[offered][1]))),
+    podCell(pod),
+    cell(sentence(capitalized(translated(reason))), [importDifference && translated(importDifference), ...parameters].map((text) => text && make("small", {}, text))),
+  ];
+  if (!providers.length) return card("providers", t("Providers"), null, empty(hasAllProviders ? t("No provider is registered.") : uncertain(status)));
+  const having = (...states) => providers.filter(({ offered }) => states.includes(offered)).length;
+  const summary = [
+    t("{0} of {1} ready", count(having("yes", "limited")), some(providers.length, "address", "addresses")),
+    having("unknown") && t("{0} unknown", count(having("unknown"))),
+    !hasAllProviders && t("there may be others"),
+  ];
+  const rows = table("providers", ["Address", "Location", "State", "Pod", "Reason"], providers, 12, cells);
+  return card("providers", t("Providers"), dim(summary.filter(Boolean).join(" · ")), rows);
+}
+
+function consumerTable(id, title, hosts) {
+  const cells = ({ application, address, location, pod }) => [
+    cell(link("application", application)),
+    inline(link("address", address)),
+    inline(key(location, location === "selfRegistered" ? t("Pod") : t(LOCATIONS[location]))),
+    podCell(pod),
+  ];
+  return hosts.length && card(id, title, dim(some(hosts.length, "address", "addresses")), table(id, ["Application", "Address", "Location", "Pod"], hosts, 8, cells));
+}
+
+function calls({ name, counts, status, calls: { callers, callees, unknown } }) {
+  const label = (text) => make("span", { title: text }, /^([a-z]\w*\.)+[A-Z]/.test(text) ? text.replace(/^([a-z]\w*\.)+/, "") : text);
+  const node = (neighbour) =>
+    make(
+      "a",
+      { class: neighbour.missing ? "node missing" : "node", href: href(neighbour.kind, neighbour.name) },
+      label(neighbour.name),
+      neighbour.kind === "name" ? make("small", {}, neighbour.missing ? t("No provider") : t("Providers unknown")) : bar(total(neighbour.providers) ? neighbour.providers : neighbour.consumers),
+    );
+  const side = (id, title, neighbours) => {
+    const [shown, more] = limited(id, neighbours, 5);
+    const nodes = shown.length ? [shown.map(node), more] : make("div", { class: "node none" }, status.hasAllNames ? t("None registered") : t("Unknown"));
+    return [make("h3", { class: id }, title), make("div", { id, class: "side" }, nodes), edges(id, shown.length + (more ? 1 : 0))];
+  };
+  const subject = make("div", { class: "node subject" }, label(name), bar(counts));
+  const diagram = make("div", { class: "diagram" }, side("callers", t("Called by"), callers), subject, side("callees", t("Calls"), callees));
+  return card("calls", t("Dependencies"), dim(t("From the registrations of consumers")), diagram, notes(unknown.map(translated)));
+}
+
+// Curves between the subject and a column of nodes. One unit of height is one node.
+function edges(side, nodes) {
+  const paths = Array.from({ length: nodes }, (_, index) => {
+    const [from, to] = side === "callers" ? [index + 0.5, nodes / 2] : [nodes / 2, index + 0.5];
+    return make("path", { d: `M0 ${from}C.5 ${from} .4 ${to} .95 ${to}H1` });
+  });
+  return nodes && make("svg", { class: side, viewBox: `0 0 1 ${nodes}`, preserveAspectRatio: "none", style: `--nodes: ${nodes}`, "aria-hidden": "true" }, paths);
+}
+
+function services(data) {
+  const cells = ({ name, imported, ready }) => [
+    cell(link("service", name), make("small", {}, imported ? t("Imported from the registry") : t("Source of published pods"))),
+    make("td", { class: "number" }, ready !== null && badge(ready ? "good" : "bad", t("{0} ready", count(ready)))),
+  ];
+  return card("services", t("Kubernetes Services"), null, data.services.length ? table("services", [], data.services, 6, cells) : empty(t("None is known.")));
+}
+
+function recentChanges({ history: lines, hidesHistory }) {
+  const cells = ({ timeMs, address, what }) => {
+    const time = new Date(timeMs);
+    const isToday = time.toDateString() === new Date().toDateString();
+    const text = time.toLocaleString(language(), { hourCycle: "h23", timeStyle: "medium", dateStyle: isToday ? undefined : "medium" });
+    return [inline(make("time", { class: "dim", datetime: time.toISOString() }, text)), make("td", { class: "inline address" }, address), cell(capitalized(translated(what)))];
+  };
+  return card("history", t("Recent history"), hidesHistory && dim(t("No permission to read the bridge's changes")), lines.length ? table("history", [], lines, 6, cells) : empty(t("No change has been seen.")));
+}

@@ -1,0 +1,103 @@
+// The pages of `zoobridge dashboard`. The fragment of the URL selects one: #/, #/search/TEXT or #/KIND/NAME.
+import { details } from "./details.js";
+import { language, some, switchLanguage, t } from "./language.js";
+import { downloadTable, option, overview, setOption } from "./overview.js";
+import { KINDS, badge, card, cell, dim, empty, expanded, heading, href, link, notices, table, uncertain, unread } from "./parts.js";
+import { announce, at, become, count, make, poll } from "./shared.js";
+
+const NEWS = { connecting: ["Connecting …", "warning"], reading: ["Reading, {0}%", "warning"], current: ["Live", "good"], unavailable: ["Unavailable", "bad"] };
+
+function results({ matches, truncated, status }, text) {
+  const cells = ({ kind, name, key, application }) => [cell(badge("", t(KINDS[kind]))), cell(link(kind, key ?? name)), cell(dim(application))];
+  const title = truncated ? t("The first {0} matches", count(matches.length)) : some(matches.length, "match", "matches");
+  const rows = matches.length ? table("matches", [], matches, Infinity, cells) : empty(status.hasAllNames ? t("Nothing matches.") : uncertain(status));
+  return [heading([`${t("Search for")} “`, make("bdi", {}, text), "”"]), card("matches", title, matches.length && dim(t("Enter opens the first")), rows), unread(status)];
+}
+
+function route() {
+  const [, kind, encoded] = location.hash.match(/^#\/(\w+)\/(.+)$/) ?? [];
+  // Unlike decodeURIComponent, this accepts any text.
+  const name = new URLSearchParams(`name=${encoded}`).get("name");
+  if (kind === "search") return { kind, name, render: results, url: `search.json?${new URLSearchParams({ find: name })}` };
+  if (Object.hasOwn(KINDS, kind)) return { kind, name, render: details, url: `details.json?${new URLSearchParams({ kind, name })}` };
+  return { name: t("Overview"), render: overview, url: "overview.json" };
+}
+
+// Whether Enter was pressed, and the results have not arrived yet.
+let opensFirstMatch = false;
+let shownData;
+
+function show(data) {
+  const { name, render, url } = shownRoute;
+  const { state, cluster, zookeeper, roots, percent } = data.status;
+  const [first] = data.matches ?? [];
+  if (opensFirstMatch && first) location.hash = href(first.kind, first.key ?? first.name);
+  opensFirstMatch = false;
+  become(at("page"), make("main", { id: "page", class: state }, notices(data.status), render(data, name)));
+  shownData = data;
+  for (const select of at("page").querySelectorAll("select")) if (select.value !== option(select.name)) select.value = option(select.name);
+  announce(t(NEWS[state][0], percent), NEWS[state][1]);
+  at("cluster").textContent = cluster;
+  at("source").textContent = `ZooKeeper ${zookeeper} · ${t("Roots: {0}", roots.join(", "))}`;
+  at("json").href = url;
+  document.title = `${name} – zoobridge`;
+  return state === "current" ? 1500 : 500;
+}
+
+function translateFrame() {
+  document.documentElement.lang = language();
+  at("find").placeholder = at("find").ariaLabel = t("Find an interface, application, Service or address");
+  at("json").textContent = t("View as JSON");
+  at("language").textContent = language() === "en" ? "中文" : "English";
+}
+
+function syncSearchField() {
+  const { kind, name } = route();
+  at("find").value = kind === "search" ? name : "";
+}
+
+let shownRoute;
+const refresh = poll(() => (shownRoute = route()).url, show, (time) => t("No response since {0}", time));
+translateFrame();
+announce(t("Connecting …"), "");
+syncSearchField();
+
+addEventListener("hashchange", () => {
+  expanded.clear();
+  syncSearchField();
+  scrollTo(0, 0);
+  refresh();
+});
+at("find").addEventListener("input", () => {
+  const text = at("find").value.trim();
+  // One search is one entry of the browser's history.
+  history[route().kind === "search" ? "replaceState" : "pushState"](null, "", text ? href("search", text) : "#/");
+  refresh();
+});
+addEventListener("keydown", (event) => {
+  const isSearching = event.target === at("find");
+  if (event.key === "/" && !isSearching) {
+    event.preventDefault();
+    at("find").select();
+  } else if (event.key === "Enter" && isSearching && !event.isComposing) {
+    opensFirstMatch = true;
+    refresh();
+  }
+});
+at("page").addEventListener("click", ({ target }) => {
+  const button = target.closest("button");
+  if (!button) return;
+  if (button.id === "csv") return downloadTable(shownData);
+  if (button.name) setOption(button.name, button.value);
+  else expanded.add(button.dataset.expand);
+  refresh();
+});
+at("page").addEventListener("change", ({ target }) => {
+  setOption(target.name, target.value);
+  refresh();
+});
+at("language").addEventListener("click", () => {
+  switchLanguage();
+  translateFrame();
+  refresh();
+});

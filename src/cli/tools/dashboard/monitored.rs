@@ -1,0 +1,26 @@
+//! The probes and metrics of a dashboard.
+
+use prometheus::proto::MetricFamily;
+use zoobridge_dashboard::{Dashboard, metrics};
+
+use crate::http::{Monitored, Reason};
+
+pub(super) struct MonitoredDashboard(pub(super) Dashboard);
+
+impl Monitored for MonitoredDashboard {
+    async fn live(&self) -> Result<(), Reason> {
+        Ok(())
+    }
+
+    /// The page must stay reachable during an outage, which it explains.
+    async fn ready(&self) -> Result<(), Reason> {
+        Ok(())
+    }
+
+    async fn families(&self) -> Result<Vec<MetricFamily>, &'static str> {
+        let applications = self.0.query(|view| view.progress());
+        let mut families = metrics::families(applications.as_deref());
+        families.retain(|family| !family.get_metric().is_empty());
+        Ok(families)
+    }
+}

@@ -1,0 +1,101 @@
+"""For tests of the dashboard. DASHBOARD_PICTURES=DIRECTORY saves screenshots."""
+
+import json
+import os
+import re
+import urllib.parse
+import urllib.request
+
+from kazoo.security import make_digest_acl
+from selenium.webdriver.common.keys import Keys
+
+from framework.browser import Browser
+from framework.process import TIMEOUT, eventually
+from framework.zookeeper import connect
+
+PRIVATE = [make_digest_acl("team", "password", all=True)]
+
+
+class Registry:
+    def __init__(self, address):
+        self.client = connect(address, auth_data=[("digest", "team:password")])
+
+    def url(self, interface, category, url, root="/dubbo"):
+        return self.client.create(f"{root}/{interface}/{category}/{urllib.parse.quote_plus(url)}", ephemeral=True, makepath=True)
+
+    def provide(self, application, host, interface, more="", root="/dubbo"):
+        return self.url(
+            interface, "providers", f"dubbo://{host}:20880/{interface}?application={application}&version=1.0.0{more}", root
+        )
+
+    def consume(self, application, host, interface, version="1.0.0"):
+        return self.url(interface, "consumers", f"consumer://{host}/{interface}?application={application}&version={version}")
+
+    def instance(self, name, host, root="/services", **fields):
+        data = json.dumps({"address": host, "port": 8080, **fields}).encode()
+        return self.client.create(f"{root}/{name}/{host}:{fields.get('port', 8080)}", data, ephemeral=True, makepath=True)
+
+    def dubbo_instance(self, name, host, root="/services"):
+        return self.instance(name, host, root, port=20880, payload={"metadata": {"dubbo.metadata.revision": "1f"}})
+
+
+class Dashboard:
+    def __init__(self, zoobridge, processes, *arguments):
+        processes.start("dashboard", zoobridge, "dashboard", "--port", 0, *arguments)
+        self.url = processes.wait("dashboard", "it has a page", lambda: re.search(r"is at (\S+)\n", processes.log("dashboard")))[1]
+
+    def get(self, path, **query):
+        with urllib.request.urlopen(f"{self.url}{path}.json?{urllib.parse.urlencode(query)}", timeout=TIMEOUT) as response:
+            return json.load(response)
+
+    def name(self, name):
+        return self.get("details", kind="name", name=name)
+
+    def has_providers(self, name, field, expected):
+        eventually(
+            f"{name} has {expected}", lambda: {one["address"]: one[field] for one in self.name(name)["providers"]} == expected
+        )
+
+    def has_problems(self, expected):
+        def matches():
+            overview = self.get("overview")
+            return (
+                overview["status"]["state"] == "current"
+                and {one["name"]: one["reason"] for one in overview["problems"]} == expected
+            )
+
+        eventually(f"the problems are {expected}", matches)
+
+
+class Page(Browser):
+    def shows(self, selector, *texts):
+        eventually(f"{selector} shows {texts}", lambda: all(text in " ".join(self.text(selector).split()) for text in texts))
+
+    def click(self, selector, text):
+        script = """const found = [...document.querySelectorAll(arguments[0])].find((one) => one.textContent.startsWith(arguments[1]));
+            found?.click(); return Boolean(found)"""
+        eventually(f"{selector} has {text}", lambda: self.driver.execute_script(script, selector, text))
+
+    def open_match(self, text, title):
+        self.driver.execute_script("document.activeElement.blur()")
+        self.press("/", text, Keys.ENTER)
+        eventually(f"{text} opens {title}", lambda: self.text("h1") == title)
+
+    def check_layout(self, name):
+        overflows = "return [...document.querySelectorAll('html, .card')].filter((one) => one.scrollWidth > one.clientWidth).length"
+        for width in (390, 1200):
+            self.resize(width, 400)
+            assert not self.driver.execute_script(overflows), f"{name} is wider than {width}"
+            if directory := os.environ.get("DASHBOARD_PICTURES"):
+                self.resize(width, self.driver.execute_script("return document.documentElement.scrollHeight"), 1.5)
+                for scheme in ("dark", "light"):
+                    self.prefer(scheme)
+                    self.driver.save_screenshot(f"{directory}/{name}-{width}-{scheme}.png")
+
+
+def add_pod(api, name, address, **metadata):
+    """A ready pod in the stand-in API."""
+    path = f"api/v1/namespaces/default/pods/{name}"
+    api.apply(path, "v1", "Pod", {"name": name, **metadata}, spec={"containers": [{"name": "main"}]})
+    status = {"podIPs": [{"ip": address}], "conditions": [{"type": "Ready", "status": "True"}]}
+    api.apply(f"{path}/status", "v1", "Pod", {"name": name}, status=status)
