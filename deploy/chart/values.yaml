@@ -98,6 +98,37 @@ keeper:
   # Replaces `podSpec.affinity`. A preference for nodes without a bridge or a keeper is added.
   affinity: {}
 
+# A page with the providers and consumers of all namespaces, without a login; see docs/operations/shared-dashboard.md.
+dashboard:
+  # Whether to install it. It needs an image of 0.6 or later.
+  enabled: false
+  # The peers that may open the page, as in `from` of a NetworkPolicy. By default, none.
+  viewers: []
+  # The peers that may read its metrics, which name applications. By default, none.
+  scrapers: []
+  # The DNS names at which it is opened: that of your Ingress, or of the API server.
+  hosts: []
+  # Registries to read besides those of the bridge, such as `dubbo=/prod`.
+  roots: []
+  # The ensemble to show. By default, the first one.
+  ensemble: ""
+  # The limit of its requests to ZooKeeper. By default, 5000.
+  # readsPerSecond: 1000
+  # The name of a Secret with its own credentials for ZooKeeper, to mount at `/etc/secrets/dashboard`.
+  credentials: ""
+  # Its `digestFile`, `saslFile` and `tls`, as in `config.zookeeper`, and optionally another `connect`.
+  zookeeper: {}
+  # Replaces the default: requests of `50m` and `64Mi`, and a limit of `512Mi`.
+  resources: {}
+  # Additional labels for its pod.
+  podLabels: {}
+  # Additional annotations for its pod.
+  podAnnotations: {}
+  # Replaces the bridge's `nodeSelector`.
+  nodeSelector: {}
+  # Replaces the bridge's tolerations.
+  tolerations: []
+
 # ZooKeeper-compatible servers, at `zookeeper:2181`; see docs/server/kubernetes.md.
 server:
   # Whether to install the servers. To use your own ensemble, disable them and set `config.zookeeper.connect`.

@@ -9,7 +9,7 @@ spec:
     {{- with include "zoobridge.releaseSelector" . | fromJson }}
     matchLabels: {{ toJson . }}
     {{- end }}
-    matchExpressions: [{key: app, operator: In, values: [{{ $name }}, {{ $name }}-keeper, {{ $server }}, {{ $server }}-observer]}]
+    matchExpressions: [{key: app, operator: In, values: [{{ $name }}, {{ $name }}-keeper, {{ $server }}, {{ $server }}-observer{{ if (.Values.dashboard).enabled }}, {{ $name }}-dashboard{{ end }}]}]
   podMetricsEndpoints:
     {{- range list "http" "metrics" }}
     - port: {{ . }}
@@ -51,4 +51,7 @@ metadata: {{- include "zoobridge.metadata" (dict "root" . "name" (printf "%s-das
 data:
   zoobridge-bridge.json: {{ .Files.Get "monitoring/bridge.json" | toJson }}
   zoobridge-server.json: {{ .Files.Get "monitoring/server.json" | toJson }}
+  {{- if (.Values.dashboard).enabled }}
+  zoobridge-migration.json: {{ .Files.Get "monitoring/migration.json" | toJson }}
+  {{- end }}
 {{- end }}

@@ -48,5 +48,9 @@ spec:
                 operator: In
                 values: [{{ $name }}{{ range list "keeper" "uninstall" "check" "test" "backup" "restore" }}, {{ $name }}-{{ . }}{{ end }}]
     {{- end }}
+    {{- if and .Values.server.clients (.Values.dashboard).enabled }}
+    - ports: {{ toJson $ports }}
+      from: [{podSelector: {matchLabels: {{ merge (dict "app" (print $name "-dashboard")) $release | toJson }}}}]
+    {{- end }}
 {{- end }}
 {{- end }}
