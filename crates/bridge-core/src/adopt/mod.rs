@@ -35,6 +35,8 @@ pub struct Live<'a> {
     pub sources: &'a ExportSources,
     /// The rules of the configuration.
     pub rules: &'a Rules,
+    /// The grants that each namespace uses, if the new rules are to replace the existing ones.
+    pub used_grants: Option<BTreeMap<String, NamespaceRule>>,
     /// The bridge's leaves.
     pub bridged: BTreeSet<&'a ZnodePath>,
     /// The znodes below the roots and the staging root, each with its data and whether it is ephemeral.

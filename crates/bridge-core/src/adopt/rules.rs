@@ -12,7 +12,7 @@ use crate::publish::ExportSource;
 use crate::rules::{NamePattern, Pattern, Rule, grants_parameter, matches};
 
 /// What a namespace is granted.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct NamespaceRule {
     /// The formats.
     pub formats: BTreeSet<Format>,
@@ -41,11 +41,11 @@ impl Default for NamespaceRule {
 }
 
 impl NamespaceRule {
-    fn allow_parameters(&mut self, used: &BTreeSet<String>) {
+    pub(crate) fn allow_parameters(&mut self, used: &BTreeSet<String>) {
         self.parameters.retain(|pattern| !used.iter().any(|used| denies(pattern, used)));
     }
 
-    fn allow_instances(&mut self) {
+    pub(crate) fn allow_instances(&mut self) {
         if !self.parameters.iter().any(|pattern| pattern == DUBBO3_INSTANCE) {
             self.parameters.push(DUBBO3_INSTANCE.to_owned());
         }
@@ -73,14 +73,19 @@ pub(super) fn directories(live: &Live<'_>) -> Users {
     users
 }
 
-/// Grants what these Services claim, and what pods that have moved need beyond the existing rules.
+/// Grants what these Services claim, and what pods that have moved need beyond the rules that stay.
 pub(super) fn rules(
     live: &Live<'_>,
     services: &BTreeMap<ServiceKey, Adopted>,
     mut users: Users,
     notes: &mut BTreeSet<String>,
 ) -> BTreeMap<String, NamespaceRule> {
-    let mut rules = BTreeMap::<String, NamespaceRule>::new();
+    let mut rules = live.used_grants.clone().unwrap_or_default();
+    for (namespace, rule) in &rules {
+        for name in &rule.names {
+            users.entry(name.clone()).or_default().insert(Some(namespace.clone()));
+        }
+    }
     for (key, adopted) in services {
         let rule = rules.entry(key.namespace.to_string()).or_default();
         rule.has_host_ports |= adopted.has_host_ports;
@@ -138,7 +143,7 @@ fn add_moved(
         let pod = provider.pod;
         let is_optional = pod.options.optional_names();
         let namespace = &*pod.workload.namespace;
-        let earlier = service::earlier(live, &[provider]);
+        let earlier = service::earlier(live, &[provider]).or_else(|| service::labelled(live, pod));
         let service = match earlier {
             Some(earlier) => Service::named(earlier.key.clone()),
             None if origin == Origin::Staged => Service::named(pod.workload.clone()),
@@ -152,8 +157,10 @@ fn add_moved(
             for name in names {
                 // Only one format has the name of the application.
                 let formats = if name == export.claim() { formats.clone() } else { vec![export.format] };
-                let is_granted =
-                    formats.iter().all(|format| live.rules.naming(&service, *format, &name).next().is_some());
+                let is_granted = live.used_grants.is_none()
+                    && formats
+                        .iter()
+                        .all(|format| live.rules.naming(&service, *format, &name).next().is_some());
                 if is_granted || origin == Origin::Staged && is_optional(&name) {
                     continue;
                 }

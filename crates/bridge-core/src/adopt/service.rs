@@ -39,6 +39,12 @@ pub(super) fn earlier<'a>(live: &'a Live<'_>, providers: &[&ProviderPod<'_>]) ->
     })
 }
 
+/// The Service that selects a pod by the label for that purpose, such as one from the application's own chart.
+pub(super) fn labelled<'a>(live: &'a Live<'_>, pod: &Pod) -> Option<&'a ExistingService> {
+    let key = ServiceKey::new(&pod.workload.namespace, pod.labels.get(SERVICE_LABEL)?);
+    live.services.iter().find(|service| service.key == key && selects(&service.selector, pod))
+}
+
 /// Returns the Service's name, and sets its selector. `is_taken` has the Services of other applications.
 pub(super) fn choose(
     live: &Live<'_>,

@@ -56,7 +56,7 @@ impl<'a> Grants<'a> {
     }
 
     /// Whether the Service requests Dubbo 3 instances, and a rule allows copying those of this application.
-    pub(super) fn copies(&self, application: &str) -> bool {
+    pub(crate) fn copies(&self, application: &str) -> bool {
         let Some(copied) = &self.copied else { return false };
         *copied.borrow_mut().entry(application.to_owned()).or_insert_with(|| {
             let all = self.previous.into_iter().chain([self.rules]);

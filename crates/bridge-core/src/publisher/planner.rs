@@ -12,6 +12,7 @@
 //!
 //! Two callers in `zoobridge-controllers` carry out its decisions: the leader, and the dry run, which simulates writes.
 
+mod grants;
 mod pods;
 mod providers;
 mod queries;

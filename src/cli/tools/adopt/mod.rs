@@ -11,12 +11,13 @@ mod yaml;
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::bail;
 use serde::Serialize;
 use serde_json::{Value, json};
 use zk_wire::ids::SessionId;
-use zoobridge_core::adopt::{Adopted, Adoption, Live, adopt};
+use zoobridge_core::adopt::{Adopted, Adoption, Live, NamespaceRule, adopt};
 use zoobridge_core::format::{Format, printable};
 use zoobridge_core::model::{ANNOTATION_PREFIX, ServiceKey};
 use zoobridge_core::publish::{Annotations, ExportSource};
@@ -24,7 +25,7 @@ use zoobridge_core::publish::{Annotations, ExportSource};
 use self::address::Staging;
 use self::cluster::ClusterObjects;
 use self::patch::{Patch, PatchSettings};
-use super::observed::read_ensemble;
+use super::observed::{ObservedState, read_ensemble};
 use super::terminal::comment;
 use super::{ToolOptions, ToolResult};
 use crate::cli::kubernetes;
@@ -59,6 +60,9 @@ pub(in crate::cli) struct Args {
     /// Print the rules for zoobridge.yaml instead of the Services. JSON always has both.
     #[arg(long)]
     rules: bool,
+    /// With --rules, also grant what the existing rules grant and Services use, so that the output can replace a wide rule.
+    #[arg(long, requires = "rules")]
+    pub(in crate::cli) ignore_grants: bool,
 }
 
 /// The result of `adopt`.
@@ -107,7 +111,13 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         });
         let roots = config.roots()?;
         let sources = config.export_sources();
+        let used_grants = if args.ignore_grants {
+            Some(used_grants(&ObservedState::read(config, &client, &namespace).await?, &args.namespaces))
+        } else {
+            None
+        };
         let live = Live {
+            used_grants,
             roots: &roots,
             sources: &sources,
             rules: &config.rules,
@@ -143,7 +153,7 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
             has_gates: config.readiness_gates,
             rules: &config.rules,
         };
-        let report = report(config, &args.namespaces, &settings, &cluster, adoption);
+        let report = report(config, &args, &settings, &cluster, adoption);
         if let Some(name) = &args.patch {
             report.check_patch(name)?;
             // Nobody reads the comments of a patch that is piped into kubectl.
@@ -161,6 +171,27 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
             None => human(report, args.rules),
         })
         .await
+}
+
+/// The grants that the Services of these namespaces use, or of all if none is named.
+fn used_grants(
+    ObservedState { store, dry_run, .. }: &ObservedState,
+    namespaces: &[String],
+) -> BTreeMap<String, NamespaceRule> {
+    let mut rules = BTreeMap::<String, NamespaceRule>::new();
+    for key in store.keys() {
+        let namespace = key.namespace.to_string();
+        if namespaces.is_empty() || namespaces.contains(&namespace) {
+            dry_run.planner().add_used_grants(
+                store,
+                &key,
+                Duration::ZERO,
+                rules.entry(namespace).or_default(),
+            );
+        }
+    }
+    rules.retain(|_, rule| !rule.names.is_empty());
+    rules
 }
 
 impl AdoptReport {
@@ -185,12 +216,17 @@ impl AdoptReport {
 
 fn report(
     config: &Config,
-    namespaces: &[String],
+    args: &Args,
     settings: &PatchSettings<'_>,
     cluster: &ClusterObjects,
     Adoption { services, rules, mut rule_notes, notes, warnings }: Adoption,
 ) -> AdoptReport {
-    let mut keys = json!({"rules": rules::of_namespaces(&config.rules, namespaces, &rules, &mut rule_notes)});
+    let rules = if args.ignore_grants {
+        rules::replacing(&config.rules, &rules, &mut rule_notes)
+    } else {
+        rules::of_namespaces(&config.rules, &args.namespaces, &rules, &mut rule_notes)
+    };
+    let mut keys = json!({"rules": rules});
     if config.export_sources().staging.is_none() && services.values().any(|adopted| adopted.needs_staging) {
         keys["paths"] = json!({"staging": STAGING});
     }

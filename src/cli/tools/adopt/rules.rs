@@ -36,6 +36,21 @@ pub(super) fn of_namespaces(
     all
 }
 
+/// Only the `needed` rules, which replace a wider one.
+pub(super) fn replacing(
+    existing: &Rules,
+    needed: &BTreeMap<String, NamespaceRule>,
+    notes: &mut BTreeSet<String>,
+) -> Vec<Value> {
+    let cautions = [
+        "these rules can lack the names of applications that have no ready pod; add those, and run `zoobridge preview`",
+        "keep your rules for other namespaces, and those with annotations, bindings, a mode, or other addresses than \
+         pod and node",
+    ];
+    notes.extend(cautions.map(str::to_owned));
+    needed.iter().map(|(namespace, granted)| rule(existing, namespace, granted)).collect()
+}
+
 fn rule(
     existing: &Rules,
     namespace: &str,
