@@ -10,7 +10,7 @@ services:
   - reason: BadAnnotation
     meaning: >-
       An annotation has an invalid value, or the Service has too many views. The last known good request stays
-      published. A name with a semicolon is published as it is.
+      published. A name with a semicolon is published as it is. On a pod, the Event is about `zoobridge.io/strict`.
     remedy: Correct the [annotation](annotations.md).
   - reason: UnknownAnnotation
     meaning: There is no such annotation below `zoobridge.io/`.
@@ -53,11 +53,14 @@ services:
       A pod stays published without a registration, or its Dubbo 3 instance is not copied. As an Event on a pod: its
       gate has opened, and no Service publishes it.
     remedy: Make the pods [strict](../guides/exports.md#strict-pods).
+  - reason: SelfRegistered
+    meaning: An Event on a strict pod. Its gate has opened because it registers itself, so it does not follow readiness.
+    remedy: Correct the pod template, as for [Dubbo](../tutorials/dubbo.md) or [Spring Cloud](../tutorials/spring-cloud-migration.md).
   - reason: RegistrationDiffers
     meaning: >-
       Pods still register themselves, with interfaces or settings that differ from what the bridge would publish for them.
       Consumers are affected only when the pods stop registering.
-    remedy: Use the annotations that [`zoobridge adopt --annotations`](../guides/exports.md#adopting-a-live-registry) prints.
+    remedy: Correct the annotations. An administrator can print them with [`zoobridge adopt --annotations`](../guides/exports.md#adopting-a-live-registry).
   - reason: HostNotAllowed
     meaning: The host name is invalid, or resolves differently for each consumer, as `localhost` does.
     remedy: Use [another name](../guides/addresses.md#hostnames).
@@ -302,8 +305,8 @@ pods:
 
 conditions:
   - reason: Registered
-    meaning: All znodes of the pod are in ZooKeeper, or it registers itself.
-    remedy: Nothing.
+    meaning: All znodes of the pod are in ZooKeeper, or it registers itself. The message begins with `published by the bridge` or `self-registered`.
+    remedy: Nothing, unless a self-registered pod [should have moved](../tutorials/dubbo.md#if-the-pods-are-not-published).
     type: "True"
   - reason: NotPublished
     meaning: >-

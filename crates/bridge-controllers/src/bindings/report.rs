@@ -246,7 +246,7 @@ fn describe(
     let groups = group_by_reason(subjects, |subject| (subject.name(), subject.key.is_some()));
     let problems = groups.map(|group| {
         let first = group[0];
-        let others = more(group.len() - 1, "`zoobridge explain` lists");
+        let others = more(group.len() - 1, "an administrator can list");
         Problem {
             subject: ObjectReference { field_path: field_path(first.key.as_deref()), ..object.clone() },
             related: None,

@@ -214,8 +214,8 @@ impl Leader {
             }
             Event::LookedUp(lookup, pods) => self.verdicts.lookups.set_result(&lookup, pods, now),
             Event::GateWritten(write) => {
-                if let Some(pod) = write.opened_leniently() {
-                    self.reporter.unpublished_pod(pod);
+                if let Some((pod, (reason, message))) = write.warning() {
+                    self.reporter.pod_warning(pod, reason, message);
                 }
                 self.gates.written(write, now);
             }

@@ -21,12 +21,12 @@ use zoobridge_core::queue::{Backoff, Deadlines};
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::kubernetes::api_error::said;
 
-use condition::{GateCondition, write_condition};
+use condition::{GateCondition, PodWarning, write_condition};
 
 /// The pods that are registered at each ensemble and still wait. All bridges of a process share it, since a gate opens
 /// when every ensemble that publishes the pod has it.
 #[derive(Debug, Clone, Default)]
-pub struct Registered(Arc<Mutex<BTreeMap<EnsembleName, HashSet<PodId>>>>);
+pub struct Registered(Arc<Mutex<BTreeMap<EnsembleName, HashMap<PodId, RegistrationState>>>>);
 
 /// Writes the conditions of the pods that wait for one bridge.
 pub(super) struct Gates {
@@ -51,13 +51,13 @@ pub(super) struct GateWrite {
     result: Result<(), kube::Error>,
     /// The delay before a retry. Writes that began together have the same.
     delay: Duration,
-    is_lenient: bool,
+    warning: Option<PodWarning>,
 }
 
 impl GateWrite {
-    /// The pod, if its gate has opened only because it is not strict.
-    pub(super) fn opened_leniently(&self) -> Option<&GatedPod> {
-        (self.is_lenient && self.result.is_ok()).then_some(&self.pod)
+    /// The pod, and the Event that goes with its new condition.
+    pub(super) fn warning(&self) -> Option<(&GatedPod, PodWarning)> {
+        Some((&self.pod, self.warning.filter(|_| self.result.is_ok())?))
     }
 }
 
@@ -103,7 +103,7 @@ impl Gates {
             self.in_flight += 1;
             writes.push(async move {
                 let result = write_condition(client, &pod, &condition).await;
-                GateWrite { result, pod, delay, is_lenient: condition.is_lenient }
+                GateWrite { result, pod, delay, warning: condition.warning }
             });
         }
         writes
@@ -185,11 +185,16 @@ impl Gates {
         let lacking = lacking_services(waiting, planner, store);
         let done = here
             .iter()
-            .filter(|(_, registration)| **registration == RegistrationState::Registered)
-            .map(|(pod, _)| *pod);
+            .filter(|(_, registration)| {
+                matches!(registration, RegistrationState::Registered | RegistrationState::SelfRegistered)
+            })
+            .map(|(pod, registration)| (*pod, registration.clone()));
         let mut registered = self.registered.0.lock().unwrap_or_else(PoisonError::into_inner);
         registered.insert(self.ensemble.clone(), done.collect());
-        let is_at = |ensemble, pod| registered.get(ensemble).is_some_and(|pods| pods.contains(&pod));
+        let is_at = |ensemble, pod| registered.get(ensemble).is_some_and(|pods| pods.contains_key(&pod));
+        let registers_itself = |pod: PodId| {
+            registered.values().any(|pods| pods.get(&pod) == Some(&RegistrationState::SelfRegistered))
+        };
         let condition = |(pod, registration)| {
             let elsewhere = elsewhere.get(&pod);
             let is_elsewhere = elsewhere.is_some_and(|names| !names.is_empty());
@@ -206,6 +211,8 @@ impl Gates {
                 RegistrationState::Indirect(reasons) if !is_elsewhere => {
                     GateCondition::not_published(&reasons)
                 }
+                RegistrationState::SelfRegistered => GateCondition::self_registered(strictness),
+                _ if registers_itself(pod) => GateCondition::self_registered(strictness),
                 RegistrationState::NotPublished(_)
                 | RegistrationState::Indirect(_)
                 | RegistrationState::Registered => GateCondition::registered(),

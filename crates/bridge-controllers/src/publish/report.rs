@@ -146,12 +146,10 @@ impl Reporter {
         }
     }
 
-    /// Warns that the gate of a pod has opened, although consumers cannot find the pod.
-    pub(super) fn unpublished_pod(&self, pod: &GatedPod) {
-        let message = "the readiness gate has opened, although no Service publishes this pod in ZooKeeper; to stop such a \
-                       rollout, set zoobridge.io/strict: \"true\" in the pod template, or \"false\" if this is intended";
+    /// Warns once about a pod whose condition was written.
+    pub(super) fn pod_warning(&self, pod: &GatedPod, reason: &'static str, message: &str) {
         let subject = pod_reference(&pod.key, Some(&pod.uid));
-        let problem = Problem { subject, related: None, reason: "NotStrict", message: message.to_owned() };
+        let problem = Problem { subject, related: None, reason, message: message.to_owned() };
         self.events.warn(problem, || {});
     }
 

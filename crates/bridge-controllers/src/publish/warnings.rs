@@ -30,9 +30,7 @@ fn of_reason(service: &Service, refusals: &[&Refusal]) -> Vec<Problem> {
     if notes.len() > MAX_PER_REASON {
         let first = refusals[0];
         let more = refusals.len() - 1;
-        let message = format!(
-            "at least {more} more refusals have this reason (see `zoobridge explain`); the first: {first}"
-        );
+        let message = format!("at least {more} more refusals have this reason; the first: {first}");
         return vec![warning(service, first, message, first.path())];
     }
     let warnings = notes.into_iter().map(|(first, others)| match others.filter(|(_, more)| *more > 0) {

@@ -177,8 +177,11 @@ impl Partition {
             let Some(ip) = member.in_family(pod.node.or(Some(member.endpoint.ip))) else { continue };
             let own = CohortMembers::from([(member.position, member.at(ip))]);
             if pod.is_revoked {
-                partition
-                    .withhold("none of a pod's registrations counts any more; see `zoobridge explain`", &own);
+                partition.withhold(
+                    "none of a pod's registrations counts any more; check that the Service still has their \
+                     formats and ports, and that a rule grants their names",
+                    &own,
+                );
                 continue;
             }
             for instance in pod.bare_instances().filter(|instance| member.in_family([instance.ip]).is_some())

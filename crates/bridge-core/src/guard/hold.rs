@@ -113,7 +113,10 @@ impl Hold {
         };
         let expiry = self.expires_ms.map(|ms| format!("; otherwise the hold expires at {}", time(ms)));
         let expiry = expiry.unwrap_or_default();
-        format!("{repair}, or run `zoobridge confirm {}` to delete now{expiry}", self.id())
+        format!(
+            "{repair}, or as an administrator as an administrator run `zoobridge confirm {}` to delete now{expiry}",
+            self.id()
+        )
     }
 
     /// The note of the Event.

@@ -39,7 +39,8 @@ pub enum ExportProblem {
     /// Ready pods have registered only where consumers read.
     #[error(
         "the ready pods at {0} still register themselves where consumers read, and not below the staging root, so they do \
-         not follow readiness; `zoobridge adopt` prints the setting that moves them"
+         not follow readiness; set the address with the staging root in the property that the application reads, which \
+         is dubbo.registries.ID.address for a named registry or for Spring XML with Dubbo 2.7"
     )]
     SelfRegistered(String),
     /// A registration at a pod's address has a name without a grant.
@@ -113,8 +114,8 @@ pub enum ExportProblem {
     Tokens(PublicationKey),
     /// Pods register themselves, and the bridge would publish something else for them.
     #[error(
-        "pods register themselves, and consumers will see a difference when they stop: {0}; `zoobridge adopt \
-         --annotations` prints matching annotations"
+        "pods register themselves, and consumers will see a difference when they stop: {0}; make the annotations \
+         match what the pods register"
     )]
     Differs(String),
     /// A refusal that is caused by pods, and not by the Service.

@@ -18,10 +18,18 @@ pub(super) struct GateCondition {
     pub(super) is_true: bool,
     reason: &'static str,
     message: String,
-    /// Whether it would be false for a strict pod, and the pod does not say whether it is one.
-    pub(super) is_lenient: bool,
+    /// The Event for a mistake that no other Event reports. `kubectl describe` omits the message of a condition.
+    pub(super) warning: Option<PodWarning>,
 }
 
+/// The reason and the message of an Event on a pod.
+pub(super) type PodWarning = (&'static str, &'static str);
+
+const NOT_STRICT: PodWarning = (
+    "NotStrict",
+    "the readiness gate has opened, although no Service publishes this pod in ZooKeeper; to stop such a rollout, set \
+     zoobridge.io/strict: \"true\" in the pod template, or \"false\" if this is intended",
+);
 /// The timeout of a write.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum message length, so that a Service with many errors does not fill the pod's status.
@@ -29,8 +37,16 @@ const MESSAGE_CHARS: usize = 1_000;
 
 impl GateCondition {
     pub(super) fn registered() -> Self {
-        let message = "all znodes of the pod are in ZooKeeper".to_owned();
-        GateCondition { is_true: true, reason: "Registered", message, is_lenient: false }
+        let message = "published by the bridge: all znodes of the pod are in ZooKeeper".to_owned();
+        GateCondition { is_true: true, reason: "Registered", message, warning: None }
+    }
+
+    /// Consumers find the pod, so its gate opens as for a published one.
+    pub(super) fn self_registered(strictness: Strictness) -> Self {
+        let message = "self-registered: the pod does not follow readiness; to let the bridge publish it, make a Dubbo \
+                       application register below the staging root, or turn off the application's registration";
+        let warning = (strictness == Strictness::On).then_some(("SelfRegistered", message));
+        GateCondition { message: message.to_owned(), warning, ..GateCondition::registered() }
     }
 
     /// Nothing is to be published for the pod, so it waits for nothing.
@@ -40,13 +56,15 @@ impl GateCondition {
         } else {
             joined(reasons)
         };
-        GateCondition { is_true: true, reason: "NotPublished", message, is_lenient: false }
+        GateCondition { is_true: true, reason: "NotPublished", message, warning: None }
     }
 
     /// No consumer can find the pod, for these reasons if a Service requests that.
     pub(super) fn without_publication(reasons: &BTreeSet<String>, strictness: Strictness) -> Self {
         match strictness {
-            Strictness::Unset => GateCondition { is_lenient: true, ..GateCondition::not_published(reasons) },
+            Strictness::Unset => {
+                GateCondition { warning: Some(NOT_STRICT), ..GateCondition::not_published(reasons) }
+            }
             Strictness::Off => GateCondition::not_published(reasons),
             _ if !reasons.is_empty() => GateCondition::refused(reasons),
             Strictness::Preview => GateCondition::not_published(reasons),
@@ -57,7 +75,7 @@ impl GateCondition {
                     is_true: false,
                     reason: "NotSelected",
                     message: message.to_owned(),
-                    is_lenient: false,
+                    warning: None,
                 }
             }
         }
@@ -69,17 +87,20 @@ impl GateCondition {
             "the pod's label {SERVICE_LABEL} names the Service {service}, which does not publish it; apply that \
              Service's manifest, or remove the label"
         );
-        GateCondition { is_true: false, reason: "NotSelected", message, is_lenient: false }
+        GateCondition { is_true: false, reason: "NotSelected", message, warning: None }
     }
 
     pub(super) fn invalid_strictness() -> Self {
         let reason = "the pod's annotation zoobridge.io/strict must be true, false or preview";
-        GateCondition::refused(&[reason.to_owned()].into())
+        GateCondition {
+            warning: Some(("BadAnnotation", reason)),
+            ..GateCondition::refused(&[reason.to_owned()].into())
+        }
     }
 
     /// The pod cannot be registered without user action.
     pub(super) fn refused(reasons: &BTreeSet<String>) -> Self {
-        GateCondition { is_true: false, reason: "Refused", message: joined(reasons), is_lenient: false }
+        GateCondition { is_true: false, reason: "Refused", message: joined(reasons), warning: None }
     }
 }
 

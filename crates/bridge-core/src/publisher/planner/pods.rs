@@ -20,6 +20,8 @@ pub enum RegistrationState {
     Indirect(BTreeSet<String>),
     /// All its leaves exist.
     Registered,
+    /// Consumers find it by a registration of its own.
+    SelfRegistered,
     /// Leaves are about to be written.
     Waits,
     /// Leaves cannot be written without manual intervention.
@@ -118,7 +120,7 @@ impl Planner {
             }
             // Kubernetes has not listed the pod yet.
             None => return RegistrationState::Waits,
-            Some(_) if self.exports.registers_itself(key, pod) => return RegistrationState::Registered,
+            Some(_) if self.exports.registers_itself(key, pod) => return RegistrationState::SelfRegistered,
             Some(exports) if exports.is_unknown => {
                 let problem = self.exports.problem(key, *source, now);
                 return problem.map_or(RegistrationState::Waits, |problem| {
@@ -158,9 +160,8 @@ impl Planner {
         match (refused.is_empty(), missing.is_empty()) {
             (false, _) => RegistrationState::Refused(refused),
             (true, false) => RegistrationState::Waits,
-            (true, true) if leaves().next().is_some() || desired.theirs.keys().any(is_its) => {
-                RegistrationState::Registered
-            }
+            (true, true) if desired.theirs.keys().any(is_its) => RegistrationState::SelfRegistered,
+            (true, true) if leaves().next().is_some() => RegistrationState::Registered,
             (true, true) if *is_indirect => RegistrationState::Indirect(reasons()),
             (true, true) => RegistrationState::NotPublished(reasons()),
         }
