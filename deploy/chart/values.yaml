@@ -267,6 +267,9 @@ serviceAccount:
 rbac:
   # Whether to create them and their bindings. Otherwise, grant the permissions in docs/operations/deployment.md yourself.
   create: true
+  # Whether to create unbound roles for the bridge's administrators, with which the tools work. They allow writing to
+  # ZooKeeper as the bridge, so they are not for application teams. See docs/reference/permissions.md.
+  administrator: false
 
 # Whether Services, policies and the PodMonitor select pods by the release's labels, and not only by `app`. By default,
 # they do once Helm finds these labels on all running pods. Set it for rendered manifests; see docs/operations/upgrade.md.

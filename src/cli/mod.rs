@@ -7,6 +7,7 @@ pub(crate) mod help;
 mod keeper;
 pub(crate) mod kubernetes;
 mod manual;
+mod permissions;
 mod remote;
 mod run;
 mod server;
@@ -21,6 +22,7 @@ use clap::{Parser, Subcommand};
 use zoobridge_io::kubernetes::api_error::with_causes;
 
 use self::kubernetes::kubernetes;
+use self::permissions::ToolAccess;
 use self::source::{ConfigFile, DEFAULT_CONFIG};
 pub(crate) use self::tools::RegistryOptions;
 use crate::cli::help::examples;
@@ -201,6 +203,30 @@ enum Command {
 }
 
 impl Command {
+    /// What the command reads in Kubernetes. `None` if it is no tool for an installed bridge.
+    fn access(&self) -> Option<ToolAccess> {
+        use Command::{
+            Adopt, Confirm, Dashboard, Diff, Doctor, Explain, Gc, History, Plan, Preview, Status, TakeOver,
+            Uninstall, Verify, Zk,
+        };
+        match self {
+            Adopt(args) => Some(ToolAccess::Workloads(args.namespaces.clone(), args.ignore_grants)),
+            Confirm(_) | Gc(_) | History(_) | Zk(_) => Some(ToolAccess::Nothing),
+            Command::Config(config::Args { command: config::ConfigCommand::OfBinding(_) })
+            | Dashboard(_)
+            | Diff(_)
+            | Doctor(_)
+            | Explain(_)
+            | Plan(_)
+            | Preview(_)
+            | Status(_)
+            | TakeOver(_)
+            | Verify(_) => Some(ToolAccess::Plan),
+            Uninstall(_) => Some(ToolAccess::Installation),
+            _ => None,
+        }
+    }
+
     /// Applies the Kubernetes options. `-n` is the namespace of the command's Services, or else of the bridge.
     async fn aim_at(&mut self, mut target: kubernetes::Target) -> anyhow::Result<()> {
         use Command::{Adopt, Diff, Explain, History, Plan, Verify};
@@ -276,7 +302,9 @@ impl Cli {
             format!("{default},tokio_zookeeper=off,kube_runtime::watcher=off,kube_client::client=off{quiet}");
         let rereads = matches!(
             self.command,
-            Command::Diff(_)
+            Command::Adopt(_)
+                | Command::Preview(_)
+                | Command::Diff(_)
                 | Command::Doctor(_)
                 | Command::Explain(_)
                 | Command::Status(_)
@@ -294,7 +322,8 @@ impl Cli {
         }
         zab::net::process::raise_file_limit();
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-        runtime.block_on(async {
+        let mut access = None;
+        let result: anyhow::Result<ExitCode> = runtime.block_on(async {
             // The command line that is being completed has its own Kubernetes options.
             if let Command::Completions(args) = &self.command
                 && let Some((current, before)) = args.words.split_last()
@@ -302,6 +331,7 @@ impl Cli {
                 return complete::run(before, current).await;
             }
             self.command.aim_at(self.target).await?;
+            access = self.command.access();
             match self.command {
                 Command::Adopt(args) => return tools::adopt(args).await,
                 Command::Bench(args) => bench::run(args).await?,
@@ -331,6 +361,10 @@ impl Cli {
                 Command::Zk(args) => return tools::zk(args).await,
             }
             Ok(ExitCode::SUCCESS)
+        });
+        result.map_err(|error| match access {
+            Some(access) => runtime.block_on(access.explain_denial(error)),
+            None => error,
         })
     }
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 
-use super::{kubernetes, remote};
+use super::{kubernetes, permissions, remote};
 use crate::config::{Config, ConfigError, read_file};
 
 pub(super) const DEFAULT_CONFIG: &str = "/etc/zoobridge/zoobridge.yaml";
@@ -66,7 +66,7 @@ impl ConfigText {
         &self,
         parser: fn(&str) -> Result<Config, ConfigError>,
     ) -> Result<Config, ConfigError> {
-        parser(&self.yaml).map_err(|error| match error {
+        parser(&self.yaml).inspect(permissions::record_config).map_err(|error| match error {
             ConfigError::Mistakes { mistakes, .. } => {
                 ConfigError::Mistakes { file: Some(self.origin.clone()), mistakes }
             }

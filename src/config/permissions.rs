@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use k8s_openapi::api::authorization::v1::ResourceAttributes;
 use zoobridge_core::bindings::Binding;
 use zoobridge_core::import::Import;
 use zoobridge_core::rules::Direction;
@@ -136,6 +137,23 @@ impl Permission {
             "the bridge cannot tell silent kubelets from failed pods, and keeps only the last endpoints of \
              directories that empty together",
         )
+    }
+
+    /// The request that one of its verbs allows, for an access review.
+    pub(crate) fn attributes(&self, verb: &str) -> ResourceAttributes {
+        let (resource, subresource) = match self.resource.split_once('/') {
+            Some((resource, subresource)) => (resource, Some(subresource.to_owned())),
+            None => (self.resource, None),
+        };
+        ResourceAttributes {
+            namespace: self.namespace.clone(),
+            verb: Some(verb.to_owned()),
+            group: Some(self.group.to_owned()),
+            resource: Some(resource.to_owned()),
+            subresource,
+            name: self.name.clone(),
+            ..ResourceAttributes::default()
+        }
     }
 
     /// The rule as written in the manifest of a Role.

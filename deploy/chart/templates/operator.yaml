@@ -1,7 +1,7 @@
 {{- if .Values.operator }}
 {{- $prefix := include "zoobridge.clusterName" . }}
 {{- $name := printf "%s-operator" (include "zoobridge.name" .) }}
-# An account for the operators' tools. To give people the same rights, bind these roles to them.
+# An account for the operators' tools. For people, see rbac.administrator.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "zoobridge.metadata" (dict "root" $ "name" $name "component" "operator") | nindent 2 }}

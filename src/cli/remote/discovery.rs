@@ -59,11 +59,8 @@ impl InstalledBridge {
             None => context_name(),
         };
         let mut found = listed.map_err(|error| {
-            let advice = if is_forbidden(&error) {
-                "; name the bridge's namespace with --bridge-namespace"
-            } else {
-                ""
-            };
+            let advice =
+                if is_restricted { "; name the bridge's namespace with --bridge-namespace" } else { "" };
             anyhow!("cannot list the Deployments in {place}: {}{advice}", said(&error))
         })?;
         if found.len() > 1 {
@@ -72,7 +69,7 @@ impl InstalledBridge {
         }
         if is_restricted && found.is_empty() {
             bail!(
-                "{place} has no installation, and you may not list the Deployments of all namespaces; name the \
+                "{place} has no installation, and you may not list the Deployments of all namespaces (403); name the \
                  bridge's namespace with --bridge-namespace"
             );
         }

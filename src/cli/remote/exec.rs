@@ -73,12 +73,7 @@ impl RunningRelay {
             .max_stdout_buf_size(MAX_FRAME_BYTES)
             .max_stderr_buf_size(MAX_FRAME_BYTES);
         let started = api.exec(&replica.name, replica.relay_command.clone(), &params).await;
-        let mut process = started.map_err(|error| match &error {
-            kube::Error::Api(status) if status.code == 403 => {
-                anyhow!("{}; the tools need `get` and `create` on pods/exec", said(&error))
-            }
-            _ => anyhow!(said(&error)),
-        })?;
+        let mut process = started.map_err(|error| anyhow!(said(&error)))?;
         let stdin = process.stdin().context("it has no input")?;
         let stdout = process.stdout().context("it has no output")?;
         let mut stderr = process.stderr().context("it has no error output")?;

@@ -16,6 +16,7 @@ use zoobridge_io::zookeeper::own::members::named;
 
 use super::observed::refused;
 use crate::cli::kubernetes::has_bridge_namespace;
+use crate::cli::permissions::is_denial;
 use crate::config::Config;
 
 /// The bridge that the last leader belonged to.
@@ -68,7 +69,20 @@ impl Installation {
         client: &Client,
         session: &Session,
     ) -> anyhow::Result<BTreeSet<SessionId>> {
-        let stored = config.credentials(client.clone(), &self.namespace).load().await?;
+        let stored = config.credentials(client.clone(), &self.namespace).load().await;
+        let stored = match stored.map_err(anyhow::Error::from) {
+            Err(error) if is_denial(&error) && !self.is_doubtful => {
+                // ZooKeeper is then the only source, so an ACL must not hide it.
+                session.children(config.own()?.sessions.as_str()).await.context(error)?;
+                tracing::warn!(
+                    "you may not read the Secret {}, so the bridge's sessions are taken from ZooKeeper; any that only \
+                     the Secret lists are unknown, and their znodes count as foreign",
+                    config.sessions.secret()
+                );
+                Vec::new()
+            }
+            stored => stored?,
+        };
         let mut sessions: BTreeSet<_> = stored.into_iter().map(|credentials| credentials.id).collect();
         let names = children(session, &config.own()?.sessions).await.context("cannot read ZooKeeper")?;
         let live: Vec<_> = names.iter().filter_map(|name| named(name)).collect();

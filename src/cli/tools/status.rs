@@ -29,6 +29,7 @@ use super::size::{Args, current_summary};
 use super::table::lines;
 use super::verdicts::{Evidence, PodList, VerdictCounts};
 use crate::cli::kubernetes;
+use crate::cli::permissions::is_denial;
 use crate::config::Config;
 
 /// The known parts of the status. If one side is unavailable, the parts from the other side are still there.
@@ -190,7 +191,14 @@ async fn status(config: &Config, client: &Client, namespace: &str, is_full: bool
     };
     let (lease, ensemble, counts) = tokio::join!(lease, leads(config, &reader), counts);
     let _ = reader.close().await;
-    status.leader = known(lease, &mut problems);
+    match lease {
+        Err(error) if is_denial(&error) => {
+            tracing::warn!(
+                "you may not read the Lease, so its holder is unknown; the leader is taken from ZooKeeper"
+            );
+        }
+        lease => status.leader = known(lease, &mut problems),
+    }
     status.ensemble = known(ensemble, &mut problems);
     status.counts = known(counts, &mut problems);
     ToolResult { problems, ..status.into() }

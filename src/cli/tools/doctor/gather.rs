@@ -9,7 +9,6 @@ use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822;
-use k8s_openapi::api::authorization::v1::ResourceAttributes;
 use k8s_openapi::apimachinery::pkg::version::Info;
 use kube::Client;
 use kube::client::Body;
@@ -98,19 +97,7 @@ pub(super) async fn permissions(
 }
 
 async fn may(client: &Client, right: &Permission, verb: &str) -> Known<bool> {
-    let (resource, subresource) = match right.resource.split_once('/') {
-        Some((resource, subresource)) => (resource, Some(subresource.to_owned())),
-        None => (right.resource, None),
-    };
-    let attributes = ResourceAttributes {
-        namespace: right.namespace.clone(),
-        verb: Some(verb.to_owned()),
-        group: Some(right.group.to_owned()),
-        resource: Some(resource.to_owned()),
-        subresource,
-        name: right.name.clone(),
-        ..ResourceAttributes::default()
-    };
+    let attributes = right.attributes(verb);
     match crate::cli::remote::current() {
         Some(remote) => remote.is_allowed(attributes).await.map_err(|error| error.to_string()),
         None => crate::cli::kubernetes::is_allowed(client, attributes).await.map_err(|error| said(&error)),
