@@ -83,6 +83,7 @@ nav:
           - concepts/security-model.md
       - Guides:
           - guides/publish.md
+          - guides/application-chart.md
           - guides/exports.md
           - guides/addresses.md
           - guides/import.md
@@ -121,6 +122,8 @@ nav:
           - Events: reference/events.md
           - Metrics: reference/metrics.md
           - reference/permissions.md
+          - reference/adopt-dubbo.md
+          - reference/adopt-spring-cloud.md
           - reference/limits.md
           - reference/compatibility.md
           - reference/benchmarks.md

@@ -3,6 +3,8 @@
 import base64
 import json
 
+import yaml
+
 from e2e import pages
 from e2e.applications import NODE
 from e2e.chart import chart_image
@@ -32,6 +34,15 @@ def prepare_stand_in(cluster, tag="0.6.0-dev"):
 def install(guide, values):
     guide.open(pages.INSTALL).run(values)
     guide.run("Install the chart")
+    return guide
+
+
+def without_wide_rule(guide):
+    """Removes it from the reader's file, so that after the next upgrade only narrow rules grant names."""
+    path = guide.directory / "values.yaml"
+    values = yaml.safe_load(path.read_text())
+    assert values["config"]["rules"].pop(1)["names"] == ["*"]
+    path.write_text(yaml.safe_dump(values))
     return guide
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from e2e import pages
 from e2e.chart import RELEASE_0_5, chart_at, chart_image
-from e2e.registry import DUBBO, addresses, stats
+from e2e.registry import addresses, stats
 from e2e.running_chart import ORDERS, is_ready, publish_orders
 from e2e.workloads import NAMESPACE
 from framework.kubernetes import items, kubectl
@@ -18,6 +18,8 @@ from framework.zookeeper import children
 
 pytestmark = pytest.mark.long(name="chart")
 
+# What the page on changes grants.
+GRANTED = "/hosts/orders"
 LIMIT_RANGE = """
 apiVersion: v1
 kind: LimitRange
@@ -65,8 +67,8 @@ def test_hold_is_extended_while_the_bridge_is_down_and_the_repair_is_accepted(ow
 def test_rollback_keeps_a_later_grant(own_zookeeper, cluster, manual, tmp_path):
     publish_orders()
     manual.open(pages.CHANGE).run()
-    assert len(children(own_zookeeper, DUBBO)) == 2
-    granted = stats(own_zookeeper, DUBBO)
+    assert len(children(own_zookeeper, GRANTED)) == 2
+    granted = stats(own_zookeeper, GRANTED)
 
     image = chart_image(cluster, zoobridge(), "earlier")
     earlier = f"{chart_at(RELEASE_0_5, tmp_path)} --set image={image}"
@@ -77,5 +79,5 @@ def test_rollback_keeps_a_later_grant(own_zookeeper, cluster, manual, tmp_path):
         lambda: {pod["spec"]["containers"][0]["image"] for pod in items("pods", NAMESPACE, "app=zoobridge")} == {image},
     )
     manual.run_block("sh", "retry", "zoobridge verify")
-    manual.check_output(f"{DUBBO} 2 ok")
-    assert stats(own_zookeeper, DUBBO) == granted
+    manual.check_output(f"{GRANTED} 2 ok")
+    assert stats(own_zookeeper, GRANTED) == granted

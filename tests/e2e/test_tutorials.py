@@ -1,4 +1,7 @@
-"""The tutorials work as they are printed, after the page Install. Each test supplies the reader's applications, and checks their calls."""
+"""The tutorials work as they are printed, after the page Install. Each test supplies the reader's applications, and checks their calls.
+
+This includes the pages on `adopt`. test_moves.py runs the tutorials in which a team moves its own application.
+"""
 
 import itertools
 import json
@@ -26,6 +29,7 @@ from e2e.applications import (
     dubbo,
     pod_addresses,
 )
+from e2e.first_steps import without_wide_rule
 from e2e.moving import Caller, Provider
 from e2e.registry import DUBBO, dubbo_urls
 from framework.aged_registry import AgedRegistry
@@ -164,7 +168,7 @@ def test_dubbo_consumers_behave_alike_through_migration_and_rollback(zookeeper, 
     for consumer in consumers:
         consumer.require(ORDERS, REFUNDS)
 
-    tutorial = Tutorial(manual.open(pages.DUBBO), capfd)
+    tutorial = Tutorial(without_wide_rule(manual).open(pages.ADOPT_DUBBO), capfd)
     tutorial.run_through("Create the Service")
     original = verify(by_bridge=False)
     tutorial.run_through("Call the provider")
@@ -208,7 +212,7 @@ def test_spring_cloud_application_moves_and_drains_in_the_rollback(zookeeper, pr
     stock.deploy({"controlplane.test/terminate-after": "40s"})
     consumer = Caller(processes, "consumer").start("spring", ["stock"])
     verify(by_bridge=False)
-    tutorial = Tutorial(manual.open(pages.SPRING_CLOUD_MIGRATION), capfd)
+    tutorial = Tutorial(without_wide_rule(manual).open(pages.ADOPT_SPRING_CLOUD), capfd)
     tutorial.run_through("Turn off self-registration")
     verify(by_bridge=True)
     moved = time.time()
