@@ -99,6 +99,7 @@ check_later-releases() { marked -s; } # bridge: moved Dubbo and Spring Cloud app
 check_imports() { marked; } # bridge: two minutes without writes, and calls through a real kube-proxy
 check_bindings() { marked; } # bridge: Dubbo, Spring and kazoo read ConfigMaps, while leaders are killed; teams bind their own
 check_nodes() { marked; } # installation: on real nodes, a Dubbo consumer calls through rollouts, upgrades, drains and power cuts
+check_moves() { marked -s -k together; } # installation: on real nodes, a team moves three applications and rolls them back, each with one release
 check_upgrade() { marked; } # installation: an installation of release 0.1 becomes an ensemble of three
 check_chart() { marked; } # installation: upgrades from 0.2 and 0.3, their accidents, and restores, under a consumer; rendered manifests
 check_kubernetes() { marked; } # installation: an Apache ensemble moves into Kubernetes and back; nodes and observers come and go

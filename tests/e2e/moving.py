@@ -114,10 +114,11 @@ class Caller:
     def __init__(self, processes, name):
         self.processes, self.name = processes, name
 
-    def start(self, module, calls, *options):
+    def start(self, module, calls, *options, machine=None):
         environment = {**os.environ, "CALLS": " ".join(calls), "DUBBO_IP_TO_REGISTRY": NODE}
         home = f"-Duser.home={self.processes.directory / self.name}"
-        self.processes.start(self.name, *command(module, self.name, home, *options), env=environment)
+        prefix = ("ip", "netns", "exec", machine) if machine else ()
+        self.processes.start(self.name, *prefix, *command(module, self.name, home, *options), env=environment)
         return self
 
     def calls(self, name, since):

@@ -30,6 +30,8 @@ class Image:
         self.repository = f"registry.example/{name}"
         self.tag = tag
         self.name = f"{self.repository}:{tag}"
+        # Further names, for `of_root`.
+        self.aliases: list[str] = []
         self.directory = directory / f"{name}-{tag}"
         self.archive = self.directory / "image.tar"
         self.root = self.directory / "root"
@@ -69,7 +71,7 @@ class Image:
         rootfs = {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer.read_bytes()).hexdigest()}"]}
         files = {
             "config.json": {"architecture": "amd64", "os": "linux", "config": config, "rootfs": rootfs},
-            "manifest.json": [{"Config": "config.json", "RepoTags": [self.name], "Layers": [layer.name]}],
+            "manifest.json": [{"Config": "config.json", "RepoTags": [self.name, *self.aliases], "Layers": [layer.name]}],
         }
         for name, content in files.items():
             (self.directory / name).write_text(json.dumps(content))

@@ -19,6 +19,7 @@ GATEWAY = "10.244.0.1"
 PACKAGES = {
     "containerd": "containerd",
     "/usr/lib/cni/ptp": "containernetworking-plugins",
+    "iptables": "iptables",
     "nft": "nftables",
     "conntrack": "conntrack",
 }
