@@ -7,12 +7,16 @@ mod learners;
 mod operations;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
-use zk_wire::codes::OpCode;
+use zk_wire::codes::{ErrorCode, OpCode};
+use zk_wire::ids::SessionId;
+use zk_wire::request::ReconfigRequest;
 use zk_wire::txn::{LoggedTxn, SetDataTxn, Txn, TxnHeader};
 
-use super::command::Serving;
-use super::event::Incoming;
+use super::command::{Local, PeerRequest, Serving};
+use super::entry::Entry;
+use super::event::{Done, Event, Incoming, Port};
 use super::members::tests::members;
 use super::*;
 

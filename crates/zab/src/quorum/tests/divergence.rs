@@ -1,6 +1,7 @@
 //! Members whose trees differ. The test plays the part of the trees.
 
 use super::*;
+use crate::quorum::divergence::Repair;
 
 /// An ensemble that its last member leads.
 fn ensemble(voters: i64) -> World {

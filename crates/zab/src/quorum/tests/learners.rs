@@ -1,14 +1,9 @@
 //! Tests of one member, whose peers are mocked.
 
-use zk_wire::codes::{ErrorCode, OpCode};
-use zk_wire::txn::{LoggedTxn, Txn, TxnHeader};
+use zk_wire::quorum::Packet;
 
-use super::TIMING;
-use crate::quorum::command::Serving;
-use crate::quorum::event::Incoming;
+use super::*;
 use crate::quorum::identity::Identity;
-use crate::quorum::members::tests::members;
-use crate::quorum::*;
 
 const NOW: Duration = Duration::from_secs(1);
 fn member(last: Zxid, kept: usize) -> Quorum {
