@@ -40,7 +40,7 @@ def assert_each_can_lead(members):
         assert run(zoobridge(), "server", "members", "--server", members[leader].address).count(":participant") == 3
 
 
-def test_members_of_3_4_that_differ_serve_and_are_repaired(processes):
+def test_members_of_3_4_that_differ_serve_until_the_minority_is_reset(processes):
     members = recorded(processes, "3.4.14", "3.4.14", "reconfigEnabled=true", "skipACL=yes")
     for myid in THREE:
         replace(members, myid)
@@ -49,6 +49,12 @@ def test_members_of_3_4_that_differ_serve_and_are_repaired(processes):
     right = lock_pzxids(members[2])
     assert lock_pzxids(members[AGED]) != right == lock_pzxids(members[3])
     assert_each_can_lead(members)
+    members.stop(AGED)
+    listed = members.tool("compare", "--dir", members[AGED].data, "--with", members[2].data).stdout
+    assert {line.split()[0] for line in listed.splitlines()} == {"states", "stat"}
+    members.tool("reset", "--config", members[AGED].config)
+    members.start(AGED)
+    members.serve(*THREE)
     assert [lock_pzxids(members[myid]) for myid in THREE] == [right] * 3
     assert run(zoobridge(), "server", "members", "--server", members[3].address, "--remove", "1").count(":participant") == 2
 

@@ -1,5 +1,6 @@
 """Files are damaged or misplaced, and the test does what the server prints. Then it serves the expected data."""
 
+import base64
 import re
 import shutil
 import signal
@@ -78,13 +79,17 @@ def set_key(server, key, value):
 # Trees that differ
 
 
+def lose_znode(server):
+    rewrite(server.data, b"/data", lambda entry: entry.replace(b"/data", b"/lost"))
+
+
 def with_wrong_member(processes, wrong, *followers):
     """Member 3 leads. One member lacks `/data`, and has another znode instead."""
     members = started(processes)
     create(members[1], "/data", b"right")
     members.serve(*THREE)
     members.stop(*THREE)
-    rewrite(members[wrong].data, b"/data", lambda entry: entry.replace(b"/data", b"/lost"))
+    lose_znode(members[wrong])
     members.lead(3, *followers)
     members.serve(3, *followers)
     return members
@@ -106,11 +111,26 @@ def compare(members):
     return attempt(zoobridge(), "server", "tool", "verify", "--server", servers)
 
 
-def test_follower_that_differs_is_repaired_only_when_a_majority_agrees(processes):
-    members = with_wrong_member(processes, 1, 1)
-    assert "no majority of these servers" in compare(members).stderr
-    members.start(2)
-    members.serve(2)
+def wait_for_repairs(members, differing, witness):
+    """Afterwards, a member that differs has received any order to repair."""
+    members.serve(witness, differing)
+    # Only the witness can answer the pings of this sync. An order precedes the next write.
+    members[differing].signal(signal.SIGSTOP)
+    read(members[witness], "/")
+    members[differing].signal(signal.SIGCONT)
+    members.serve(differing)
+
+
+def test_follower_that_begins_to_differ_from_a_majority_is_repaired(processes):
+    members = started(processes)
+    create(members[1], "/data", b"right")
+    members.serve(*THREE)
+    members.lead(3, 1, 2)
+    members.serve(*THREE)
+    members.stop(1)
+    lose_znode(members[1])
+    members.start(1)
+    members.serve(1)
     members.logged(1, "the tree differs from that of a majority")
     assert_right(members, *THREE)
     (archive,) = members[1].data.glob("version-2/diverged.*")
@@ -144,22 +164,40 @@ def test_copy_of_a_wrong_leader_does_not_outvote_the_last_good_member(processes)
     members.start(2)
     members.logged(3, "sending a learner a snapshot")
     members.serve(2)
-    assert "compare the trees first" in compare(members).stderr
-    # Only member 2 can answer the pings of this sync. Any order to repair precedes the next write.
-    members[1].signal(signal.SIGSTOP)
-    assert read(members[2], "/lost") == b"right"
-    members[1].signal(signal.SIGCONT)
+    wait_for_repairs(members, 1, 2)
     assert_right(members, 1)
+    for leader, witness in ((3, 2), (2, 3)):
+        members.serve(leader)
+        members.lead(leader, witness, 1)
+        wait_for_repairs(members, 1, witness)
+        assert read(members[witness], "/lost") == b"right"
+        assert_right(members, 1)
+    assert "list the differences first" in compare(members).stderr
 
 
-def test_leader_from_which_all_followers_differ_is_repaired_after_a_stop(processes):
+def test_writes_that_only_a_wrong_leader_has_applied_are_listed_before_its_reset(processes, tmp_path):
     members = with_wrong_member(processes, 3, 1, 2)
+    create(members[3], "/lost/acknowledged", b"kept")
+    advice = compare(members).stderr
+    assert "`zoobridge server tool compare`" in advice
     members.stop(3)
     members.serve(1, 2)
     members.start(3)
-    members.serve(3)
-    members.logged(3, "the tree differs from that of a majority")
+    wait_for_repairs(members, 3, 1 if members[1].mode() == "follower" else 2)
+    assert read(members[3], "/lost/acknowledged") == b"kept"
+    for myid, name in ((3, "minority"), (1, "majority")):
+        # The write between the backups is no difference.
+        members.serve(myid)
+        members.tool("backup", "--dir", members[myid].data, "--history", "--to", tmp_path / name)
+    listed = members.tool("compare", "--dir", tmp_path / "minority", "--with", tmp_path / "majority", "--data").stdout
+    znodes = re.findall(r'^(\w+) path=(\S+) .* data="?([\w=]*)', listed, re.MULTILINE)
+    assert [znode[:2] for znode in znodes] == [("extra", "/lost"), ("extra", "/lost/acknowledged"), ("missing", "/data")]
+    follow(members, 3, advice, "reset")
+    members.start(3)
+    for _, path, data in znodes[:2]:
+        create(members[1], path, base64.b64decode(data))
     assert_right(members, *THREE)
+    assert read(members[3], "/lost/acknowledged") == b"kept" and compare(members).returncode == 0
 
 
 def test_data_are_chosen_without_a_majority(processes):
@@ -184,24 +222,6 @@ def test_member_that_differs_is_backed_up_and_restored(processes, tmp_path):
     assert "pass --accept-digest-mismatches" in members.tool_refusal(*restore) and not [*restored.data.iterdir()]
     members.tool(*restore, "--accept-digest-mismatches")
     assert read(restored.start(), "/data") == b"right"
-
-
-def test_member_that_differs_again_serves_until_a_reset(processes):
-    members = with_wrong_member(processes, 1, 1, 2)
-    members.logged(1, "the tree differs from that of a majority")
-    assert_right(members, *THREE)
-    members.stop(2, 3)
-    for myid in (2, 3):
-        rewrite(members[myid].data, b"right", lambda entry: entry.replace(b"right", b"other"))
-    members[1].signal(signal.SIGSTOP)
-    members.start(2, 3)
-    members.serve(2, 3)
-    members[1].signal(signal.SIGCONT)
-    assert_right(members, 1)
-    follow(members, 1, members.logged(1, "again after a repair"), "reset")
-    members.start(1)
-    members.serve(1)
-    assert read(members[1], "/data") == b"other"
 
 
 # Damaged files

@@ -2,8 +2,9 @@
 //!
 //! A mismatch does not show whose tree is wrong, so the learner keeps serving and voting, as in Apache ZooKeeper. It
 //! reports the result of its first comparison in a term, and each change of it. The leader orders a repair only if a
-//! quorum has its digest (`leading/divergence.rs`). The learner then rejoins, and requests a snapshot. The order lapses
-//! with the leader's epoch, so it never keeps a member out of an election or a later quorum.
+//! quorum has its digest, and the difference arose in its term (`leading/divergence.rs`). The learner then rejoins, and
+//! requests a snapshot. The order lapses with the leader's epoch, so it never keeps a member out of an election or a
+//! later quorum.
 
 use std::fmt;
 use std::str::FromStr;

@@ -162,7 +162,7 @@ impl Learning {
         if member.repair == Repair::Done {
             tracing::error!(
                 "this member differs from a majority again after a repair, and serves its own data: check its memory \
-                 and its disk; then {RESET}"
+                 and its disk, and see docs/server/recovery.md#diverged-data"
             );
         } else if member.differs {
             tracing::warn!(

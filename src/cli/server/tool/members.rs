@@ -61,9 +61,10 @@ fn remedy(digests: &[(&str, String)], servers: usize) -> String {
             .to_owned();
     }
     format!(
-        "if these are all voters, stop the minority ({}), even if it includes the leader. Then run `zoobridge server \
-         tool reset` on each of them, and start them. That discards what only they have, and a member that has loaded \
-         the leader's snapshot agrees with it even if it is wrong: back them up, and compare the trees first",
+        "if these are all voters, stop the minority ({}), even if it includes the leader. A reset discards \
+         what only they have, even acknowledged writes, and a member that has loaded another's snapshot agrees with it \
+         even if it is wrong. So list the differences first, with `zoobridge server tool compare`. If the majority is \
+         right, run `zoobridge server tool reset` on each of the minority, and start them",
         minority.join(", ")
     )
 }

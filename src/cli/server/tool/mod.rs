@@ -3,6 +3,7 @@
 
 mod apache;
 mod backup;
+mod compare;
 mod dump;
 mod line;
 mod members;
@@ -89,6 +90,12 @@ enum ToolCommand {
     /// Lists the znodes that differ between two points in time.
     #[command(after_help = examples(&["server tool diff --dir /data --from 2026-01-31T12:00:00Z"]))]
     Diff(past::DiffArgs),
+    /// Lists the znodes in which two members differ, after the last transaction that both have.
+    ///
+    /// `extra` znodes are only in `--dir`, and `missing` ones only in `--with`. For the others, the line names the first
+    /// of `data`, `acl` and `stat` that differs, and shows the znode in `--dir`.
+    #[command(after_help = examples(&["server tool compare --dir minority --with majority --data"]))]
+    Compare(compare::Args),
     /// Lists the changes to znodes, and the session that made each.
     #[command(after_help = examples(&["server tool history --dir /data --path /services/orders"]))]
     History(past::HistoryArgs),
@@ -166,6 +173,7 @@ pub(super) fn run(Args { what, format }: Args) -> anyhow::Result<()> {
         ToolCommand::Restore(args) => backup::restore(&args, &mut lines),
         ToolCommand::Tree(args) => past::tree(&args, &mut lines),
         ToolCommand::Diff(args) => past::diff(&args, &mut lines),
+        ToolCommand::Compare(args) => compare::run(&args, &mut lines),
         ToolCommand::History(args) => past::history(&args, &mut lines),
         ToolCommand::Rescue(args) => rescue::run(&args, &mut lines),
         ToolCommand::Reset(server) => repair::reset(&server, &mut lines),

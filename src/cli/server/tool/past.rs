@@ -1,6 +1,6 @@
 //! Shows the tree at a past moment, the differences between two moments, and who made the changes.
 
-use zab::storage::{Archive, Moment};
+use zab::storage::{Archive, ArchiveError, Moment};
 use zab::tree::Tree;
 use zab::tree::diff::DifferenceKind;
 use zab::tree::history::{ChangeKind, HistoryReader, ZnodeChange};
@@ -148,7 +148,7 @@ fn change_line(change: &ZnodeChange) -> Line {
         .with("cxid", change.cxid)
 }
 
-fn tree_at(archive: &Archive, moment: Moment) -> anyhow::Result<Tree> {
+pub(super) fn tree_at(archive: &Archive, moment: Moment) -> Result<Tree, ArchiveError> {
     let mut restoring = Restoring::default();
     archive.restore(moment, &mut restoring)?;
     Ok(restoring.finish().0)

@@ -3,6 +3,9 @@
 //! The other learners may be about to report the same mismatch. Each receives a later ping after that transaction's
 //! `COMMIT`, and reports before it answers. So only those count that have answered such a ping. A member that has loaded
 //! this leader's snapshot does not count either: it has the same digest even if that is wrong.
+//!
+//! A leader does not know the copies of earlier terms, so it repairs only a difference that arose in its own: the learner
+//! must have matched before. That also spares a former leader, which may have acknowledged writes that only it applied.
 
 use super::learner::{Learner, TreeState};
 use super::{Leading, LocalMember};
@@ -27,7 +30,9 @@ impl Leading {
         };
         let Some(learner) = self.learners.get_mut(&link) else { return };
         learner.tree = tree;
-        if note == DigestNote::Differs {
+        if note == DigestNote::Matches {
+            self.have_matched.extend(learner.sid);
+        } else {
             tracing::warn!(
                 learner = ?learner.sid,
                 "a learner has another digest than this leader: see docs/server/recovery.md#diverged-data"
@@ -35,13 +40,14 @@ impl Leading {
         }
     }
 
-    /// Orders the repair of each learner that differs from a quorum.
+    /// Orders the repair of each learner that has come to differ from a quorum in this term.
     pub(super) fn order_repairs(&mut self, member: &LocalMember, commands: &mut Vec<Command>) {
         let confirms = |learner: &Learner| {
             learner.tree == TreeState::Matches && learner.sid.is_some_and(|sid| !self.copies.contains(&sid))
         };
         let is_outvoted = |learner: &Learner| {
-            matches!(learner.tree, TreeState::Differs { round }
+            learner.sid.is_some_and(|sid| self.have_matched.contains(&sid))
+                && matches!(learner.tree, TreeState::Differs { round }
                 if self.is_quorum(member, |other| confirms(other) && other.round >= round))
         };
         let outvoted = self.learners.iter().filter(|(_, learner)| is_outvoted(learner));

@@ -82,6 +82,8 @@ pub(super) struct Leading {
     compared_in_round: u64,
     /// The members that were sent this leader's tree in this term.
     copies: BTreeSet<Sid>,
+    /// The members that have had this leader's digest in this term, on any connection.
+    have_matched: BTreeSet<Sid>,
 }
 
 impl Leading {
@@ -105,6 +107,7 @@ impl Leading {
             change: None,
             compared_in_round: 0,
             copies: BTreeSet::new(),
+            have_matched: BTreeSet::new(),
         }
     }
 

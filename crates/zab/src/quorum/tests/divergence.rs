@@ -23,7 +23,7 @@ fn repaired(world: &World) -> Vec<i64> {
 }
 
 /// Invariant (server): A digest mismatch never costs the majority, and a member's data are replaced for it only if a
-/// majority has the leader's digest.
+/// majority has the leader's digest and the difference arose in that leader's term.
 #[test]
 fn a_member_is_repaired_only_if_a_majority_has_the_digest_of_the_leader() {
     for (voters, matching, differing, expected) in [
@@ -38,11 +38,28 @@ fn a_member_is_repaired_only_if_a_majority_has_the_digest_of_the_leader() {
         let mut world = ensemble(voters);
         let epochs = world.quorum(voters).epochs();
         compare(&mut world, &matching, true);
+        compare(&mut world, &differing, true);
         compare(&mut world, &differing, false);
         world.run(60);
         assert_eq!(repaired(&world), expected, "{differing:?} of {voters}");
         assert_eq!((world.serving(), world.quorum(voters).epochs()), (Vec::from_iter(1..=voters), epochs));
     }
+}
+
+/// The members that agree may have copied each other in an earlier term.
+#[test]
+fn a_difference_from_an_earlier_term_is_not_repaired() {
+    let mut world = ensemble(5);
+    compare(&mut world, &[1], true);
+    compare(&mut world, &[1], false);
+    world.run(1);
+    world.stop(5);
+    world.run(30);
+    assert_eq!(world.leader(), 4);
+    compare(&mut world, &[2, 3], true);
+    compare(&mut world, &[1], false);
+    world.run(60);
+    assert_eq!((repaired(&world), world.serving()), (vec![], vec![1, 2, 3, 4]));
 }
 
 #[test]
@@ -66,7 +83,7 @@ fn a_member_serves_its_own_data_if_another_fails_during_its_repair() {
     for (lost, left) in [(2, 3), (3, 2)] {
         let mut world = ensemble(3);
         world.members.get_mut(&1).unwrap().rejected_snapshots = Some(0);
-        compare(&mut world, &[2], true);
+        compare(&mut world, &[1, 2], true);
         compare(&mut world, &[1], false);
         world.run(3);
         assert!(world.members[&1].rejected_snapshots > Some(0));
@@ -80,7 +97,7 @@ fn a_member_serves_its_own_data_if_another_fails_during_its_repair() {
 #[test]
 fn a_member_that_differs_again_keeps_its_data_and_its_vote() {
     let mut world = ensemble(3);
-    compare(&mut world, &[2], true);
+    compare(&mut world, &[1, 2], true);
     for keeps_its_data in [false, true] {
         compare(&mut world, &[1], false);
         world.run(5);

@@ -74,9 +74,9 @@ impl Core {
             self.logs_mismatch_at = now.uptime + MISMATCH_LOG_INTERVAL;
             tracing::error!(
                 zxid = %txn.header.zxid, mismatches = self.digest_mismatches,
-                "the digest of the tree differs from the leader's, so one of the two has wrong data. Unless a majority \
-                 has the leader's digest, each member serves its own: compare all members with `zoobridge server tool \
-                 verify --server`, and see docs/server/recovery.md#diverged-data"
+                "the digest of the tree differs from the leader's, so one of the two has wrong data. Unless a repair \
+                 follows, each member serves its own: compare all members with `zoobridge server tool verify \
+                 --server`, and see docs/server/recovery.md#diverged-data"
             );
         }
     }
