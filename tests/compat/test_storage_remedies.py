@@ -140,7 +140,8 @@ def test_follower_that_begins_to_differ_from_a_majority_is_repaired(processes):
 def test_leader_that_lacks_a_znode_is_reset(processes):
     members = with_wrong_member(processes, 3, 1, 2)
     assert "`zoobridge server tool verify --server`" in members.logged(1, "differs from the leader's")
-    run(zoobridge(), "server", "--config", members[2].config, "--check")
+    checked = attempt(zoobridge(), "server", "--config", members[2].config, "--check")
+    assert checked.returncode == 1 and "This member can start" in checked.stderr
     members.start(2)
     assert_right(members, 1, 2)
     advice = compare(members).stderr
@@ -215,13 +216,31 @@ def test_member_that_differs_is_backed_up_and_restored(processes, tmp_path):
     members = with_wrong_member(processes, 3, 1)
     good = tmp_path / "backups/20200101T000000Z"
     members.tool("backup", "--dir", members[2].data, "--to", good)
-    made = members.tool("backup", "--dir", members[1].data, "--to", good.parent, "--keep", 1)
-    assert "mismatches=" in made.stdout and "--accept-digest-mismatches" in made.stderr and good.exists()
+    backup = ("backup", "--dir", members[1].data, "--to")
+    assert "digests do not match" in members.tool_refusal(*backup, good.parent, "--keep", 1)
+    assert members.tool("backups", "--dir", good.parent).stdout == f"backup path={good}\n"
+    made = members.tool(*backup, tmp_path / "differing")
+    assert "mismatches=" in made.stdout and "--accept-digest-mismatches" in made.stderr
     restored = Server(processes)
-    restore = ("restore", "--from", max(good.parent.glob("2*")), "--dir", restored.data, "--end-sessions")
+    restore = ("restore", "--from", tmp_path / "differing", "--dir", restored.data, "--end-sessions")
     assert "pass --accept-digest-mismatches" in members.tool_refusal(*restore) and not [*restored.data.iterdir()]
     members.tool(*restore, "--accept-digest-mismatches")
     assert read(restored.start(), "/data") == b"right"
+
+
+def test_standalone_server_that_differs_from_its_log_is_backed_up_only_as_a_stream(processes, tmp_path):
+    tool = (zoobridge(), "server", "tool")
+    server = Server(processes).start()
+    create(server, "/data", b"right")
+    server.stop()
+    lose_znode(server)
+    assert attempt(zoobridge(), "server", "--config", server.config, "--check").returncode == 1
+    refused = attempt(*tool, "backup", "--dir", server.data, "--to", tmp_path / "backup")
+    assert refused.returncode == 1 and "use `--to -`" in refused.stderr
+    with (tmp_path / "backup.tar").open("wb") as output:
+        subprocess.run([*tool, "backup", "--dir", server.data, "--to", "-"], stdout=output, check=True)
+    run(*tool, "restore", "--from", output.name, "--dir", server.data, "--replace", "--accept-digest-mismatches")
+    assert read(server.start(), "/lost") == b"right"
 
 
 # Damaged files

@@ -128,17 +128,13 @@ fn check(config: &ServerConfig, lacks_flags: bool) -> anyhow::Result<()> {
         bail!(closed_port_message(port));
     }
     ensure!(!lacks_flags, "some JVM flags would not be in force: add the keys in the warning to zoo.cfg");
-    if data.mismatches > 0 {
-        // The log of a member has the digests of its leader, whose tree may be the wrong one.
-        ensure!(
-            config.ensemble.is_some(),
-            "the data differ from their digests: run `zoobridge server tool verify`"
-        );
-        tracing::warn!(
-            mismatches = data.mismatches,
-            "this member can start, but its data have differed from its leader's: see docs/server/recovery.md#diverged-data"
-        );
-    }
+    // The log of a member has the digests of its leader, whose tree may be the wrong one.
+    let of_member = ". This member can start nevertheless: see docs/server/recovery.md#diverged-data";
+    ensure!(
+        data.mismatches == 0,
+        "the data differ from their digests: run `zoobridge server tool verify`{}",
+        if config.ensemble.is_some() { of_member } else { "" }
+    );
     let mode = if config.ensemble.is_some() { "member" } else { "standalone" };
     Ok(writeln!(io::stdout(), "good mode={mode} last={} znodes={}", data.last, data.znodes)?)
 }

@@ -94,6 +94,12 @@ pub enum BackupError {
          they are, pass --accept-digest-mismatches"
     )]
     Mismatches(u64),
+    /// The digests in the data to back up do not match their tree.
+    #[error(
+        "{0} digests do not match the tree: use another backup, or back up another member. To back up these data as they \
+         are, use `--to -` without --keep"
+    )]
+    SourceMismatches(u64),
     /// A fuzzy snapshot without all of the transactions whose effects it holds.
     #[error(
         "the logs end with {last}, but the snapshot is complete only with {needed}: use another backup, \
@@ -153,6 +159,34 @@ impl Archive {
     /// # Errors
     /// See [`BackupError`]. `dest` then has no manifest, so it cannot be mistaken for a backup.
     pub fn back_up(&self, dest: &Path, depth: Depth) -> Result<Backup, BackupError> {
+        let made = self.copy_and_check(dest, depth)?;
+        if made.mismatches > 0 {
+            return Err(BackupError::SourceMismatches(made.mismatches));
+        }
+        self.add_manifest(dest, made)
+    }
+
+    /// Like [`back_up`](Self::back_up), but only counts digest mismatches. The log of a member has the digests of its
+    /// leader, whose tree may be the wrong one.
+    ///
+    /// # Errors
+    /// See [`BackupError`].
+    pub fn back_up_despite_mismatches(&self, dest: &Path, depth: Depth) -> Result<Backup, BackupError> {
+        self.add_manifest(dest, self.copy_and_check(dest, depth)?)
+    }
+
+    /// Whether this is the data directory of a member. A standalone server writes no epoch files.
+    #[must_use]
+    pub fn is_of_member(&self) -> bool {
+        super::epochs::NAMES.iter().any(|name| self.files.exists(&self.directories.snapshots.join(name)))
+    }
+
+    fn add_manifest(&self, dest: &Path, made: Backup) -> Result<Backup, BackupError> {
+        self.files.replace(dest, LIST, &manifest(&made.files, made.last))?;
+        Ok(made)
+    }
+
+    fn copy_and_check(&self, dest: &Path, depth: Depth) -> Result<Backup, BackupError> {
         let directories = Directories::new(dest, dest);
         self.refuse_unless_empty(dest)?;
         let (parts, _) = self.select(depth)?;
@@ -162,7 +196,6 @@ impl Archive {
         self.files.sync_dir(&directories.snapshots)?;
         let LoadedState { last, znodes, mismatches } =
             Archive { directories, ..self.clone() }.check(Moment::Now)?;
-        self.files.replace(dest, LIST, &manifest(&files, last))?;
         Ok(Backup { files, last, znodes: Some(znodes), mismatches })
     }
 

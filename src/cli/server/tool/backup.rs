@@ -80,7 +80,10 @@ pub(super) fn back_up(args: &BackupArgs, lines: &mut Lines) -> anyhow::Result<()
         );
         archive.stream_backup(&mut io::stdout().lock(), depth)?
     } else if let Some(keep) = args.keep {
+        // A scheduled backup with mismatches must fail, and never replace a good one.
         retention::add(&args.to, keep.into(), lines, |dir| Ok(archive.back_up(dir, depth)?))?
+    } else if archive.is_of_member() {
+        archive.back_up_despite_mismatches(&args.to, depth)?
     } else {
         archive.back_up(&args.to, depth)?
     };

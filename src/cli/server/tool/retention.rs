@@ -32,10 +32,6 @@ pub(super) fn add(
     let new = dir.join(Timestamp::now().strftime(NAME).to_string());
     let made = make(&new)?;
     lines.print(&Line::of("created").with("path", new.display().to_string()))?;
-    if made.mismatches > 0 {
-        tracing::warn!("no older backup is deleted, because this one has digest mismatches");
-        return Ok(made);
-    }
     remove(&older[..(older.len() + 1).saturating_sub(keep)], lines)?;
     Ok(made)
 }

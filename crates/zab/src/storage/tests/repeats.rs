@@ -117,7 +117,9 @@ fn a_backup_is_restored_to_any_time() {
     for logs in REPEATING {
         let place = written(0, logs);
         let backup = tempfile::tempdir().unwrap();
-        Archive::open(&root(&place), &root(&place)).back_up(backup.path(), Depth::Newest).unwrap();
+        Archive::open(&root(&place), &root(&place))
+            .back_up_despite_mismatches(backup.path(), Depth::Newest)
+            .unwrap();
         for last in 1..=6 {
             let restored = Place::directory();
             let target = RestoreTarget {
