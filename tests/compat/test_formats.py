@@ -211,11 +211,11 @@ def test_consumers_find_exactly_the_ready_endpoints(zoobridge, network, processe
         one.start()
         # One at a time: a starting JVM needs most of a small machine.
         eventually(f"{one.name} finds the endpoints", lambda: one.knows(PODS[:2]))
-    steps(api, bridge, consumers)
+    steps(api, bridge, kazoo, consumers)
     assert bridge.poll() is None
 
 
-def steps(api, bridge, consumers):
+def steps(api, bridge, kazoo, consumers):
     def converge(what, pods):
         started, waiting = time.monotonic(), list(consumers)
         while waiting:
@@ -242,6 +242,9 @@ def steps(api, bridge, consumers):
     # Every provider of Dubbo gets another name, and the application another revision.
     slower = {name: "methods=create,get&timeout=3000" for name in ("dubbo-parameters", "dubbo3-parameters")}
     api.service({**ANNOTATIONS, **slower})
+    providers = f"/dubbo/{INTERFACE}/providers"
+    eventually("all providers are renamed", lambda: {"timeout%3D3000" in name for name in kazoo.get_children(providers)} == {True})
+    # The consumers call while they switch.
     time.sleep(8)
     converge("parameters changed", [PODS[0], PODS[2]])
     no_call_failed(consumers)

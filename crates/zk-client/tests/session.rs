@@ -113,17 +113,23 @@ async fn pings_keep_an_idle_session_alive() {
     let (session, _) =
         place.attach(Opening::New { timeout: Duration::from_secs(4) }, Options::default()).await.unwrap();
     let path = create(&session, &place.path("e"), CreateMode::Ephemeral).await;
+    expired_session(&place).await;
     let (witness, _) = place.open().await;
-    tokio::time::sleep(session.credentials().timeout * 2).await;
     assert!(witness.exists(&path).await.unwrap().is_some());
 }
 
 #[tokio::test]
 async fn a_detached_session_expires_and_cannot_be_resumed() {
     let place = Place::new("expiry").await;
+    let credentials = expired_session(&place).await;
+    assert!(matches!(place.resume(&credentials).await, Err(AttachError::Expired(_))));
+}
+
+/// Opens and detaches a session, and waits until the server has expired it.
+async fn expired_session(place: &Place) -> Credentials {
     let (session, _) =
         place.attach(Opening::New { timeout: Duration::from_secs(4) }, Options::default()).await.unwrap();
-    let path = create(&session, &place.path("e"), CreateMode::Ephemeral).await;
+    let path = create(&session, &place.path("detached"), CreateMode::Ephemeral).await;
     let credentials = session.credentials();
     drop(session);
     let (witness, _) = place.open().await;
@@ -134,7 +140,7 @@ async fn a_detached_session_expires_and_cannot_be_resumed() {
     })
     .await
     .expect("the ephemeral goes");
-    assert!(matches!(place.resume(&credentials).await, Err(AttachError::Expired(_))));
+    credentials
 }
 
 #[tokio::test]

@@ -26,6 +26,7 @@ mod sessions;
 mod test_server;
 mod tls;
 mod virtual_clock;
+mod warnings;
 mod watches;
 mod wire;
 mod words;

@@ -8,6 +8,7 @@ use zk_wire::password::derived_password;
 use zk_wire::reply::Response;
 use zk_wire::request::Request;
 
+use crate::ensemble::eventually;
 use crate::place::{Place, short_ticks};
 use crate::wire::{Client, connect_request, create, exists};
 
@@ -163,10 +164,13 @@ async fn pings_keep_a_session_alive_beyond_its_timeout() {
     let mut client = Client::with_session(place.address, 2_000).await;
     let path = client.create(&place.path("e"), CreateMode::Ephemeral).await;
     let mut witness = place.client().await;
-    for _ in 0..12 {
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+    let mut silent = Client::with_session(place.address, 2_000).await;
+    let control = silent.create(&place.path("control"), CreateMode::Ephemeral).await;
+    eventually("a later session without pings expires", async || {
         client.is_served().await;
-    }
+        witness.call(exists(&control, false)).await == Err(ErrorCode::NoNode)
+    })
+    .await;
     assert_eq!(witness.stat(&path).await.ephemeral_owner, client.session);
 }
 

@@ -18,6 +18,7 @@ use zk_wire::ids::SessionId;
 use zk_wire::reply::Response;
 use zk_wire::request::{CreateRequest, Request};
 
+use crate::warnings::Warnings;
 use crate::wire::{Client, connect_request, get};
 
 pub(crate) struct Authority {
@@ -310,9 +311,11 @@ async fn certificates_are_swapped_while_running() {
     let second = secure.authority.server("second");
     // A partially written file first: the old key stays in use.
     let key = secure.dir.path().join("key.pem");
+    let first = shown(&secure.dial(Some(&bob)).await.unwrap());
+    let warnings = Warnings::record();
     std::fs::write(&key, "-----BEGIN PRIVATE KEY-----\n").unwrap();
-    tokio::time::sleep(Duration::from_millis(1500)).await;
-    assert_ne!(&shown(&secure.dial(Some(&bob)).await.unwrap()), second.certificate.der());
+    warnings.wait_for("cannot use the changed keys", 1).await;
+    assert_eq!(shown(&secure.dial(Some(&bob)).await.unwrap()), first);
     second.write(&key);
     let mut swapped = false;
     for _ in 0..300 {

@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use zk_wire::codes::CreateMode;
 
+use super::start;
 use crate::ensemble::{Ensemble, Member, eventually};
 use crate::wire::{create, set};
 
@@ -58,15 +58,21 @@ fn snapshots(member: &Member) -> Vec<i64> {
 
 /// At the configured rate the snapshot takes ten minutes.
 pub(super) async fn snapshots_are_written_at_their_rate(ensemble: &mut Ensemble, at: usize) {
-    let member = &ensemble.members[at];
+    begin_snapshot(&ensemble.members[at]).await;
+    let control = start("snapCount=30").await;
+    begin_snapshot(&control.members[at]).await;
+    eventually("the control has written its snapshot", async || snapshots(&control.members[at]).len() > 1)
+        .await;
+    assert_eq!(snapshots(&ensemble.members[at]), [0]);
+}
+
+async fn begin_snapshot(member: &Member) {
     let mut client = member.client().await;
     for n in 0..10 {
         client.call(create(&format!("/{n}"), &[7; 64 << 10], CreateMode::Persistent)).await.unwrap();
     }
     // A snapshot begins with a new log.
     write_until(member, 1, || files(&member.dir, "log.").len() > 1).await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(snapshots(member), [0]);
 }
 
 pub(super) async fn slow_syncs_are_counted(_: &Ensemble, member: &Member) {

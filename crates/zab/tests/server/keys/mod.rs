@@ -2,6 +2,8 @@
 //!
 //! Each row of the table starts an ensemble with some lines of `zoo.cfg`, and runs a check at each member. A key that is
 //! in no row fails [`every_honoured_key_is_tested`].
+//!
+//! To show that a key prevents something, a check waits until it happens in a `control` ensemble without that key.
 
 mod clients;
 mod files;

@@ -7,6 +7,7 @@ use zk_wire::multi::{MultiResult, MultiResults, WriteOp};
 use zk_wire::reply::Response;
 use zk_wire::request::Request;
 
+use super::start;
 use crate::aging::{container, ttl, wait_for_deletion};
 use crate::ensemble::{Ensemble, Member};
 use crate::quotas::set_quota;
@@ -166,6 +167,11 @@ pub(super) async fn one_znode_is_deleted_in_a_minute(ensemble: &mut Ensemble, at
     client.call(ttl("/first", 1)).await.unwrap();
     wait_for_deletion(&mut client, "/first").await;
     client.call(ttl("/second", 1)).await.unwrap();
-    tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+    let control = start("extendedTypesEnabled=true\nznode.container.checkIntervalMs=20").await;
+    let mut other = control.members[at].client().await;
+    for path in ["/first", "/second"] {
+        other.call(ttl(path, 1)).await.unwrap();
+        wait_for_deletion(&mut other, path).await;
+    }
     client.stat("/second").await;
 }

@@ -1,15 +1,14 @@
 //! Checks of the keys that decide whether a member starts, and which role it has.
 
 use std::net::TcpListener;
-use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
 use zk_wire::codes::CreateMode;
 use zk_wire::password::derived_password;
 
 use super::files::files;
 use crate::ensemble::{Ensemble, Member, eventually};
 use crate::members::joining;
+use crate::warnings::Warnings;
 
 /// The cause of a start that must fail.
 pub(super) async fn refusal(member: &Member, overrides: &[&str]) -> String {
@@ -56,9 +55,14 @@ pub(super) async fn a_taken_election_port_is_retried(ensemble: &mut Ensemble, at
     .await;
     assert!(refusal(member, &["electionPortBindRetry=1"]).await.contains("AddrInUse"));
     {
+        let warnings = Warnings::record();
+        let retry = format!("retrying address={}:{}", member.address.ip(), member.ports[1]);
         let mut start = std::pin::pin!(member.start());
-        // The default gives up after two seconds.
-        assert!(timeout(Duration::from_secs(3), &mut start).await.is_err());
+        // The default gives up after two retries.
+        tokio::select! {
+            () = &mut start => panic!("it has started without its port"),
+            () = warnings.wait_for(&retry, 3) => {}
+        }
         drop(taken);
         start.await;
     }
@@ -94,7 +98,12 @@ pub(super) async fn a_member_without_data_waits_for_the_operator(ensemble: &mut 
     std::fs::create_dir(member.dir.join("version-2")).unwrap();
     member.start().await;
     if member.kind == "participant" {
-        sleep(Duration::from_secs(2)).await;
+        let reporter = member.server.as_ref().unwrap().reporter();
+        eventually("it abstains although it has the votes of all others", async || {
+            let cause = reporter.query_core(|core| core.why_leaderless()).await.flatten();
+            cause.is_some_and(|cause| cause.contains("db.autocreate") && !cause.contains("Missing voters"))
+        })
+        .await;
         assert_eq!(member.mode().await, None, "it has voted");
         member.stop().await;
         std::fs::write(member.dir.join("initialize"), "").unwrap();

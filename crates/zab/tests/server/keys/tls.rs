@@ -1,13 +1,12 @@
 //! Checks of the keys for key stores and handshakes, on the ports for clients and for members.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use rustls::ProtocolVersion;
-use tokio::time::{sleep, timeout};
 use zk_wire::codes::{CreateMode, ErrorCode};
 
 use super::security::AUTHORITY;
+use super::start;
 use super::startup::refusal;
 use crate::ensemble::{Ensemble, Member, eventually};
 use crate::security::create_for;
@@ -70,10 +69,15 @@ pub(super) async fn handshakes_have_their_timeout(ensemble: &mut Ensemble, at: u
     let member = &ensemble.members[at];
     let mut client = Client::dial(secure_port(member)).await;
     let mut peer = Client::dial(election_port(member)).await;
-    let closed = async {
-        tokio::select! { _ = client.rest() => "client", _ = peer.rest() => "member" }
-    };
-    assert_eq!(timeout(Duration::from_secs(6), closed).await.ok(), None);
+    let control = start("$TLS\nsslQuorum=true").await;
+    let is_closed = async |address| Client::dial(address).await.rest().await;
+    let other = &control.members[at];
+    tokio::select! {
+        biased;
+        _ = client.rest() => panic!("the client was closed"),
+        _ = peer.rest() => panic!("the member was closed"),
+        _ = async { tokio::join!(is_closed(secure_port(other)), is_closed(election_port(other))) } => {}
+    }
 }
 
 /// Replaces the key store. Returns a function that tells on how many of two ports the member shows the new key.
@@ -99,21 +103,27 @@ pub(super) async fn certificates_are_reloaded(ensemble: &mut Ensemble, at: usize
 
 pub(super) async fn certificates_are_not_reloaded(ensemble: &mut Ensemble, at: usize) {
     let renewed = replace_key(ensemble, at);
-    // The files are checked every second.
-    sleep(Duration::from_millis(2_500)).await;
+    let mut control =
+        start("$TLS\nsslQuorum=true\nclient.certReload=true\nsslQuorumReloadCertFiles=true").await;
+    // A whole interval lies between two reloads.
+    for _ in 0..2 {
+        certificates_are_reloaded(&mut control, at).await;
+    }
     assert_eq!(renewed().await, 0);
 }
 
 /// The members' certificate is for their address, and that of the caller is not.
 pub(super) async fn the_host_of_a_caller_is_not_verified(ensemble: &mut Ensemble, at: usize) {
-    let member = &mut ensemble.members[at];
-    let address = election_port(member);
+    let control = start("$TLS\nsslQuorum=true\nssl.quorum.clientHostnameVerification=true").await;
     let caller = AUTHORITY.client("caller");
-    let call = async || Client::over(dial(address, &AUTHORITY, Some(&caller)).await.unwrap());
-    assert!(timeout(Duration::from_secs(1), call().await.rest()).await.is_err(), "it was closed");
-    member.stop().await;
-    member.server = Some(member.started(&["ssl.quorum.clientHostnameVerification=true"]).await.unwrap());
-    call().await.is_closed().await;
-    ensemble.serving().await;
-    ensemble.members[at].client().await.create("/a", CreateMode::Persistent).await;
+    let call = async |member: &Member| {
+        Client::over(dial(election_port(member), &AUTHORITY, Some(&caller)).await.unwrap())
+    };
+    let mut accepted = call(&ensemble.members[at]).await;
+    tokio::select! {
+        biased;
+        _ = accepted.rest() => panic!("it was closed"),
+        () = async { call(&control.members[at]).await.is_closed().await } => {}
+    }
+    control.members[at].client().await.create("/a", CreateMode::Persistent).await;
 }
