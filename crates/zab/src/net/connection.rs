@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
@@ -380,6 +380,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let wanted = self.announced()?;
         self.buffer.advance(4);
         self.fill(wanted).await?;
+        // A long message takes the buffer along. Otherwise an idle connection would keep that memory.
+        if wanted > MAX_READ_BYTES && self.buffer.len() == wanted {
+            self.read_bytes = MIN_READ_BYTES;
+            return Ok(std::mem::take(&mut self.buffer).freeze());
+        }
         Ok(self.buffer.split_to(wanted).freeze())
     }
 
@@ -411,7 +416,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     async fn fill(&mut self, wanted: usize) -> Result<(), ReadError> {
         while self.buffer.len() < wanted {
             self.buffer.reserve(self.read_bytes);
-            let read = self.socket.read_buf(&mut self.buffer).await?;
+            // No other message shares the buffer of a long one.
+            let limit = if wanted > MAX_READ_BYTES { wanted - self.buffer.len() } else { MAX_READ_BYTES };
+            let read = self.socket.read_buf(&mut (&mut self.buffer).limit(limit)).await?;
             if read == 0 {
                 return Err(ReadError::Closed);
             }
@@ -587,6 +594,24 @@ mod tests {
             let input = self.inputs.recv().await;
             assert!(matches!(input, Some(Input::Closed(ID))), "{input:?}");
             assert!(self.inputs.recv().await.is_none(), "once");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_buffer_of_a_long_message_is_released_with_it() {
+        let messages = [vec![1; 10], vec![2; 600_000], vec![3; MAX_READ_BYTES + 1], vec![4; 10]];
+        let mut sent = Vec::new();
+        for message in &messages {
+            sent.put_u32(u32::try_from(message.len()).unwrap());
+            sent.put_slice(message);
+        }
+        let share = outstanding().share();
+        let settings =
+            ConnectionSettings { id: ID, max_frame: 1 << 20, first_message: FIRST_MESSAGE_TIMEOUT, share };
+        let mut reader = FrameReader::new(settings, &sent[..]);
+        for message in messages {
+            assert_eq!(reader.frame().await.unwrap(), message);
+            assert!(!reader.buffer.try_reclaim(MAX_READ_BYTES));
         }
     }
 

@@ -210,8 +210,7 @@ impl Changes {
     /// The ephemerals that a session will own, in order. The time does not depend on the changes of other sessions.
     #[must_use]
     pub fn ephemerals(&self, tree: &Tree, session: SessionId) -> BTreeSet<String> {
-        let unchanged =
-            tree.ephemerals(session).map(|path| &**path).filter(|path| self.find(tree.key(path)).is_none());
+        let unchanged = tree.ephemerals(session).filter(|path| self.find(tree.key(path)).is_none());
         let changed = self
             .by_owner
             .range((session.0, 0)..=(session.0, u32::MAX))

@@ -17,8 +17,9 @@ use super::entry::Entry;
 
 /// The number of delivered transactions kept for members that reconnect (`commitLogCount`).
 pub const KEPT: usize = 500;
-/// The maximum total size of those transactions, in bytes.
-const KEPT_BYTES: usize = 64 << 20;
+/// The maximum total size of those transactions, in bytes. They take two to three times as much memory, since each is
+/// kept both encoded and decoded.
+const KEPT_BYTES: usize = 8 << 20;
 
 /// How to synchronise another member's log before transactions are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -199,7 +199,7 @@ impl Core {
     #[must_use]
     pub fn sessions_view(&self) -> SessionsView {
         let ephemerals =
-            self.tree.owners().into_iter().map(|id| (id, self.tree.ephemerals(id).cloned().collect()));
+            self.tree.owners().into_iter().map(|id| (id, self.tree.ephemerals(id).map(Arc::from).collect()));
         SessionsView {
             expiry: self.sessions.expiry().collect(),
             ephemerals: ephemerals.collect(),

@@ -136,10 +136,9 @@ impl<'a> Read<'a> {
 
     fn get_ephemerals(&self, prefix: &str) -> Response {
         // The znode with the session's identities is internal to the server.
-        let below = |path: &&std::sync::Arc<str>| {
-            (prefix.trim().is_empty() || path.starts_with(prefix)) && !path.starts_with(OWNERS)
-        };
-        let strings = self.tree.ephemerals(self.session).filter(below).map(|path| path.to_string()).collect();
+        let below =
+            |path: &&str| (prefix.trim().is_empty() || path.starts_with(prefix)) && !path.starts_with(OWNERS);
+        let strings = self.tree.ephemerals(self.session).filter(below).map(str::to_owned).collect();
         Response::Strings(StringsResponse { strings })
     }
 

@@ -8,6 +8,7 @@ use crate::config::ReaperConfig;
 use crate::server::now::Now;
 use crate::tree::Tree;
 use crate::tree::node::{Node, Owner};
+use crate::tree::node_id::NodeId;
 
 /// Searches the tree at intervals, a part at a time, and returns the paths at an even rate.
 #[derive(Debug)]
@@ -18,8 +19,8 @@ pub struct Reaper {
     /// When to continue.
     next: Duration,
     found: VecDeque<Arc<str>>,
-    /// The last path checked, while a search is in progress.
-    place: Option<Arc<str>>,
+    /// The last znode checked, while a search is in progress.
+    place: Option<NodeId>,
 }
 
 /// The number of znodes checked at once, so that requests do not wait long.
@@ -69,24 +70,25 @@ impl Reaper {
     fn search(&mut self, now: Now, tree: &Tree) {
         let mut seen = 0;
         let mut last = None;
-        for (path, node) in tree.reapable(self.place.as_deref()).take(PART) {
+        for (id, node) in tree.reapable(self.place).take(PART) {
             seen += 1;
-            last = Some(path);
+            last = Some(id);
             if !self.config.ttl_is_asked_for
                 && matches!(Owner::of(node.persisted().ephemeral_owner), Owner::Ttl(_))
             {
                 self.config.ttl_is_asked_for = true;
                 tracing::warn!(
-                    path = &**path,
+                    path = node.path(),
                     "some znodes have a TTL; set extendedTypesEnabled=true in zoo.cfg, or Apache ZooKeeper deletes \
                      them when it starts on this data"
                 );
             }
             if self.is_due(now, node) {
-                self.found.push_back(Arc::clone(path));
+                self.found.push_back(node.path().into());
             }
         }
-        self.place = last.filter(|_| seen == PART).cloned();
+        self.found.make_contiguous().sort_unstable();
+        self.place = last.filter(|_| seen == PART);
     }
 
     fn is_due(&self, now: Now, node: Node<'_>) -> bool {

@@ -47,9 +47,9 @@ pub struct Tree {
     nodes: Znodes,
     acls: AclTable,
     sessions: BTreeMap<SessionId, i32>,
-    ephemerals: HashMap<SessionId, BTreeSet<Arc<str>>>,
+    ephemerals: HashMap<SessionId, BTreeSet<NodeId>>,
     /// Containers and TTL znodes, for the reaper.
-    reapable: BTreeSet<Arc<str>>,
+    reapable: BTreeSet<NodeId>,
     quotas: Quotas,
     digest: Digest,
     /// The znode that was changed most recently, with its digest. Often it is the parent of the next znode, too.
@@ -201,8 +201,11 @@ impl Tree {
     }
 
     /// Paths of a session's ephemerals, in order.
-    pub fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = &Arc<str>> {
-        self.ephemerals.get(&session).into_iter().flatten()
+    pub fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = &str> {
+        let ids = self.ephemerals.get(&session).into_iter().flatten();
+        let mut paths: Vec<&str> = ids.filter_map(|id| self.nodes.node(*id)).map(Node::path).collect();
+        paths.sort_unstable();
+        paths.into_iter()
     }
 
     /// Sessions that own ephemerals, in order.
@@ -211,11 +214,10 @@ impl Tree {
         self.ephemerals.keys().copied().collect()
     }
 
-    /// Containers and TTL znodes whose paths come after `start_after`, sorted by path.
-    pub fn reapable(&self, start_after: Option<&str>) -> impl Iterator<Item = (&Arc<str>, Node<'_>)> {
+    /// Containers and TTL znodes whose numbers come after `start_after`, sorted by number.
+    pub fn reapable(&self, start_after: Option<NodeId>) -> impl Iterator<Item = (NodeId, Node<'_>)> {
         let from = start_after.map_or(Bound::Unbounded, Bound::Excluded);
-        let paths = self.reapable.range::<str, _>((from, Bound::Unbounded));
-        paths.filter_map(|path| Some((path, self.get(path)?)))
+        self.reapable.range((from, Bound::Unbounded)).filter_map(|id| Some((*id, self.nodes.node(*id)?)))
     }
 
     /// The path whose quota applies to `path`, and the limits that this many more znodes and bytes would exceed.
@@ -399,9 +401,9 @@ impl Tree {
             // The snapshot may lack the session, which `Tree::owner` needs.
             if let Owner::Session(session) = self.owner(owner)
                 && self.nodes.node(existing).is_some_and(|node| node.persisted().ephemeral_owner == owner)
-                && self.reapable.remove(path)
+                && self.reapable.remove(&existing)
             {
-                self.ephemerals.entry(session).or_default().insert(path.into());
+                self.ephemerals.entry(session).or_default().insert(existing);
             }
             let replaced = self.nodes.node(existing).map(Node::acl);
             self.nodes.set_acl(existing, acl_key, |_| {});
@@ -603,7 +605,7 @@ impl Tree {
         for path in listed {
             self.delete(header.zxid, path, events);
         }
-        let left: Vec<Arc<str>> = self.ephemerals(header.session).cloned().collect();
+        let left: Vec<String> = self.ephemerals(header.session).map(str::to_owned).collect();
         for path in left {
             self.delete(header.zxid, &path, events);
         }
@@ -668,16 +670,16 @@ impl Tree {
         let path = key.path();
         self.digest = self.digest.plus(Digest::of_node(path, data, stat));
         self.data_bytes += (path.len() + data.map_or(0, <[u8]>::len)) as u64;
+        let id = self.nodes.insert(key, data, acl, stat);
         match self.owner(stat.ephemeral_owner) {
             Owner::None => {}
             Owner::Session(session) => {
-                self.ephemerals.entry(session).or_default().insert(path.into());
+                self.ephemerals.entry(session).or_default().insert(id);
             }
             Owner::Container | Owner::Ttl(_) => {
-                self.reapable.insert(path.into());
+                self.reapable.insert(id);
             }
         }
-        let id = self.nodes.insert(key, data, acl, stat);
         if let Some(parent) = parent {
             self.nodes.add_child(parent, id);
         }
@@ -696,11 +698,11 @@ impl Tree {
         self.acls.release(acl);
         match Owner::of(stat.ephemeral_owner) {
             Owner::None => {}
-            Owner::Session(session) => self.forget_ephemeral(session, path),
+            Owner::Session(session) => self.forget_ephemeral(session, id),
             Owner::Container | Owner::Ttl(_) => {
-                if !self.reapable.remove(path) {
+                if !self.reapable.remove(&id) {
                     // See `Tree::owner`. The session may have ended by now.
-                    self.forget_ephemeral(SessionId(stat.ephemeral_owner), path);
+                    self.forget_ephemeral(SessionId(stat.ephemeral_owner), id);
                 }
             }
         }
@@ -710,10 +712,10 @@ impl Tree {
         bytes as i64
     }
 
-    fn forget_ephemeral(&mut self, session: SessionId, path: &str) {
-        if let Some(paths) = self.ephemerals.get_mut(&session) {
-            paths.remove(path);
-            if paths.is_empty() {
+    fn forget_ephemeral(&mut self, session: SessionId, id: NodeId) {
+        if let Some(owned) = self.ephemerals.get_mut(&session) {
+            owned.remove(&id);
+            if owned.is_empty() {
                 self.ephemerals.remove(&session);
             }
         }

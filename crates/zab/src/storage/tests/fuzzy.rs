@@ -123,7 +123,7 @@ impl Running {
             }
             Step::CloseSession(session) => {
                 let session = SessionId(*session);
-                let paths = self.tree.ephemerals(session).map(|path| path.to_string()).collect();
+                let paths = self.tree.ephemerals(session).map(str::to_owned).collect();
                 self.commit(session, Txn::CloseSession(Some(paths)));
             }
             Step::Renew(znode) => {
@@ -193,7 +193,10 @@ fn check_replay(before: &[Step], during: &[Step], compression: SnapshotCompressi
     for session in [SessionId(1), SessionId(2)] {
         assert!(tree.ephemerals(session).eq(running.tree.ephemerals(session)));
     }
-    assert!(tree.reapable(None).map(|(path, _)| path).eq(running.tree.reapable(None).map(|(path, _)| path)));
+    let reapable = |tree: &Tree| -> std::collections::BTreeSet<String> {
+        tree.reapable(None).map(|(_, node)| node.path().to_owned()).collect()
+    };
+    assert_eq!(reapable(&tree), reapable(&running.tree));
 }
 
 proptest! {
