@@ -24,7 +24,7 @@ def exchange(connection: socket.socket, request: bytes) -> bytes:
 
 
 class LargeSession:
-    """A session that nobody renews. `znodes` is rounded down to a multiple of eight."""
+    """A session that nobody renews, on a connection that stays open. `znodes` is rounded down to a multiple of eight."""
 
     def __init__(self, port: int, number: int, znodes: int, path_bytes: int) -> None:
         self.id = 0
@@ -33,10 +33,10 @@ class LargeSession:
         paths = [f"{directory}/10.1.0.{pod}".ljust(path_bytes, "x") for directory in directories for pod in range(PODS)]
         self.last_path = max(paths)
         creates = [Create(path, b"", OPEN_ACL_UNSAFE, flags) for flags, group in enumerate((directories, paths)) for path in group]
-        with socket.create_connection(("127.0.0.1", port), TIMEOUT) as connection:
-            assert self.attach(connection, LONG_TIMEOUT_MS)
-            reply = exchange(connection, struct.pack(">ii", 1, Transaction.type) + Transaction(creates).serialize())
-            assert reply[12:20] == struct.pack(">ii", 0, Create.type), "the multi has failed; it must fit into jute.maxbuffer"
+        connection = cleanup.enter_context(socket.create_connection(("127.0.0.1", port), TIMEOUT))
+        assert self.attach(connection, LONG_TIMEOUT_MS)
+        reply = exchange(connection, struct.pack(">ii", 1, Transaction.type) + Transaction(creates).serialize())
+        assert reply[12:20] == struct.pack(">ii", 0, Create.type), "the multi has failed; it must fit into jute.maxbuffer"
 
     def attach(self, connection: socket.socket, timeout_ms: int) -> bool:
         request = Connect(0, 0, timeout_ms, self.id, self.password, False)
