@@ -22,17 +22,8 @@ PAGES = ("search", "overview", "details")
 VIEWERS = 20
 
 
-def start_server(directory: str, kind: str, registry: AgedRegistry | None = None) -> Server:
-    server = Server(Processes(pathlib.Path(directory)), kind, "maxClientCnxns=0", "maxSessionTimeout=120000", version="3.4.14")
-    if registry:
-        registry.write_snapshot(server.data)
-    return server.start("env", "_JAVA_OPTIONS=-Xmx2g")
-
-
-def speed(kind: str, options: str) -> dict[str, str]:
-    with tempfile.TemporaryDirectory() as directory, cleanup:
-        command = f"dashboard {options} --viewers {VIEWERS} --server {start_server(directory, kind).address}"
-        figures = medians(str(zoobridge()), command, rounds=1)
+def speed(options: str) -> dict[str, str]:
+    figures = medians(str(zoobridge()), f"dashboard {options} --viewers {VIEWERS}", rounds=1)
     rows = {"First rows": number(figures["first_rows_s"], "s"), "Whole registry": number(figures["total_s"], "s")}
     rows |= {f"Slowest {page}, one viewer": number(figures[f"{page}_max_ms"], "ms") for page in PAGES}
     for page in PAGES:
@@ -49,7 +40,9 @@ def cpu_seconds(server: Server) -> float:
 
 def cost(kind: str, registry: AgedRegistry) -> dict[str, str]:
     with tempfile.TemporaryDirectory() as directory, cleanup:
-        server = start_server(directory, kind, registry)
+        server = Server(Processes(pathlib.Path(directory)), kind, "maxSessionTimeout=120000", version="3.4.14")
+        registry.write_snapshot(server.data)
+        server.start("env", "_JAVA_OPTIONS=-Xmx2g")
         relay = RecordingRelay(server.port)
         cpu_before = cpu_seconds(server)
         dashboard = Dashboard(zoobridge(), server.processes, "--server", f"127.0.0.1:{relay.port}", "--kubeconfig", os.devnull)
@@ -74,8 +67,9 @@ def cost(kind: str, registry: AgedRegistry) -> dict[str, str]:
         return rows | {f"Further requests for {VIEWERS} viewers": str(relay.requests_with("/") - requests)}
 
 
-def by_server(title: str, columns: list[dict[str, str]]) -> str:
-    return table([title, *SERVERS.values()], [[name, *(column[name] for column in columns)] for name in columns[0]])
+def side_by_side(title: str, columns: dict[str, dict[str, str]]) -> str:
+    names = next(iter(columns.values()))
+    return table([title, *columns], [[name, *(column[name] for column in columns.values())] for name in names])
 
 
 def main() -> None:
@@ -85,9 +79,9 @@ def main() -> None:
     parser.add_argument("--write", action="store_true", help="also rewrite the tables on the benchmark page")
     options = parser.parse_args()
     registry = AgedRegistry(options.applications)
-    speeds = [speed(kind, f"--applications {options.applications} --refreshes {options.refreshes}") for kind in SERVERS]
-    costs = [cost(kind, registry) for kind in SERVERS]
-    tables = [by_server("Measurement", speeds), by_server(f"Cost for {sum(1 for _ in registry.znodes()):,} znodes", costs)]
+    speeds = {"Result": speed(f"--applications {options.applications} --refreshes {options.refreshes}")}
+    costs = {title: cost(kind, registry) for kind, title in SERVERS.items()}
+    tables = [side_by_side("Measurement", speeds), side_by_side(f"Cost for {sum(1 for _ in registry.znodes()):,} znodes", costs)]
     text = captioned(str(zoobridge()), "\n\n".join(tables))
     print(text)
     if options.write:

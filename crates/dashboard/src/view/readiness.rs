@@ -1,6 +1,6 @@
 //! Whether consumers are offered one registration.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use serde::Serialize;
 use zoobridge_core::format::Format;
@@ -27,11 +27,8 @@ pub enum Offered {
 /// A judgement, and the clause that explains it.
 pub(super) type Restriction = (Offered, &'static str);
 
-/// What the other providers of a name mean for one of them.
-pub(super) struct Peers {
-    has_ready: bool,
-    has_instance: bool,
-}
+/// The versions and groups of a name that have a ready provider, and whether one of those also has an instance.
+pub(super) type Peers<'m> = HashMap<(&'m str, &'m str), bool>;
 
 /// How each application has registered at each address.
 pub(super) type AddressIndex<'m> = HashSet<(&'m str, &'m str, Registers)>;
@@ -65,15 +62,13 @@ impl<'m> View<'m> {
                     .contains(&(instance.application.as_str(), interface)))
     }
 
-    pub(super) fn peers(&self, name: &str) -> Peers {
-        let mut ready = self.providers(name);
-        ready.retain(|provider| self.is_ready(name, provider));
-        Peers {
-            has_ready: !ready.is_empty(),
-            has_instance: ready
-                .iter()
-                .any(|provider| self.also_registers(&provider.process, Registers::Instance)),
+    pub(super) fn peers(&self, name: &str) -> Peers<'m> {
+        let mut peers = Peers::new();
+        for provider in self.providers(name).into_iter().filter(|provider| self.is_ready(name, provider)) {
+            let key = (provider.offer.version.as_str(), provider.offer.group.as_str());
+            *peers.entry(key).or_default() |= self.also_registers(&provider.process, Registers::Instance);
         }
+        peers
     }
 
     /// The strongest reason why a provider is not simply offered.
@@ -81,17 +76,23 @@ impl<'m> View<'m> {
         &self,
         name: &str,
         provider: &Registration,
-        peers: &Peers,
+        peers: &Peers<'_>,
     ) -> Option<Restriction> {
         let Registration { process, offer, .. } = provider;
         let reason = self.route(name, provider).reason;
         let has_instance = self.also_registers(process, Registers::Instance);
+        let peer_has_instance = peers.get(&(offer.version.as_str(), offer.group.as_str())).copied();
+        // The version of a provider that registers only its instance is unknown, so it may be this one.
+        let prefers_others = peer_has_instance == Some(true) || peers.get(&("", "")) == Some(&true);
         let routed = reason.map(|reason| match reason {
             RoutingReason::DisabledByOverride | RoutingReason::ExcludedByRoute if has_instance => (
                 Offered::Unknown,
                 "an override or a route excludes its interface, but consumers of its instance may call it",
             ),
-            RoutingReason::DisabledByOverride | RoutingReason::DisabledByRule if !peers.has_ready => {
+            // A provider that a rule disables registers again, as disabled.
+            RoutingReason::Disabled | RoutingReason::DisabledByOverride | RoutingReason::DisabledByRule
+                if offer.is_dubbo() && peer_has_instance.is_none() =>
+            {
                 (Offered::Unknown, LAST_DISABLED)
             }
             RoutingReason::Disabled => {
@@ -117,11 +118,9 @@ impl<'m> View<'m> {
                 .then_some("a Dubbo rule that is unreadable or not evaluated may exclude it"),
         ];
         let unknown = unknown.into_iter().flatten().map(|clause| (Offered::Unknown, clause));
-        let without_instance = (offer.format == Format::Dubbo && peers.has_instance && !has_instance)
-            .then_some((
-                Offered::Limited,
-                "it registers no instance, and Dubbo 3 consumers prefer providers that do",
-            ));
+        let without_instance = (offer.format == Format::Dubbo && prefers_others && !has_instance).then_some(
+            (Offered::Limited, "it registers no instance, and Dubbo 3 consumers prefer providers that do"),
+        );
         routed.into_iter().chain(unknown).chain(without_instance).min_by_key(|(offered, _)| *offered)
     }
 
