@@ -112,7 +112,10 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         let roots = config.roots()?;
         let sources = config.export_sources();
         let used_grants = if args.ignore_grants {
-            Some(used_grants(&ObservedState::read(config, &client, &namespace).await?, &args.namespaces))
+            Some(used_grants(
+                &ObservedState::read(config, &client, &namespace, true).await?,
+                &args.namespaces,
+            ))
         } else {
             None
         };
