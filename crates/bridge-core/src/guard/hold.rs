@@ -114,7 +114,7 @@ impl Hold {
         let expiry = self.expires_ms.map(|ms| format!("; otherwise the hold expires at {}", time(ms)));
         let expiry = expiry.unwrap_or_default();
         format!(
-            "{repair}, or as an administrator as an administrator run `zoobridge confirm {}` to delete now{expiry}",
+            "{repair}, or as an administrator run `zoobridge confirm {}` to delete now{expiry}",
             self.id()
         )
     }
@@ -218,7 +218,7 @@ mod tests {
         let hold = Hold { expires_ms: Some(1_700_000_000_000), ..active().hold };
         assert_eq!(
             hold.note(),
-            "deletions are held because 18 of 20 keys are gone: revert the cause, or run `zoobridge confirm \
+            "deletions are held because 18 of 20 keys are gone: revert the cause, or as an administrator run `zoobridge confirm \
              binding/orders` to delete now; otherwise the hold expires at 2023-11-14T22:13:20Z"
         );
     }
