@@ -100,12 +100,16 @@ def assert_right(members, *ids):
     assert [read(members[myid], "/data") for myid in ids] == [b"right"] * len(ids)
 
 
-def compare(members):
-    """The result of `verify --server` for all members that run."""
-    client = connect(members[3].address)
-    for request in [client.set_async("/", b"") for _ in range(128)]:
+def write_many(server, count):
+    client = connect(server.address)
+    for request in [client.set_async("/", b"") for _ in range(count)]:
         request.get()
     disconnect(client)
+
+
+def compare(members):
+    """The result of `verify --server` for all members that run."""
+    write_many(members[3], 128)
     members.serve(*members.running())
     servers = ",".join(members[myid].address for myid in members.running())
     return attempt(zoobridge(), "server", "tool", "verify", "--server", servers)
@@ -159,9 +163,7 @@ def test_leader_that_lacks_a_znode_is_reset(processes):
 
 def test_copy_of_a_wrong_leader_does_not_outvote_the_last_good_member(processes):
     members = with_wrong_member(processes, 3, 1)
-    # Member 2 falls so far behind that it needs a snapshot.
-    for _ in range(5):
-        compare(members)
+    members.wipe(2)
     members.start(2)
     members.logged(3, "sending a learner a snapshot")
     members.serve(2)
@@ -199,6 +201,54 @@ def test_writes_that_only_a_wrong_leader_has_applied_are_listed_before_its_reset
         create(members[1], path, base64.b64decode(data))
     assert_right(members, *THREE)
     assert read(members[3], "/lost/acknowledged") == b"kept" and compare(members).returncode == 0
+
+
+def test_members_that_fall_far_behind_keep_their_differing_data(processes):
+    members = with_wrong_member(processes, 3, 1)
+    create(members[3], "/lost/acknowledged")
+    write_many(members[3], 600)
+    members.start(2)
+    assert_right(members, 1, 2)
+    # Without the altered record, nothing in the leader's log shows that it differs.
+    eventually(
+        "the leader has a snapshot",
+        lambda: attempt(zoobridge(), "server", "tool", "verify", "--dir", members[3].data).returncode == 0,
+    )
+    members.stop(3)
+    members.serve(1, 2)
+    write_many(members[1], 600)
+    members.start(3)
+    assert_right(members, 3)
+    (archive,) = members[3].data.glob("version-2/diverged.*")
+    assert "extra path=/lost/acknowledged" in members.tool("compare", "--dir", archive, "--with", members[1].data).stdout
+
+
+def test_children_that_a_wrong_leader_has_deleted_are_listed(processes):
+    members = started(processes)
+    for path in ("/data", "/lost", "/data/child"):
+        create(members[1], path)
+    members.serve(*THREE)
+    members.stop(*THREE)
+    rewrite(members[3].data, b"/data/child", lambda entry: entry.replace(b"/data", b"/lost"))
+    members.lead(3, 1, 2)
+    client = connect(members[3].address)
+    before = client.exists("/").pzxid
+    client.delete("/data")
+    members.serve(1)
+    members.stop(1)
+    assert "deleted path=/data/child" in members.tool("diff", "--dir", members[1].data, "--from", hex(before)).stdout
+
+
+def test_follower_that_misses_a_few_large_writes_keeps_its_files(processes):
+    members = started(processes)
+    members.lead(3, 1, 2)
+    members.stop(1)
+    for number in range(12):
+        create(members[3], f"/large-{number}", bytes(900_000))
+    members.start(1)
+    members.serve(1)
+    members.logged(3, "transactions from the log on disk")
+    assert "sending a learner a snapshot" not in members[3].log()[members.earlier_log[3] :]
 
 
 def test_data_are_chosen_without_a_majority(processes):

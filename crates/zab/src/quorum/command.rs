@@ -91,6 +91,8 @@ pub struct LogSearch {
     pub durable: Zxid,
     /// The last transactions of epochs, as far as they are known. The logs must not skip one.
     pub epoch_ends: Vec<Zxid>,
+    /// This many bytes of transactions are sent even if a snapshot would be shorter.
+    pub allowed_bytes: u64,
 }
 
 /// The role in which a member serves clients.

@@ -135,6 +135,7 @@ impl Quorum {
                 member.history.replace(zxid);
                 member.needs_snapshot = false;
                 member.is_torn = true;
+                member.record.has_mismatch = false;
                 if std::mem::take(&mut member.differs) && member.repair != Repair::NotOrdered {
                     member.repair = Repair::Done;
                 }

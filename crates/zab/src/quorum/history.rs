@@ -176,6 +176,12 @@ impl History {
         Some(entry)
     }
 
+    /// How much of the log on disk is preferred to any snapshot. Few large transactions are kept in memory, and a member
+    /// that has missed a few more should not have to replace its data.
+    pub(super) fn allowed_log_bytes(&self) -> u64 {
+        if self.done_bytes > KEPT_BYTES / 2 { 64 << 20 } else { 0 }
+    }
+
     /// The transactions after `zxid`, delivered or not.
     pub fn behind(&self, zxid: Zxid) -> impl Iterator<Item = &Arc<Entry>> {
         let from = self.entries.partition_point(|entry| entry.zxid() <= zxid);

@@ -568,7 +568,8 @@ impl Learning {
     fn old_data(&self, member: &LocalMember, snapshot: Zxid) -> OldData {
         let id = member.record.ensemble.established();
         let has_same_id = id.is_some() && id == self.identity.and_then(Identity::established);
-        if member.history.last() > snapshot || (member.differs && self.leader_is_zoobridge) {
+        let differs = member.differs || member.record.has_mismatch;
+        if member.history.last() > snapshot || (differs && self.leader_is_zoobridge) {
             OldData::Diverged
         } else if has_same_id || member.source == Some((self.leader, self.epoch)) {
             OldData::Behind

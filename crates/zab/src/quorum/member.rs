@@ -117,6 +117,7 @@ impl LocalMember {
         self.record.ensemble = stored.ensemble;
         self.record.is_diverged = stored.is_diverged;
         self.record.rescued = stored.rescued;
+        self.record.has_mismatch = stored.has_mismatch;
         self.stored_identity = stored.ensemble;
         if !self.tally.is_fixed() {
             self.is_readdressed = self.tally.readdress(&stored.configured, &self.record.configured);
@@ -271,6 +272,13 @@ impl LocalMember {
         if self.saved.as_ref() != Some(&self.record) {
             self.saved = Some(self.record.clone());
             commands.push(Command::Disk(DiskRequest::Record(Box::new(self.record.clone()))));
+        }
+    }
+
+    /// Stores whether its tree differs from another member's. If a snapshot replaces such a tree, its archive is kept.
+    pub(super) fn save_mismatch(&mut self, has_mismatch: bool, commands: &mut Vec<Command>) {
+        if std::mem::replace(&mut self.record.has_mismatch, has_mismatch) != has_mismatch {
+            self.save(commands);
         }
     }
 

@@ -27,6 +27,8 @@ pub struct Record {
     pub is_diverged: bool,
     /// The member whose rescue is the reason for that.
     pub rescued: Option<Sid>,
+    /// Whether its tree differed from that of its leader, or of one of its learners, when they were last compared.
+    pub has_mismatch: bool,
     /// The ensembles from which this member was rescued.
     pub replaces: Vec<Replaces>,
     /// The voters in force, in a static ensemble. With `reconfigEnabled` they stay until a configuration is as recent.
@@ -49,6 +51,7 @@ impl Record {
             epoch: 0,
             is_diverged: false,
             rescued: None,
+            has_mismatch: false,
             replaces: Vec::new(),
             voters: None,
             is_static,
@@ -70,6 +73,9 @@ impl fmt::Display for Record {
         writeln!(f, "member={member}\nensemble={ensemble}\ncommitted={:x}", committed.0)?;
         writeln!(f, "{terms}\nepoch={epoch}\ndiverged={is_diverged}")?;
         self.rescued.iter().try_for_each(|rescued| writeln!(f, "rescued={rescued}"))?;
+        if self.has_mismatch {
+            writeln!(f, "mismatch=true")?;
+        }
         self.replaces.iter().try_for_each(|replaces| writeln!(f, "{replaces}"))?;
         self.voters.iter().try_for_each(|voters| writeln!(f, "{voters}"))?;
         writeln!(f, "static={is_static}\n{configured}")
@@ -97,6 +103,7 @@ impl FromStr for Record {
             epoch: value(text, "epoch").unwrap_or(terms.last_epoch()),
             terms,
             rescued: value(text, "rescued").ok().map(Sid),
+            has_mismatch: value(text, "mismatch").unwrap_or(false),
             replaces: text.lines().filter_map(|line| line.parse().ok()).collect(),
             voters: voters.map(str::parse).transpose().map_err(|()| "voters")?,
             is_diverged: value(text, "diverged")?,

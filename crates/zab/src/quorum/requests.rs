@@ -72,6 +72,7 @@ impl Quorum {
         self.member.differs = !matches;
         if let Role::Learning(learning) = &mut self.role {
             learning.report_digest(matches, commands);
+            self.member.save_mismatch(!matches, commands);
         }
     }
 

@@ -97,7 +97,8 @@ pub enum BackupError {
     /// The digests in the data to back up do not match their tree.
     #[error(
         "{0} digests do not match the tree: use another backup, or back up another member. To back up these data as they \
-         are, use `--to -` without --keep"
+         are, use `--to -` without --keep. In an ensemble, they may be the right ones: see \
+         docs/server/recovery.md#diverged-data"
     )]
     SourceMismatches(u64),
     /// A fuzzy snapshot without all of the transactions whose effects it holds.

@@ -31,14 +31,15 @@ pub struct Proposals {
 impl Proposals {
     /// Finds the last transaction that these logs share with a learner's log: its last one, or the one before that.
     /// `None` if the learner needs a snapshot: the logs start later or have a gap, or the remainder is longer than a
-    /// third of a snapshot (`snapshotSizeFactor`).
+    /// third of a snapshot (`snapshotSizeFactor`) and than [`LogSearch::allowed_bytes`].
     ///
     /// # Errors
     /// The files cannot be read.
     pub fn find(&self, search: &LogSearch) -> Result<Option<Zxid>, StorageError> {
-        let &LogSearch { last, durable, ref epoch_ends } = search;
+        let &LogSearch { last, durable, ref epoch_ends, allowed_bytes } = search;
         let snapshot = self.directories.snapshots(&self.files)?.into_iter().next();
         let length = snapshot.map_or(Ok(0), |snapshot| self.files.open_to_read(&snapshot.path)?.len())?;
+        let limit = allowed_bytes.max(length / SNAPSHOT_SHARE);
         let mut common = None;
         let mut order = None;
         let mut bytes = 0;
@@ -52,7 +53,7 @@ impl Proposals {
                 common = None;
             }
             bytes += entry.len() as u64;
-            Ok(common.is_some() && order.step(zxid) == ReplayStep::Apply && bytes <= length / SNAPSHOT_SHARE)
+            Ok(common.is_some() && order.step(zxid) == ReplayStep::Apply && bytes <= limit)
         });
         read?;
         let reached = order.map_or(common, |order| Some(order.last()));

@@ -63,8 +63,8 @@ fn remedy(digests: &[(&str, String)], servers: usize) -> String {
     format!(
         "if these are all voters, stop the minority ({}), even if it includes the leader. A reset discards \
          what only they have, even acknowledged writes, and a member that has loaded another's snapshot agrees with it \
-         even if it is wrong. So list the differences first, with `zoobridge server tool compare`. If the majority is \
-         right, run `zoobridge server tool reset` on each of the minority, and start them",
+         even if it is wrong. So back up all members and list the differences first, with `zoobridge server tool \
+         compare`. If the majority is right, run `zoobridge server tool reset` on each of the minority, and start them",
         minority.join(", ")
     )
 }

@@ -18,7 +18,7 @@ impl Leading {
     /// Handles a learner's report about its digest.
     pub(super) fn digest_reported(
         &mut self,
-        member: &LocalMember,
+        member: &mut LocalMember,
         link: LinkId,
         note: DigestNote,
         commands: &mut Vec<Command>,
@@ -30,11 +30,17 @@ impl Leading {
         };
         let Some(learner) = self.learners.get_mut(&link) else { return };
         learner.tree = tree;
+        let Some(sid) = learner.sid else { return };
         if note == DigestNote::Matches {
-            self.have_matched.extend(learner.sid);
+            self.have_matched.insert(sid);
+            if self.differing.remove(&sid) {
+                member.save_mismatch(!self.differing.is_empty(), commands);
+            }
         } else {
+            self.differing.insert(sid);
+            member.save_mismatch(true, commands);
             tracing::warn!(
-                learner = ?learner.sid,
+                learner = %sid,
                 "a learner has another digest than this leader: see docs/server/recovery.md#diverged-data"
             );
         }

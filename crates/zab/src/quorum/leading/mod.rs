@@ -84,6 +84,8 @@ pub(super) struct Leading {
     copies: BTreeSet<Sid>,
     /// The members that have had this leader's digest in this term, on any connection.
     have_matched: BTreeSet<Sid>,
+    /// Those whose last report was a mismatch, even if they have disconnected.
+    differing: BTreeSet<Sid>,
 }
 
 impl Leading {
@@ -108,6 +110,7 @@ impl Leading {
             compared_in_round: 0,
             copies: BTreeSet::new(),
             have_matched: BTreeSet::new(),
+            differing: BTreeSet::new(),
         }
     }
 
@@ -468,8 +471,15 @@ impl Leading {
             Plan::Older if last == Zxid::ZERO => self.send_snapshot(member, link, commands),
             Plan::Older => {
                 learner.stage = JoinStage::Sought;
-                let search =
-                    LogSearch { last, durable: history.durable(), epoch_ends: self.terms.epoch_ends() };
+                // While trees differ, a snapshot may replace a good one.
+                let allowed_bytes =
+                    if self.differing.is_empty() { history.allowed_log_bytes() } else { u64::MAX };
+                let search = LogSearch {
+                    last,
+                    durable: history.durable(),
+                    epoch_ends: self.terms.epoch_ends(),
+                    allowed_bytes,
+                };
                 commands.push(Command::Peer(PeerRequest::Find(link, search)));
             }
         }

@@ -60,13 +60,14 @@ fn already_committed_proposals_are_acknowledged_too() {
 }
 
 #[test]
-fn a_digest_mismatch_is_only_counted_under_a_leader_that_accepts_no_reports() {
+fn a_digest_mismatch_is_only_recorded_under_a_leader_that_accepts_no_reports() {
     for is_zab in [false, true] {
         let mut quorum = member(Zxid::new(1, 7), 10);
         follow(&mut quorum, 2, is_zab);
         let mut commands = Vec::new();
         quorum.digest_compared(false, &mut commands);
-        assert!(commands.is_empty() && !quorum.is_out() && quorum.leader() == Some(Sid(3)), "{commands:?}");
+        assert!(matches!(commands[..], [Command::Disk(DiskRequest::Record(_))]), "{commands:?}");
+        assert!(!quorum.is_out() && quorum.leader() == Some(Sid(3)));
     }
 }
 
@@ -113,7 +114,12 @@ fn learner_older_than_the_history_syncs_from_the_log_on_disk() {
     let link = LinkId(3);
     let from = Zxid::new(1, 7);
     let end = Zxid::new(2, 9);
-    let search = crate::quorum::command::LogSearch { last: from, durable: end, epoch_ends: vec![from] };
+    let search = crate::quorum::command::LogSearch {
+        last: from,
+        durable: end,
+        epoch_ends: vec![from],
+        allowed_bytes: 0,
+    };
     let find = format!("{:?}", [Command::Peer(PeerRequest::Find(link, search))]);
     for (common, expected) in [(from, Packet::Diff(end)), (Zxid::new(1, 6), Packet::Trunc(Zxid::new(1, 6)))] {
         let mut quorum = lead(9);

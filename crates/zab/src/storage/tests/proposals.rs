@@ -29,7 +29,12 @@ fn sent_after_1(proposals: &Proposals) -> Option<Vec<i64>> {
 }
 
 fn find_1(proposals: &Proposals, epoch_ends: &[Zxid]) -> Option<Zxid> {
-    let search = LogSearch { last: Zxid(1), durable: Zxid(NEXT_EPOCH), epoch_ends: epoch_ends.to_vec() };
+    let search = LogSearch {
+        last: Zxid(1),
+        durable: Zxid(NEXT_EPOCH),
+        epoch_ends: epoch_ends.to_vec(),
+        allowed_bytes: 0,
+    };
     proposals.find(&search).unwrap()
 }
 

@@ -70,7 +70,8 @@ fn a_learner_is_sent_each_transaction_once() {
         // Only its size matters.
         place.put("snapshot.0", &[0; 10_000]);
         for last in 1..6 {
-            let search = LogSearch { last: Zxid(last), durable: Zxid(6), epoch_ends: Vec::new() };
+            let search =
+                LogSearch { last: Zxid(last), durable: Zxid(6), epoch_ends: Vec::new(), allowed_bytes: 0 };
             assert_eq!(proposals.find(&search).unwrap(), Some(Zxid(last)), "{logs:?}");
             let mut sent = Vec::new();
             let mut send = |zxid: Zxid, _: &[u8]| {
@@ -89,7 +90,12 @@ fn a_log_of_repeats_does_not_hide_the_end_of_an_epoch_from_a_learner() {
     let proposals = place.open().0.proposals();
     place.put("snapshot.0", &[0; 10_000]);
     for (last, expected) in [(2, Some(Zxid(2))), (4, None), (5, None)] {
-        let search = LogSearch { last: Zxid(last), durable: Zxid::new(1, 1), epoch_ends: Vec::new() };
+        let search = LogSearch {
+            last: Zxid(last),
+            durable: Zxid::new(1, 1),
+            epoch_ends: Vec::new(),
+            allowed_bytes: 0,
+        };
         assert_eq!(proposals.find(&search).unwrap(), expected, "{last}");
     }
 }
