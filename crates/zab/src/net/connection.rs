@@ -276,6 +276,8 @@ struct FrameReader<R> {
 /// The buffer of an idle connection has the smaller size.
 const MIN_READ_BYTES: usize = 1 << 10;
 const MAX_READ_BYTES: usize = 64 << 10;
+/// The full buffer of a longer message grows by this multiple of the bytes that have arrived.
+const GROWTH: usize = 32;
 /// The maximum number of messages of one connection that are passed to the driver together.
 const MAX_BATCH: usize = 256;
 
@@ -412,12 +414,24 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
+    /// Makes room for the next read, and returns its maximum length. No later message shares the buffer of a long one.
+    /// That grows in few steps, because the allocator keeps some memory for each size that it has served.
+    fn reserve(&mut self, wanted: usize) -> usize {
+        if wanted <= MAX_READ_BYTES {
+            self.buffer.reserve(self.read_bytes);
+            return MAX_READ_BYTES;
+        }
+        let arrived = self.buffer.len();
+        if arrived == self.buffer.capacity() {
+            self.buffer.reserve((GROWTH * arrived).max(MIN_READ_BYTES).min(wanted - arrived));
+        }
+        wanted - arrived
+    }
+
     /// Reads until `wanted` bytes have arrived. Memory grows with the bytes that arrive, not with the announced length.
     async fn fill(&mut self, wanted: usize) -> Result<(), ReadError> {
         while self.buffer.len() < wanted {
-            self.buffer.reserve(self.read_bytes);
-            // No other message shares the buffer of a long one.
-            let limit = if wanted > MAX_READ_BYTES { wanted - self.buffer.len() } else { MAX_READ_BYTES };
+            let limit = self.reserve(wanted);
             let read = self.socket.read_buf(&mut (&mut self.buffer).limit(limit)).await?;
             if read == 0 {
                 return Err(ReadError::Closed);

@@ -8,9 +8,9 @@ use super::numbered::Numbered;
 /// Byte strings by number. Each string gets a number when it is added; the numbers of removed strings are reused.
 /// Growing is always fast.
 ///
-/// A string takes its length and 8 bytes for its position. The length of a string up to 1 KiB is rounded up to a
+/// A string takes its length and 8 bytes for its position. The length of a string up to 2 KiB is rounded up to a
 /// multiple of 8, and from 256 bytes on to a multiple of 32. Strings of the same rounded size share pages of 16 KiB;
-/// the first page of a size begins with 1 KiB. A longer string has an allocation of its own.
+/// the first page of a size begins with 2 KiB. A longer string has an allocation of its own.
 ///
 /// The places of removed strings are reused for strings of the same size, and empty pages are freed. [`Slab::compact`]
 /// moves the strings of one page to others if, without that page, an eighth of the places of the size and half a page
@@ -66,7 +66,7 @@ const UNIT: usize = 8;
 /// Up to here every multiple is a size. Beyond it every fourth is, which keeps their number low.
 const FINE: usize = 1 << 8;
 /// The longest string that shares a page.
-const SHORT: usize = 1 << 10;
+const SHORT: usize = 2 << 10;
 const PAGE: usize = 16 << 10;
 /// Marks a string with a page of its own.
 const LONG: NonZeroU16 = NonZeroU16::MAX;
@@ -389,7 +389,7 @@ mod tests {
 
     /// Mostly a few sizes, so that pages are allocated and freed; occasionally any size.
     fn string() -> impl Strategy<Value = Vec<u8>> {
-        let length = prop_oneof![4 => 0..20usize, 6 => 990..1_040usize, 1 => 0..3_000usize];
+        let length = prop_oneof![4 => 0..20usize, 6 => SHORT - 34..SHORT + 16, 1 => 0..3_000usize];
         let bytes = |(length, first): (usize, u8)| (0..length).map(|n| first.wrapping_add(n as u8)).collect();
         (length, any::<u8>()).prop_map(bytes)
     }
