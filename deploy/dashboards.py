@@ -207,7 +207,15 @@ def hosts(role: str, selector: str = "") -> str:
 
 
 OUTSIDE = ', location="outside"'
-MIGRATION_HEALTH = [Health("Registry read", "Otherwise the graphs have a gap.", "max(zoobridge_dashboard_current{})", ONE)]
+MIGRATION_HEALTH = [
+    Health("Registry and pods read", "Otherwise the graphs have a gap.", "max(zoobridge_dashboard_current{})", ONE),
+    Health(
+        "Unreadable directories",
+        "Their hosts are not counted.",
+        "max(zoobridge_dashboard_unreadable_directories{})",
+        PREFERABLY_NONE,
+    ),
+]
 MIGRATION: dict[str, list[Panel]] = {
     role.capitalize(): [
         (

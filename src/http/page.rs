@@ -51,7 +51,8 @@ async fn guarded(
     request: Request,
     next: Next,
 ) -> Response {
-    let name = authority(request.headers()).map(|host| host.host().to_ascii_lowercase());
+    let name =
+        authority(request.headers()).map(|host| host.host().trim_end_matches('.').to_ascii_lowercase());
     let is_listed = hosts.as_ref().zip(name.as_ref()).is_some_and(|(hosts, name)| hosts.contains(name));
     let response = if is_listed || is_allowed_host(request.headers(), address.ip()) {
         next.run(request).await

@@ -359,18 +359,21 @@ def test_gauges_are_bounded_and_fill_the_grafana_panels(zoobridge, processes, ap
     registry = Registry(server.address)
     for number in range(510):
         registry.provide(f"application-{number}", "10.0.0.1", "a.Api")
+    registry.client.create("/dubbo/a.Private", acl=PRIVATE)
     port = free_port()
     dashboard = Dashboard(zoobridge, processes, "--server", server.address, "--metrics-port", port)
     others = 'zoobridge_dashboard_providers{application="(others)",location="outside"} 10'
     eventually("the smallest applications share a label", lambda: others in scrape(port))
-    assert sum(line.startswith("zoobridge_") for line in scrape(port)) == 501 * 7 + 1
+    assert sum(line.startswith("zoobridge_") for line in scrape(port)) == 501 * 7 + 2
     for url in (f"{dashboard.url}metrics", f"http://127.0.0.1:{port}/overview.json"):
         with pytest.raises(urllib.error.HTTPError, match="404"):
             urllib.request.urlopen(url, timeout=TIMEOUT)
     prometheus = Prometheus(processes, static_configs=[{"targets": [f"127.0.0.1:{port}"]}])
     prometheus.wait_for_data(*queries(panels([(MONITORING / "migration.json").read_text()])))
-    server.stop()
-    eventually("old counts are not reported", lambda: scrape(port)[2:] == ["zoobridge_dashboard_current 0"])
+    assert "zoobridge_dashboard_unreadable_directories 1" in scrape(port)
+    processes.end("api")
+    eventually("the pods are unknown", lambda: "zoobridge_dashboard_current 0" in scrape(port))
+    assert not [line for line in scrape(port) if "location=" in line]
 
 
 def test_viewers_send_nothing_to_zookeeper_and_need_a_listed_host(zoobridge, processes, server):
@@ -390,7 +393,7 @@ def test_viewers_send_nothing_to_zookeeper_and_need_a_listed_host(zoobridge, pro
     def open_as(host):
         return urllib.request.urlopen(urllib.request.Request(dashboard.url, headers={"Host": host}), timeout=TIMEOUT)
 
-    assert open_as("Page.example:443").status == 200
+    assert open_as("Page.example.:443").status == 200
     with pytest.raises(urllib.error.HTTPError, match="421") as refused:
         open_as("other.page.example")
     assert b"allow other.page.example with --allow-host" in refused.value.read()

@@ -67,6 +67,8 @@ def test_it_reaches_the_servers_and_has_none_of_the_credentials_of_the_bridge(zo
     values["dashboard"] = {"enabled": True, "ensemble": "legacy", "zookeeper": {"digestFile": "/own"}}
     config = yaml.safe_load(files(pods(rendered(values))[NAME])["zoobridge.yaml"])
     assert config["ensembles"][0]["zookeeper"] == {"connect": "legacy:2181", "digestFile": "/own"}
+    legacy["zookeeper"]["tls"] = {"caFile": "/etc/zoobridge/zookeeper/ca.crt"}
+    assert "dashboard.zookeeper.tls.caFile: name" in try_helm("template", RELEASE, CHART, values=values).stderr
 
 
 def create_certificates(directory, *secrets):

@@ -36,7 +36,7 @@ def start_bridge(zoobridge, processes, server, **keys):
     http = {"address": "127.0.0.1:0", "statusPage": "none"}
     config.write_text(json.dumps({"zookeeper": {"connect": server.address, "sessionTimeout": "20s"}, "http": http, **keys}))
     processes.start("bridge", zoobridge, "run", "--config", config)
-    return Dashboard(zoobridge, processes, "--config", config)
+    return Dashboard(zoobridge, processes, "--config", config, "--root", "dubbo=/prod")
 
 
 def test_a_mapping_outlives_an_interface_and_serves_only_dubbo_3(zoobridge, processes, server, registry):
@@ -111,7 +111,14 @@ def test_a_pasted_address_logs_in_and_its_credentials_are_never_shown(server, re
     ):
         printed = tool("explain", "a.Orders", "-o", "json", address=address)
         assert FIRST in printed and "password" not in printed and "team" not in printed, address
-    for address in (f"nacos://u:SECRET@{at}", f"u:SECRET@{at}x", f"zookeeper://u:SECRET?x@{at}", f"{at}&password=SECRET"):
+    for address in (
+        f"nacos://u:SECRET@{at}",
+        f"u:SECRET@{at}x",
+        f"zookeeper://u:SECRET?x@{at}",
+        f"{at}&password=SECRET",
+        f"{at}?group=prod;password=SECRET",
+        f"zookeeper://{at}?group=prod,zookeeper://u:SECRET@{at}",
+    ):
         assert "SECRET" not in tool("dashboard", address=address, code=2)
 
 
@@ -120,6 +127,22 @@ def test_a_persistent_provider_may_have_stopped(registry, tool):
     registry.client.create(f"/dubbo/a.Coupons/providers/{url}", makepath=True)
     assert re.search("- +unknown +its znode is persistent", tool("explain", "a.Coupons"))
     assert "Providers of coupons have persistent znodes (1 in all)" in tool("dashboard", "-o", "human")
+    registry.url("a.Coupons", "providers", f"dubbo://{FIRST}/a.Coupons?application=coupons")
+    assert " yes " in tool("explain", "a.Coupons")
+
+
+def test_neither_hosts_nor_roots_mix_the_providers_of_a_name(zoobridge, processes, server, registry):
+    registry.provide("old", "10.0.0.1", "a.Shared")
+    registry.instance("new", "10.0.0.1", payload={"metadata": {"dubbo.metadata.revision": "1f"}})
+    registry.client.create("/dubbo/config/mapping/a.Shared/new", makepath=True)
+    registry.consume("web", "10.0.0.9", "a.Shared", "2.0.0&release=3.3.6")
+    registry.provide("old", "10.0.0.1", "a.Twice")
+    registry.provide("other", "10.0.0.2", "a.Twice", root="/prod")
+    registry.dubbo_instance("other", "10.0.0.2", "/prod")
+    dashboard = Dashboard(zoobridge, processes, "--server", server.address, "--root", "dubbo=/prod")
+    dashboard.has_problems({})
+    dashboard.has_providers("a.Shared", "offered", {FIRST: "limited", "10.0.0.1:8080": "unknown"})
+    dashboard.has_providers("a.Twice", "offered", {FIRST: "yes", SECOND: "yes"})
 
 
 def route(rule):
@@ -202,6 +225,16 @@ def test_the_next_step_follows_a_move(zoobridge, processes, api, server, registr
     step_is("completePods")
     registry.client.delete(machine.pop())
     step_is("stopOutside")
+    for only_on_the_machine in (
+        lambda: registry.provide("orders", "10.0.0.1", "a.Orders", root="/prod"),
+        lambda: registry.provide("orders", "10.0.0.1", "a.Orders", "&dubbo.tag=blue"),
+        lambda: registry.url("a.Orders", "providers", "rest://10.0.0.1:80/a.Orders?application=orders&version=1.0.0"),
+        lambda: registry.url("a.Orders", *route("=> host = 10.0.0.*")),
+    ):
+        path = only_on_the_machine()
+        step_is("completePods")
+        registry.client.delete(path)
+        step_is("stopOutside")
     registry.client.delete(machine[0])
     step_is("moveConsumers")
     registry.client.create(machine[0])
@@ -212,6 +245,10 @@ def test_the_next_step_follows_a_move(zoobridge, processes, api, server, registr
     status = dashboard.name("a.Orders")["status"]
     assert status["bridgeLeads"] and not status["unread"]
 
+    registry.client.create("/dubbo/a.Orders/consumers", acl=PRIVATE)
+    step_is("unknown")
+    registry.client.create("/dubbo/a.Private", acl=PRIVATE)
+    dashboard.has_problems({"a.Private": "Unreadable"})
     add_pod(api, "carts-1", PODS[1], annotations={"zoobridge.io/spring": "carts"})
     step_is("fixPods", "carts")
     explain = (zoobridge, "explain", "carts", "--registered", "--config", processes.directory / "zoobridge.yaml")

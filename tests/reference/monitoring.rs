@@ -87,7 +87,7 @@ async fn the_metrics_page_is_current() {
         .map(|family| [code(family.name()), kind(family).to_owned(), family.help().to_owned()]);
     let keeper = keeper_families(&[]);
     let keeper = keeper.iter().map(|family| [code(family.name()), family.help().to_owned()]);
-    let dashboard = dashboard_families(None);
+    let dashboard = dashboard_families(None, 0);
     let dashboard = dashboard.iter().map(|family| [code(family.name()), family.help().to_owned()]);
     let parts = [
         ("dashboard", table(["Gauge", "Description"], dashboard)),
@@ -166,7 +166,7 @@ fn each_alert_ends_with_a_command_and_has_an_entry_that_does_too() {
 
 #[tokio::test]
 async fn rules_and_dashboards_read_metrics_that_exist() {
-    let others = [families_of_a_server().await, keeper_families(&[]), dashboard_families(None)].concat();
+    let others = [families_of_a_server().await, keeper_families(&[]), dashboard_families(None, 0)].concat();
     let mut texts: Vec<String> =
         rules().iter().map(|rule| rule["expr"].as_str().unwrap().to_owned()).collect();
     texts.extend(

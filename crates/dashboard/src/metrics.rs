@@ -15,7 +15,7 @@ const OTHERS: &str = "(others)";
 
 /// The gauges of these applications. With `None`, the counts have no series, so that a graph has a gap and no false drop.
 #[must_use]
-pub fn families(applications: Option<&[Application]>) -> Vec<MetricFamily> {
+pub fn families(applications: Option<&[Application]>, unreadable_directories: usize) -> Vec<MetricFamily> {
     let gauges = |name: &str, help: &str, labels: &[&str]| {
         GaugeVec::new(Opts::new(name, help), labels).expect("the names are valid constants")
     };
@@ -32,10 +32,16 @@ pub fn families(applications: Option<&[Application]>) -> Vec<MetricFamily> {
     );
     let current = gauges(
         "zoobridge_dashboard_current",
-        "1 if the registry has been read, and is being followed. Otherwise the other gauges are absent.",
+        "1 if the registry and the pods have been read, and are being followed. Otherwise the counts of hosts are absent.",
         &[],
     );
     current.with_label_values(&[""; 0]).set(applications.is_some().into());
+    let unreadable = gauges(
+        "zoobridge_dashboard_unreadable_directories",
+        "The roots and directories that an ACL hides. Their hosts are not counted.",
+        &[],
+    );
+    unreadable.with_label_values(&[""; 0]).set(unreadable_directories as f64);
     let mut largest = Vec::from_iter(applications.unwrap_or_default());
     largest.sort_by_key(|row| (Reverse(row.providers.total() + row.consumers.total()), row.name.as_str()));
     for (rank, row) in largest.into_iter().enumerate() {
@@ -54,5 +60,5 @@ pub fn families(applications: Option<&[Application]>) -> Vec<MetricFamily> {
             gauges.with_label_values(&[name, location]).add(hosts as f64);
         }
     }
-    [providers.collect(), consumers.collect(), current.collect()].concat()
+    [providers.collect(), consumers.collect(), current.collect(), unreadable.collect()].concat()
 }

@@ -133,6 +133,8 @@ pub(crate) struct Offer {
     pub(crate) version: String,
     pub(crate) group: String,
     pub(crate) parameters: String,
+    /// A hash of the scheme of a provider's URL.
+    pub(crate) protocol: u64,
     pub(crate) settings: ProviderSettings,
     /// Why `settings` may be incomplete.
     pub(crate) caveat: Option<&'static str>,
@@ -150,7 +152,19 @@ pub(crate) struct Change {
     pub(crate) service: Option<Arc<str>>,
 }
 
+impl Process {
+    /// Equal for all ports and register modes of an application on one host.
+    pub(crate) fn application_and_host(&self) -> (&str, &Host) {
+        (&self.application, &self.host)
+    }
+}
+
 impl Directory {
+    /// Runs of consumers that ask for the same, so that only the first of each needs to be compared with providers.
+    pub(crate) fn consumer_groups(&self) -> impl Iterator<Item = &[Registration]> {
+        self.consumers.chunk_by(|one, other| one.offer == other.offer)
+    }
+
     pub(crate) fn new(format: Format, path: ZnodePath) -> Directory {
         Directory {
             format,
@@ -174,6 +188,7 @@ impl Offer {
             version: String::new(),
             group: String::new(),
             parameters: String::new(),
+            protocol: 0,
             settings: ProviderSettings::default(),
             caveat: None,
             reads_only_interfaces: false,

@@ -24,8 +24,9 @@
 {{- $_ := set . "zookeeper" $zookeeper }}
 {{- end }}
 {{- $_ := mergeOverwrite $shown.zookeeper (deepCopy ($dashboard.zookeeper | default dict)) }}
-{{- if and $shown.zookeeper.tls (not $shown.zookeeper.tls.caFile) }}
-{{- fail "dashboard.zookeeper.tls.caFile: it is required, because the bridge does not use TLS" }}
+{{- /* Of the bridge's CA files, only that of the chart's servers is mounted. */}}
+{{- if and $shown.zookeeper.tls (not (($dashboard.zookeeper).tls).caFile) (ne (toString $shown.zookeeper.tls.caFile) "/etc/secrets/tls/ca.crt") }}
+{{- fail "dashboard.zookeeper.tls.caFile: name a file of the Secret dashboard.credentials, such as /etc/secrets/dashboard/ca.crt" }}
 {{- end }}
 
 {{- $secrets := dict }}

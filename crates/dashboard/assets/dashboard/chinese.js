@@ -118,16 +118,16 @@ export const TEXTS = {
   "No change has been seen.": "未观察到变更。",
   // The next step
   "Next step:": "下一步：",
-  "Unknown, because some providers or locations cannot be read.": "未知：部分提供者或其位置无法读取。",
+  "Unknown, because some registrations or locations cannot be read.": "未知：部分注册记录或位置无法读取。",
   "Some pods are not published. Unless they are still starting, fix the cause that the Warnings and the providers below name.": "部分 Pod 尚未发布。如果它们不是正在启动，请根据下方的警告和提供者列表排除原因。",
   "Solve the problems below before you move anything.": "请先解决下列问题，再继续迁移。",
   "Check that its callers' machines reach pods. Then release it to Kubernetes with the Service and the settings of zoobridge's tutorial, and keep the VMs running.": "先确认调用方的机器能访问 Pod，再按 zoobridge 教程添加 Service 和配置后部署到 Kubernetes，并保持虚拟机运行。",
   "Its pods register themselves. Release it with the Service and the settings of zoobridge's tutorial, and wait for `kubectl rollout status`.": "它的 Pod 仍在自注册。请按 zoobridge 教程添加 Service 和配置后发版，并等待 `kubectl rollout status` 完成。",
   "The providers outside the cluster have persistent znodes. Check whether they still run, and delete the znodes of those that do not.": "集群外的提供者使用持久节点。请确认它们是否仍在运行，并删除已停止者的节点。",
-  "Keep the VMs running. They offer a name, a version or a group that no ready pod offers.": "请保持虚拟机运行：有些服务名、版本或分组还没有就绪的 Pod 提供。",
-  "Its pods are published. Check that they get calls, and then stop the providers outside the cluster, one at a time.": "它的 Pod 已发布。确认 Pod 已收到调用后，再逐个停止集群外的提供者。",
+  "Keep the VMs running. No ready pod has one of their names, roots, protocols, versions, groups or tags, or a rule may keep calls away from the pods.": "请保持虚拟机运行：有些服务名、根路径、协议、版本、分组或标签还没有就绪的 Pod 提供，或者有规则可能使 Pod 收不到调用。",
+  "Its pods are published in the roots that were read. Check that they get calls for each name, and then stop the providers outside the cluster, one at a time.": "在已读取的根路径中，它的 Pod 已发布。确认 Pod 的每个服务都收到调用后，再逐个停止集群外的提供者。",
   "It still calls others from outside the cluster. Move those processes to pods; they need no change for the bridge.": "它仍从集群外调用其他应用。请将这些进程迁入 Pod，无需为 zoobridge 做任何改动。",
-  "Nothing is left to move. Keep its Service while its pods are published.": "迁移已完成。只要 Pod 仍处于发布状态，就请保留它的 Service。",
+  "Nothing is left to move in the roots that were read. Keep its Service while its pods are published.": "在已读取的根路径中，迁移已完成。只要 Pod 仍处于发布状态，就请保留它的 Service。",
 };
 
 // The sentences and clauses in the JSON. The first one that matches applies, and its values are translated in turn.
@@ -158,6 +158,7 @@ export const MESSAGES = {
   "its znode is persistent, so it stays if the provider stops": "使用持久节点，提供者停止后节点仍会保留",
   "all providers are disabled, and running consumers may keep calling the last ones": "所有提供者均被禁用，运行中的消费者可能继续调用最后的提供者",
   "an override or a route excludes its interface, but consumers of its instance may call it": "动态配置或路由规则排除了该接口，但应用级消费者仍可能调用它",
+  "its registration is disabled": "注册记录已禁用",
   "its registration is disabled, out of service, or has weight 0": "注册记录已禁用、已停止服务或权重为 0",
   "a Dubbo override disables it": "被 Dubbo 动态配置禁用",
   "a Dubbo rule disables it": "被 Dubbo 规则禁用",

@@ -6,16 +6,16 @@ import { count, make, sentence, wrapped } from "./shared.js";
 const LOCATIONS = { published: "Published pod", selfRegistered: "Self-registered pod", outside: "Outside the cluster", unknown: "Unknown" };
 const STATES = { yes: ["good", "Ready"], limited: ["warning", "Some calls"], unknown: ["warning", "Cannot tell"], no: ["bad", "Not ready"] };
 const STEPS = {
-  unknown: "Unknown, because some providers or locations cannot be read.",
+  unknown: "Unknown, because some registrations or locations cannot be read.",
   fixPods: "Some pods are not published. Unless they are still starting, fix the cause that the Warnings and the providers below name.",
   fixProblems: "Solve the problems below before you move anything.",
   deploy: "Check that its callers' machines reach pods. Then release it to Kubernetes with the Service and the settings of zoobridge's tutorial, and keep the VMs running.",
   publish: "Its pods register themselves. Release it with the Service and the settings of zoobridge's tutorial, and wait for `kubectl rollout status`.",
   checkPersistent: "The providers outside the cluster have persistent znodes. Check whether they still run, and delete the znodes of those that do not.",
-  completePods: "Keep the VMs running. They offer a name, a version or a group that no ready pod offers.",
-  stopOutside: "Its pods are published. Check that they get calls, and then stop the providers outside the cluster, one at a time.",
+  completePods: "Keep the VMs running. No ready pod has one of their names, roots, protocols, versions, groups or tags, or a rule may keep calls away from the pods.",
+  stopOutside: "Its pods are published in the roots that were read. Check that they get calls for each name, and then stop the providers outside the cluster, one at a time.",
   moveConsumers: "It still calls others from outside the cluster. Move those processes to pods; they need no change for the bridge.",
-  nothing: "Nothing is left to move. Keep its Service while its pods are published.",
+  nothing: "Nothing is left to move in the roots that were read. Keep its Service while its pods are published.",
 };
 const UNITS = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
 

@@ -138,12 +138,17 @@ impl<'m> View<'m> {
             && if selection.has_whole_names {
                 provided.keys().all(|name| self.has_all_providers(name))
             } else {
-                self.has_all_directories()
+                !self.registry.names.values().flatten().any(|directory| directory.hides_providers)
             };
         let mut providers = self.registered_providers(&selection, is_name);
-        // Such a Service may be published in another ensemble.
-        let is_unknown_service = kind == Kind::Service && provided.is_empty();
-        if has_all_providers && kind != Kind::Address && !is_unknown_service {
+        let knows_missing_pods = match kind {
+            Kind::Application => status.has_all_names && !self.hidden_applications().contains(subject),
+            Kind::Name => has_all_providers,
+            // Without a name, it may be published in another ensemble.
+            Kind::Service => has_all_providers && !provided.is_empty(),
+            Kind::Address => false,
+        };
+        if knows_missing_pods {
             providers.extend(self.unregistered_pods(&selection, &keys));
         }
         providers.sort_by_key(|provider| (provider.ready, provider.location));

@@ -64,6 +64,20 @@ impl<'m> View<'m> {
         processes.filter_map(|process| Some(self.pod_at(&process.host, process.port)?.1)).collect()
     }
 
+    /// The applications whose requesting pods may be published in a directory that cannot be read.
+    pub(super) fn hidden_applications(&self) -> HashSet<&'m str> {
+        let names = self
+            .registry
+            .names
+            .iter()
+            .filter(|(_, all)| all.iter().any(|directory| directory.hides_providers));
+        let names: HashSet<&str> = names.map(|(name, _)| name.as_str()).collect();
+        let staged = self.registry.staged.values().filter(|(name, _)| names.contains(name.as_str()));
+        let applications =
+            staged.flat_map(|(_, processes)| processes).map(|process| process.application.as_str());
+        applications.chain(names.iter().copied()).collect()
+    }
+
     /// Those of these pods that run, and are not among the providers in `processes`.
     pub(super) fn unpublished(
         &self,
@@ -120,6 +134,8 @@ impl<'m> View<'m> {
             self.cluster.pods.all.get(key).is_some_and(|pod| pod.state == PodState::Terminating)
         };
         let mut outside = selection.provided.values().flatten().filter(|provider| self.is_outside(provider));
+        let hides_consumers =
+            self.registry.names.values().flatten().any(|directory| directory.hides_consumers);
         if unregistered.any(|provider| !provider.pod.as_ref().is_some_and(is_terminating)) {
             NextStep::FixPods
         } else if details
@@ -128,7 +144,10 @@ impl<'m> View<'m> {
             .any(|problem| selection.provided.contains_key(problem.name.as_str()))
         {
             NextStep::FixProblems
-        } else if !details.has_all_providers || counts.unknown > 0 {
+        } else if !details.status.has_all_names
+            || counts.unknown > 0
+            || self.hidden_applications().contains(details.name.as_str())
+        {
             NextStep::Unknown
         } else if counts.outside > 0 && counts.outside == counts.total() {
             NextStep::Deploy
@@ -136,13 +155,16 @@ impl<'m> View<'m> {
             NextStep::Publish
         } else if counts.outside > 0 && outside.all(|provider| provider.process.owner == Owner::Nobody) {
             NextStep::CheckPersistent
-        } else if selection.provided.iter().any(|(name, providers)| self.needs_outside(name, providers)) {
+        } else if selection.provided.keys().any(|name| self.needs_outside(name, &details.name)) {
             NextStep::CompletePods
+        } else if !details.has_all_providers {
+            // Its hosts may also provide a name that cannot be read.
+            NextStep::Unknown
         } else if counts.outside > 0 {
             NextStep::StopOutside
         } else if consumers.outside > 0 {
             NextStep::MoveConsumers
-        } else if counts.total() == 0 && consumers.self_registered < consumers.total().max(1) {
+        } else if consumers.unknown > 0 || hides_consumers || counts.total() + consumers.total() == 0 {
             NextStep::Unknown
         } else {
             NextStep::Nothing
@@ -153,17 +175,22 @@ impl<'m> View<'m> {
         self.locate(&provider.process).0 == Location::Outside
     }
 
-    /// Whether a provider outside the cluster offers something that no ready pod offers.
-    fn needs_outside(&self, name: &str, providers: &[&Registration]) -> bool {
-        let offers = |is_outside: bool| {
-            let ready = providers
-                .iter()
-                .filter(|provider| self.is_outside(provider) == is_outside && self.is_ready(name, provider));
-            let offers = ready.map(|provider| &*provider.offer);
-            BTreeSet::from_iter(
-                offers.map(|offer| (offer.format, &offer.version, &offer.group, offer.settings.has_tag)),
-            )
+    /// Whether an application offers something outside the cluster that none of its pods certainly offers below that root.
+    fn needs_outside(&self, name: &str, application: &str) -> bool {
+        let key = |provider: &'m Registration| {
+            let offer = &provider.offer;
+            let tag = offer.parameters.split(' ').find(|parameter| parameter.starts_with("dubbo.tag="));
+            (offer.format, offer.protocol, &offer.version, &offer.group, offer.settings.has_tag, tag)
         };
-        !offers(true).is_subset(&offers(false))
+        self.registry.directories(name).iter().any(|directory| {
+            let own =
+                directory.providers.iter().filter(|provider| provider.process.application == application);
+            let (outside, pods): (Vec<_>, Vec<_>) = own.partition(|provider| self.is_outside(provider));
+            let offered: BTreeSet<_> =
+                pods.into_iter().filter(|pod| self.is_certainly_ready(name, pod)).map(key).collect();
+            outside
+                .into_iter()
+                .any(|provider| self.is_ready(name, provider) && !offered.contains(&key(provider)))
+        })
     }
 }

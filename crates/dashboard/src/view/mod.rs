@@ -131,9 +131,10 @@ impl<'m> View<'m> {
         let mut providers = Vec::from_iter(directories.iter().flat_map(|directory| &directory.providers));
         if self.registry.mappings.contains_key(name) {
             let hosts: HashSet<_> =
-                providers.iter().copied().map(|provider| &provider.process.host).collect();
+                providers.iter().copied().map(|provider| provider.process.application_and_host()).collect();
             providers.extend(self.mapped_instances(name, directory).filter(|instance| {
-                !hosts.contains(&instance.process.host) && !self.has_left(name, &instance.process)
+                !hosts.contains(&instance.process.application_and_host())
+                    && !self.has_left(name, &instance.process)
             }));
         }
         providers

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::{Counts, Location, Problem, Status, View, namespace_of};
+use crate::registry::{Directory, Hidden};
 
 /// The whole registry.
 #[derive(Debug, Serialize)]
@@ -55,7 +56,17 @@ impl<'m> View<'m> {
     /// The providers and consumers of each application, without the figures about names. `None` unless they are current.
     #[must_use]
     pub fn progress(&self) -> Option<Vec<Application>> {
-        self.is_current().then(|| self.rows().into_values().collect())
+        let has_locations = self.sources.kubernetes.is_err() || self.cluster.pods.is_current();
+        (self.is_current() && has_locations).then(|| self.rows().into_values().collect())
+    }
+
+    /// The number of roots and directories in which an ACL hides registrations.
+    #[must_use]
+    pub fn unreadable_directories(&self) -> usize {
+        let directories = self.registry.names.values().flatten();
+        let roots = self.registry.denied.values().filter(|hidden| **hidden == Hidden::Names);
+        roots.count()
+            + directories.filter(|directory| directory.hides_providers || directory.hides_consumers).count()
     }
 
     /// The progress of all applications.
@@ -82,9 +93,10 @@ impl<'m> View<'m> {
                 row.names += 1;
                 let services = self.service_index().requests.get(name).into_iter().flatten();
                 row.namespaces.extend(services.map(|key| namespace_of(key).to_owned()));
-                let served = self
-                    .consumers(name)
-                    .filter(|consumer| own.iter().any(|provider| provider.offer.serves(&consumer.offer)));
+                let groups = self.registry.directories(name).iter().flat_map(Directory::consumer_groups);
+                let served = groups
+                    .filter(|group| own.iter().any(|provider| provider.offer.serves(&group[0].offer)))
+                    .flatten();
                 let processes = served.map(|consumer| (Arc::as_ptr(&consumer.process), &*consumer.process));
                 callers.entry(application).or_default().extend(processes);
             }
@@ -123,14 +135,14 @@ impl<'m> View<'m> {
         for name in requesting.keys() {
             applications.entry(name).or_default();
         }
-        let has_all_providers = self.has_all_directories();
+        let hidden = self.hidden_applications();
         let mut rows = BTreeMap::new();
         for (name, processes) in applications {
             let requesting = requesting.remove(name).unwrap_or_default();
             let pods =
                 processes.iter().filter_map(|process| Some(self.pod_at(&process.host, process.port)?.1));
             let owners = processes.iter().flat_map(|process| process.team.split(',')).map(str::trim);
-            let may_wait = has_all_providers && !requesting.is_empty();
+            let may_wait = !requesting.is_empty() && self.has_all_names() && !hidden.contains(name);
             let row = Application {
                 name: name.to_owned(),
                 providers: self.count(processes.iter().copied()),

@@ -29,14 +29,12 @@ pub struct Problem {
 impl View<'_> {
     /// Whether a provider of this name that is not listed does not exist.
     pub(super) fn has_all_providers(&self, name: &str) -> bool {
-        self.is_current() && !self.registry.hides(Hidden::Names) && self.unreadable(name).is_none()
+        self.has_all_names() && self.unreadable(name).is_none()
     }
 
-    /// Whether no ACL hides a provider of any name.
-    pub(super) fn has_all_directories(&self) -> bool {
-        self.is_current()
-            && !self.registry.hides(Hidden::Names)
-            && !self.registry.names.values().flatten().any(|directory| directory.hides_providers)
+    /// Whether a name that is not listed does not exist.
+    pub(super) fn has_all_names(&self) -> bool {
+        self.is_current() && !self.registry.hides(Hidden::Names)
     }
 
     /// The worst problem of a name with these providers.
@@ -63,10 +61,12 @@ impl View<'_> {
         for directory in self.registry.directories(name) {
             let providers = self.providers_in(name, Some(directory));
             let ready = providers.iter().filter(|provider| self.is_ready(name, provider));
-            let mut offers: Vec<&Offer> = ready.map(|provider| &*provider.offer).collect();
+            let mut offers = Vec::from_iter(ready.map(|provider| &provider.offer));
             offers.dedup();
-            let mut unserved = Vec::from_iter(&directory.consumers);
-            unserved.retain(|consumer| !offers.iter().any(|offer| offer.serves(&consumer.offer)));
+            let groups = directory
+                .consumer_groups()
+                .filter(|group| !offers.iter().any(|offer| offer.serves(&group[0].offer)));
+            let unserved = Vec::from_iter(groups.flatten());
             let Some(first) = unserved.first() else { continue };
             let alike = unserved.iter().filter(|consumer| consumer.offer == first.offer);
             let callers =

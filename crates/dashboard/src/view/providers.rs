@@ -62,17 +62,33 @@ impl<'m> View<'m> {
             let served: HashSet<_> = wanted.iter().map(|provider| &provider.process.address).collect();
             let others = others.into_iter().filter(|provider| !served.contains(&provider.process.address));
             all.extend(others.map(|provider| Judged::not_offered(provider, OTHER_KEY)));
-            all.extend(wanted.iter().copied().map(|registration| Judged {
+            // A persistent znode says nothing more if its address has also registered with a session.
+            let key = |provider: &'m Registration| {
+                (&provider.process.address, &provider.offer.version, &provider.offer.group)
+            };
+            let is_persistent = |provider: &Registration| provider.process.owner == Owner::Nobody;
+            let live: HashSet<_> =
+                wanted.iter().copied().filter(|provider| !is_persistent(provider)).map(key).collect();
+            let distinct = wanted
+                .iter()
+                .copied()
+                .filter(|provider| !is_persistent(provider) || !live.contains(&key(provider)));
+            all.extend(distinct.map(|registration| Judged {
                 registration,
                 is_ready: self.is_ready(name, registration),
-                restriction: self.restriction(name, registration, &peers),
+                restriction: self.restriction(
+                    name,
+                    registration,
+                    peers.get(&registration.id).copied().unwrap_or_default(),
+                ),
                 import_difference: self.import_difference(name, registration).filter(|_| is_imported),
             }));
             if is_name && self.is_current() {
-                let hosts: HashSet<_> = providers.iter().map(|provider| &provider.process.host).collect();
+                let hosts: HashSet<_> =
+                    providers.iter().map(|provider| provider.process.application_and_host()).collect();
                 let former = self
                     .mapped_instances(name, None)
-                    .filter(|instance| !hosts.contains(&instance.process.host));
+                    .filter(|instance| !hosts.contains(&instance.process.application_and_host()));
                 all.extend(former.map(|instance| Judged::not_offered(instance, OTHER_INTERFACES)));
             }
         }

@@ -27,8 +27,12 @@ pub enum Offered {
 /// A judgement, and the clause that explains it.
 pub(super) type Restriction = (Offered, &'static str);
 
-/// The versions and groups of a name that have a ready provider, and whether one of those also has an instance.
-pub(super) type Peers<'m> = HashMap<(&'m str, &'m str), bool>;
+/// The ready providers that a consumer finds beside one provider, including itself.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Peers {
+    exist: bool,
+    have_instance: bool,
+}
 
 /// How each application has registered at each address.
 pub(super) type AddressIndex<'m> = HashSet<(&'m str, &'m str, Registers)>;
@@ -62,13 +66,36 @@ impl<'m> View<'m> {
                     .contains(&(instance.application.as_str(), interface)))
     }
 
-    pub(super) fn peers(&self, name: &str) -> Peers<'m> {
-        let mut peers = Peers::new();
-        for provider in self.providers(name).into_iter().filter(|provider| self.is_ready(name, provider)) {
-            let key = (provider.offer.version.as_str(), provider.offer.group.as_str());
-            *peers.entry(key).or_default() |= self.also_registers(&provider.process, Registers::Instance);
+    /// The peers of each provider of a name, by its ID. They have its root, version and group.
+    pub(super) fn peers(&self, name: &str) -> HashMap<u64, Peers> {
+        let key =
+            |provider: &'m Registration| (provider.offer.version.as_str(), provider.offer.group.as_str());
+        let mut peers = HashMap::new();
+        for directory in self.directories(name) {
+            let providers = self.providers_in(name, Some(directory));
+            let mut by_key: HashMap<_, Peers> = HashMap::new();
+            // The version of such an instance is unknown, so it may be any.
+            let mut has_mapped = false;
+            for provider in providers.into_iter().filter(|provider| self.is_ready(name, provider)) {
+                let found = by_key.entry(key(provider)).or_default();
+                found.exist = true;
+                found.have_instance |= self.also_registers(&provider.process, Registers::Instance);
+                has_mapped |= is_mapped(name, provider);
+            }
+            for provider in &directory.providers {
+                let found = by_key.get(&key(provider)).copied().unwrap_or_default();
+                peers
+                    .insert(provider.id, Peers { have_instance: found.have_instance || has_mapped, ..found });
+            }
         }
         peers
+    }
+
+    /// Whether a provider is ready, and no override, route or rule with an unknown effect applies to it.
+    pub(super) fn is_certainly_ready(&self, name: &str, provider: &Registration) -> bool {
+        self.is_ready(name, provider)
+            && provider.offer.caveat.is_none()
+            && !self.has_unknown_rule(name, provider)
     }
 
     /// The strongest reason why a provider is not simply offered.
@@ -76,14 +103,11 @@ impl<'m> View<'m> {
         &self,
         name: &str,
         provider: &Registration,
-        peers: &Peers<'_>,
+        peers: Peers,
     ) -> Option<Restriction> {
         let Registration { process, offer, .. } = provider;
         let reason = self.route(name, provider).reason;
         let has_instance = self.also_registers(process, Registers::Instance);
-        let peer_has_instance = peers.get(&(offer.version.as_str(), offer.group.as_str())).copied();
-        // The version of a provider that registers only its instance is unknown, so it may be this one.
-        let prefers_others = peer_has_instance == Some(true) || peers.get(&("", "")) == Some(&true);
         let routed = reason.map(|reason| match reason {
             RoutingReason::DisabledByOverride | RoutingReason::ExcludedByRoute if has_instance => (
                 Offered::Unknown,
@@ -91,10 +115,11 @@ impl<'m> View<'m> {
             ),
             // A provider that a rule disables registers again, as disabled.
             RoutingReason::Disabled | RoutingReason::DisabledByOverride | RoutingReason::DisabledByRule
-                if offer.is_dubbo() && peer_has_instance.is_none() =>
+                if offer.is_dubbo() && !peers.exist =>
             {
                 (Offered::Unknown, LAST_DISABLED)
             }
+            RoutingReason::Disabled if offer.is_dubbo() => (Offered::No, "its registration is disabled"),
             RoutingReason::Disabled => {
                 (Offered::No, "its registration is disabled, out of service, or has weight 0")
             }
@@ -118,9 +143,11 @@ impl<'m> View<'m> {
                 .then_some("a Dubbo rule that is unreadable or not evaluated may exclude it"),
         ];
         let unknown = unknown.into_iter().flatten().map(|clause| (Offered::Unknown, clause));
-        let without_instance = (offer.format == Format::Dubbo && prefers_others && !has_instance).then_some(
-            (Offered::Limited, "it registers no instance, and Dubbo 3 consumers prefer providers that do"),
-        );
+        let without_instance = (offer.format == Format::Dubbo && peers.have_instance && !has_instance)
+            .then_some((
+                Offered::Limited,
+                "it registers no instance, and Dubbo 3 consumers prefer providers that do",
+            ));
         routed.into_iter().chain(unknown).chain(without_instance).min_by_key(|(offered, _)| *offered)
     }
 

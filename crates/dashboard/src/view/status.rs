@@ -67,7 +67,7 @@ impl View<'_> {
             state,
             percent,
             error,
-            has_all_names: self.is_current() && !self.registry.hides(Hidden::Names),
+            has_all_names: self.has_all_names(),
             warnings: self
                 .denials()
                 .into_iter()

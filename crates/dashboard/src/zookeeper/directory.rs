@@ -147,7 +147,16 @@ impl Round<'_> {
         let Some(path) = child.and_then(|child| job.path.child(child).ok()) else {
             return Ok(Some(Vec::new()));
         };
-        match self.list_or_watch(&path).await {
+        let mut listed = self.session.list(&path).await;
+        // Only a watch on the parent also reports a new child that may not be read.
+        if matches!(listed, Err(Unread::Missing))
+            && existing.is_none()
+            && self.session.list(&job.path).await?.iter().any(|name| name == path.name())
+        {
+            listed = self.session.list(&path).await;
+        }
+        match listed {
+            Err(Unread::Missing) => Ok(Some(Vec::new())),
             Err(Unread::Denied) => Ok(None),
             listed => listed.map(Some),
         }
@@ -207,6 +216,7 @@ impl Round<'_> {
         }
         let offer = Offer {
             settings: ProviderSettings::of_url(&context.overrides, &registered, path.name()),
+            protocol: id_of(path.name().split('%').next().unwrap_or_default()),
             caveat: context.hides_overrides.then_some(HIDDEN_OVERRIDES),
             ..Offer::new(Format::Dubbo)
         };

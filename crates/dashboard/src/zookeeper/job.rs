@@ -17,6 +17,9 @@ use super::paced::{PacedSession, Unread};
 use crate::registry::{Change, Directory, Hidden, Owner, Registry};
 use crate::{Dashboard, Sources};
 
+/// Dubbo 2.7 keeps its mapping in the configuration center.
+const DUBBO_2_MAPPING: &str = "/dubbo/config/mapping";
+
 /// A znode that is read together with some of its descendants.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Job {
@@ -82,7 +85,9 @@ impl Job {
                 jobs.extend(root.child("mapping").map(|path| Job { role: Role::Mappings, path }));
             }
         }
-        jobs.extend(ZnodePath::new(DUBBO_MAPPING).map(|path| Job { role: Role::Mappings, path }));
+        for mapping in [DUBBO_MAPPING, DUBBO_2_MAPPING] {
+            jobs.extend(ZnodePath::new(mapping).map(|path| Job { role: Role::Mappings, path }));
+        }
         jobs.extend(ZnodePath::new(DUBBO_RULES).map(|path| Job { role: Role::Rules, path }));
         if let Some(installation) = &sources.installation
             && let Ok(own) = Own::new(&sources.own, &installation.cluster)

@@ -76,6 +76,15 @@ fn parse_url(text: &str) -> Option<RegistryAddress> {
     // Dubbo ignores the path of a URL. Its logs have the name of an interface there.
     let chroot = if text.starts_with(SCHEME) { "" } else { path };
     let backup = parameter("backup").map(|backup| format!(",{backup}")).unwrap_or_default();
+    // These are shown. After a wrong separator, they would include what follows them.
+    let shown = format!(
+        "{}{chroot}{}",
+        parameter("group").unwrap_or_default(),
+        backup.split_once('/').unwrap_or_default().1
+    );
+    if shown.contains([',', ';', ':', '@', '=', '?', '|', ' ']) {
+        return None;
+    }
     let group = parameter("group").map(|group| ZnodePath::new(&format!("/{}", group.trim_matches('/'))));
     let login = user.split_once(':').or_else(|| parameter("username").zip(parameter("password")));
     Some(RegistryAddress {

@@ -18,8 +18,8 @@ impl Monitored for MonitoredDashboard {
     }
 
     async fn families(&self) -> Result<Vec<MetricFamily>, &'static str> {
-        let applications = self.0.query(|view| view.progress());
-        let mut families = metrics::families(applications.as_deref());
+        let mut families =
+            self.0.query(|view| metrics::families(view.progress().as_deref(), view.unreadable_directories()));
         families.retain(|family| !family.get_metric().is_empty());
         Ok(families)
     }
