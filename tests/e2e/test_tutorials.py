@@ -85,8 +85,8 @@ class Tutorial:
         for block, following in itertools.zip_longest(blocks, blocks[1:]):
             self.page.run_block(*block)
             if block[2].endswith(" --rules\n"):
-                # The reader copies the output into the values.
-                assert yaml.safe_load(self.page.output) == yaml.safe_load(following[2])["config"]
+                # The reader copies the new rule into the values. The output then repeats the wide one.
+                assert yaml.safe_load(self.page.output)["rules"][:-1] == yaml.safe_load(following[2])["config"]["rules"]
         output, earlier = self.capfd.readouterr()
         print(earlier, output, sep="", file=sys.stderr)  # For the report of a failure.
         for _, directive, text in blocks:
