@@ -12,7 +12,8 @@ zoobridge:
   # What the application registers today: [dubbo], [dubbo, dubbo3], [dubbo3] or [spring].
   formats: []
   dubbo:
-    # The registry's address as the application has it today, with its parameters. It may refer to `env`, as $(NAME).
+    # The registry's address as the application has it today, with its parameters. It may refer to `env`, as $(NAME),
+    # but not for its `?`.
     address: ""
     # The system property that gets the new address.
     property: dubbo.registry.address
@@ -20,13 +21,14 @@ zoobridge:
     addressVariable: ""
     # The release of Dubbo, such as "3.3". Only the format dubbo3 needs it.
     version: ""
-    # The application's Dubbo port, if consumers must reach it at the node's address.
+    # The application's dubbo.protocol.port, if consumers must reach it at the node's address.
     hostPort: 0
     # The bridge's config.paths.staging, after its chroot if it has one.
     stagingRoot: /staging
   spring:
     # The name under which consumers find the application. It also sets spring.application.name.
     name: ""
-    port: 8080
+    # The port that consumers call.
+    port: 0
     # It replaces spring.cloud.zookeeper.discovery.metadata.
     metadata: {}

@@ -23,7 +23,7 @@ ORDERS = {
 STOCK = {
     "image": "registry.example/stock:1",
     "readinessProbe": {"httpGet": {"path": "/actuator/health", "port": 8080}, "timeoutSeconds": 5},
-    "zoobridge": {"enabled": True, "formats": ["spring"], "spring": {"name": "stock", "metadata": {"version": "v1"}}},
+    "zoobridge": {"enabled": True, "formats": ["spring"], "spring": {"name": "stock", "port": 8080, "metadata": {"version": "v1"}}},
 }
 OFF = "--set=zoobridge.enabled=false"
 
@@ -65,7 +65,9 @@ def test_host_ports_are_those_of_the_tutorial_and_outlast_the_switch():
 
 def test_own_options_and_parameters_stay():
     source = {"configMapKeyRef": {"name": "jvm", "key": "options"}}
-    values = with_dubbo(address="zookeeper://a:1?backup=b:2&group=prod&register-mode=instance", version="3.1.11", property="p")
+    values = with_dubbo(
+        address="zookeeper://a:1?backup=b:2&group=prod&register-mode=instance", version="3.1.11.RELEASE", property="p"
+    )
     _, deployment = render(values | {"env": [{"name": "_JAVA_OPTIONS", "valueFrom": source}]})
     options = (
         "$(OWN_JAVA_OPTIONS) -Dp=zookeeper://a:1?group=prod&backup=b:2&register=false&subscribe=true|zookeeper://a:1?"
@@ -77,15 +79,34 @@ def test_own_options_and_parameters_stay():
     ]
 
 
-def test_own_gates_hooks_and_ports_stay(tmp_path):
+def test_address_variable_keeps_its_place_and_has_the_plain_address_after_a_rollback():
+    values = with_dubbo(address="zookeeper://user:secret@a:1", addressVariable="ZK")
+    plain = {"name": "ZK", "value": "zookeeper://user:secret@a:1"}
+    assert plain in container(render(values, OFF)[1])["env"]
+    address, _ = container(render(values | {"env": [plain, {"name": "JAVA_OPTS", "value": "-Dzk=$(ZK)"}]})[1])["env"]
+    assert address["value"].count(plain["value"]) == 2
+
+
+@pytest.mark.parametrize(
+    ("hook", "longer"),
+    [
+        ({"sleep": {"seconds": 20}}, None),
+        ({"exec": {"command": ["sh", "-c", "offline; sleep 4"]}}, None),
+        ({"sleep": {"seconds": 4}}, {"sleep": {"seconds": 10}}),
+        ({"exec": {"command": ["sh", "-c", "sleep 4"]}}, {"exec": {"command": ["sleep", "10"]}}),
+    ],
+)
+def test_own_gates_and_ports_stay_and_only_a_short_sleep_is_lengthened(tmp_path, hook, longer):
     chart = shutil.copytree(APPLICATION_CHART, tmp_path / "chart")
     template = chart / "templates/deployment.yaml"
-    own = "      lifecycle: {preStop: {sleep: {seconds: 20}}}\n      ports: [{containerPort: 80}, {name: rpc, containerPort: 20880}]\n"
-    text = template.read_text().replace("      env:", f"{own}      env:")
+    own = f"lifecycle:\n        preStop: {hook}\n      ports: [{{containerPort: 80}}, {{name: rpc, containerPort: 20880}}]"
+    text = template.read_text().replace("env:", f"{own}\n      env:")
     template.write_text(text.replace("  containers:", "  readinessGates: [{conditionType: own}]\n  containers:"))
     _, deployment = render(with_dubbo(hostPort=20880), chart=chart)
-    assert [gate["conditionType"] for gate in deployment["spec"]["template"]["spec"]["readinessGates"]] == ["own", GATE]
-    assert container(deployment)["lifecycle"] == {"preStop": {"sleep": {"seconds": 20}}}
+    pod = deployment["spec"]["template"]["spec"]
+    assert [gate["conditionType"] for gate in pod["readinessGates"]] == ["own", GATE]
+    assert container(deployment)["lifecycle"] == {"preStop": longer or hook}
+    assert pod.get("terminationGracePeriodSeconds") == (36 if longer else None)
     assert container(deployment)["ports"] == [{"containerPort": 80}, {"name": "rpc", "containerPort": 20880, "hostPort": 20880}]
 
 
@@ -98,10 +119,21 @@ def test_own_gates_hooks_and_ports_stay(tmp_path):
         (merged(STOCK, {"zoobridge": {"formats": ["dubbo"]}}), "cannot be combined"),
         (ORDERS | {"zoobridge": {"enabled": True}}, "zoobridge.formats"),
         (with_dubbo(version="2.7"), "only for Dubbo 3"),
-        (with_dubbo(version=""), "only for Dubbo 3"),
+        (with_dubbo(version=3), "only for Dubbo 3"),
         (with_dubbo(address="zookeeper://a:1|zookeeper://b:1"), "the one registry"),
         (with_dubbo(address="zookeeper://user:$(PASSWORD)@a:1"), "would log its credentials"),
         (with_dubbo(addressVariable="JAVA_OPTS"), "would replace these JVM options"),
+        (merged(STOCK, {"zoobridge": {"spring": {"port": 0}}}), "zoobridge.spring.port"),
+        (with_dubbo(address="zookeeper://a:1?register-mode=interface"), "contradicts"),
+        (
+            ORDERS | {"zoobridge": with_dubbo(address="zookeeper://a?registry-type=service")["zoobridge"] | {"formats": ["dubbo"]}},
+            "contradicts",
+        ),
+        (ORDERS | {"env": [{"name": "DUBBO_REGISTRY_ADDRESS", "value": "zookeeper://user:secret@a"}]}, "another address"),
+        (
+            with_dubbo(address="zookeeper://$(ZK)") | {"env": [{"name": "ZK", "valueFrom": {"secretKeyRef": {"name": "zk"}}}]},
+            "the secret ZK",
+        ),
         (with_dubbo(hostport=1), "hostport"),
     ],
 )

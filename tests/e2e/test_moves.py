@@ -58,7 +58,7 @@ def application_image(directory, names):
     directories = {java.parents[1]}
     for name in names:
         module, provides = APPLICATIONS[name]
-        _, *arguments = command(module, name, "-Ddubbo.properties.file=/dubbo.properties", "-Duser.home=/tmp")
+        _, *arguments = command(module, name, f"-Ddubbo.properties.file=/{name}.properties", "-Duser.home=/tmp")
         arguments.remove(NO_DNS)
         directories |= {Path(entry.removesuffix("*")) for entry in arguments[-2].split(":")}
         (image.root / f"{name}.sh").write_text(f"PROVIDES={provides} exec {java} {shlex.join(arguments)}")
@@ -68,7 +68,9 @@ def application_image(directory, names):
     for program in ("/usr/bin/bash", java, java.parents[1] / "lib/server/libjvm.so"):
         copy_libraries(program, image.root)
     (image.root / "tmp").mkdir(exist_ok=True)
-    (image.root / "dubbo.properties").write_text(REGISTRY)
+    # `invoices` gets the address only from its chart.
+    (image.root / "invoices.properties").touch()
+    (image.root / "orders.properties").write_text(REGISTRY)
     return image.of_root(Env=["PATH=/usr/bin"], Entrypoint=["bash", "-c", ENTRYPOINT])
 
 

@@ -7,6 +7,7 @@
 {{- define "zoobridge.application.pod" }}
   {{- $values := .root.Values.zoobridge }}
   {{- $pod := fromYaml .pod }}
+  {{- with $pod.Error }}{{ fail (printf "the pod template is invalid: %s" .) }}{{ end }}
   {{- $container := first $pod.spec.containers }}
   {{- $isSpring := has "spring" $values.formats }}
   {{- if $values.formats }}
@@ -18,19 +19,29 @@
     {{- $labels := dict "zoobridge.io/service" (include "zoobridge.application.service" .root) }}
     {{- $_ := merge $pod.metadata (dict "labels" $labels "annotations" (dict "zoobridge.io/strict" "true")) }}
     {{- $_ := set $pod.spec "readinessGates" (append ($pod.spec.readinessGates | default list) (dict "conditionType" "zoobridge.io/registered") | uniq) }}
-    {{- if not ($container.lifecycle).preStop }}
-      {{- $seconds := ternary 40 10 $isSpring }}
-      {{- $_ := merge $container (dict "lifecycle" (dict "preStop" (dict "exec" (dict "command" (list "sleep" (toString $seconds)))))) }}
-      {{- $_ := set $pod.spec "terminationGracePeriodSeconds" (add ($pod.spec.terminationGracePeriodSeconds | default 30) $seconds) }}
-    {{- end }}
+    {{- include "zoobridge.application.drain" (dict "spec" $pod.spec "container" $container "seconds" (ternary 40 10 $isSpring)) }}
   {{- end }}
   {{- toYaml $pod }}
+{{- end }}
+
+{{- /* Lets a terminating pod serve for `seconds`. A hook that does more than sleep stays as it is. */}}
+{{- define "zoobridge.application.drain" }}
+  {{- $hook := (.container.lifecycle).preStop | default dict }}
+  {{- $sleep := ($hook.exec).command | default list | join " " | regexFind `^(\S+ -c )?(/bin/)?sleep \d+$` }}
+  {{- $missing := sub .seconds (($hook.sleep).seconds | default (regexFind `\d+$` $sleep) | int) }}
+  {{- if and (or (not $hook) $hook.sleep $sleep) (gt $missing 0) }}
+    {{- $longer := dict "exec" (dict "command" (list "sleep" (toString .seconds))) }}
+    {{- if $hook.sleep }}{{ $longer = dict "sleep" (dict "seconds" .seconds) }}{{ end }}
+    {{- $_ := set .container "lifecycle" (set (.container.lifecycle | default dict) "preStop" $longer) }}
+    {{- $_ := set .spec "terminationGracePeriodSeconds" (add (.spec.terminationGracePeriodSeconds | default 30) $missing) }}
+  {{- end }}
 {{- end }}
 
 {{- define "zoobridge.application.spring" }}
   {{- if or (gt (len .values.formats) 1) .values.dubbo.hostPort }}
     {{- fail "zoobridge.formats: spring cannot be combined with another format, or with a host port" }}
   {{- end }}
+  {{- if not .values.spring.port }}{{ fail "zoobridge.spring.port: set the port that consumers call" }}{{ end }}
   {{- $name := required "zoobridge.spring.name: set the name under which consumers find the application" .values.spring.name }}
   {{- include "zoobridge.application.setVariable" (list .container (dict "name" "SPRING_APPLICATION_NAME" "value" $name)) }}
   {{- if .values.enabled }}
@@ -49,6 +60,9 @@
 
 {{- define "zoobridge.application.dubbo" }}
   {{- $dubbo := .values.dubbo }}
+  {{- if regexMatch "_OPT(ION)?S$" $dubbo.addressVariable }}
+    {{- fail "zoobridge.dubbo.addressVariable: the address would replace these JVM options; name a variable that has only the address" }}
+  {{- end }}
   {{- /* Pods that register themselves need the host port too. */}}
   {{- with int $dubbo.hostPort }}
     {{- $port := dict "containerPort" . "hostPort" . }}
@@ -67,15 +81,19 @@
       {{- end }}
       {{- $value = printf "-D%s=%s" $dubbo.property $value }}
       {{- range .container.env }}
-        {{- if eq .name "_JAVA_OPTIONS" }}
+        {{- if and (.valueFrom).secretKeyRef (contains (printf "$(%s)" .name) $dubbo.address) }}
+          {{- fail (printf "zoobridge.dubbo.address: the JVM would log the secret %s; set zoobridge.dubbo.addressVariable" .name) }}
+        {{- else if and (eq .name "DUBBO_REGISTRY_ADDRESS") (ne (toString .value) $dubbo.address) }}
+          {{- fail "zoobridge.dubbo.address: it would override another address in DUBBO_REGISTRY_ADDRESS; copy that one, with its credentials" }}
+        {{- else if eq .name "_JAVA_OPTIONS" }}
           {{- $_ := set . "name" "OWN_JAVA_OPTIONS" }}
           {{- $value = printf "$(OWN_JAVA_OPTIONS) %s" $value }}
         {{- end }}
       {{- end }}
-    {{- else if regexMatch "_OPT(ION)?S$" $dubbo.addressVariable }}
-      {{- fail "zoobridge.dubbo.addressVariable: the address would replace these JVM options; name a variable that has only the address" }}
     {{- end }}
     {{- include "zoobridge.application.setVariable" (list .container (dict "name" ($dubbo.addressVariable | default "_JAVA_OPTIONS") "value" $value)) }}
+  {{- else if and $dubbo.addressVariable $dubbo.address }}
+    {{- include "zoobridge.application.setVariable" (list .container (dict "name" $dubbo.addressVariable "value" $dubbo.address)) }}
   {{- end }}
 {{- end }}
 
@@ -89,6 +107,9 @@
   {{- $subscribe := "subscribe=true" }}
   {{- $kept := "" }}
   {{- range splitList "&" ($url._1 | default "") | compact }}
+    {{- if regexMatch (ternary "^register-mode=interface$" "^(register-mode=(all|instance)|registry-type=service)$" (has "dubbo3" $.formats)) . }}
+      {{- fail (printf "zoobridge.formats: it contradicts %s in the address; list dubbo3 if, and only if, the application registers instances" .) }}
+    {{- end }}
     {{- if hasPrefix "group=" . }}{{ $group = printf "%s&" . }}
     {{- else if hasPrefix "subscribe=" . }}{{ $subscribe = . }}
     {{- else if not (regexMatch "^(register|register-mode|registry-type)=" .) }}{{ $kept = printf "%s%s&" $kept . }}
@@ -96,22 +117,22 @@
   {{- end }}
   {{- $mode := "interface" }}
   {{- if has "dubbo3" .formats }}
-    {{- $version := toString .dubbo.version }}
-    {{- if not (regexMatch `^3(\.|$)` $version) }}
+    {{- $version := regexFind `^3\.\d+` (toString .dubbo.version) }}
+    {{- if not $version }}
       {{- fail "zoobridge.dubbo.version: the format dubbo3 is only for Dubbo 3; set the application's release, such as \"3.3\", or remove that format" }}
     {{- end }}
     {{- /* Earlier releases cannot register an instance below the staging root, so the bridge builds one. */}}
-    {{- if semverCompare ">=3.2.0-0" $version }}{{ $mode = "all" }}{{ end }}
+    {{- if semverCompare ">=3.2" $version }}{{ $mode = "all" }}{{ end }}
   {{- end }}
   {{- printf "%s?%s%sregister=false&%s|" $url._0 $group $kept $subscribe }}
   {{- printf "%s?group=%s/dubbo&%sregister=true&subscribe=false&register-mode=%s&registry-type=interface" $url._0 (trimAll "/" .dubbo.stagingRoot) $kept $mode }}
 {{- end }}
 
-{{- /* Takes a container and a variable, which replaces any of its name. It comes last, so that it can refer to the others. */}}
+{{- /* Takes a container and a variable. One that exists keeps its place, since later ones may refer to it. */}}
 {{- define "zoobridge.application.setVariable" }}
-  {{- $others := list }}
+  {{- $all := list }}
   {{- range (first .).env }}
-    {{- if ne .name (last $).name }}{{ $others = append $others . }}{{ end }}
+    {{- $all = append $all (ternary (last $) . (eq .name (last $).name)) }}
   {{- end }}
-  {{- $_ := set (first .) "env" (append $others (last .)) }}
+  {{- $_ := set (first .) "env" (append $all (last .) | uniq) }}
 {{- end }}
