@@ -1,7 +1,7 @@
 //! Unready pods: they stay published only while their kubelet is silent and their directory would be empty.
 
 use axum::http::{Request, Response};
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::client::Body;
@@ -19,7 +19,7 @@ use crate::sides::Sides;
 use crate::world::{annotate, event, eventually, service, session, slice, until};
 
 const RULES: &str =
-    "rules: [{namespaces: [default], formats: [curator], names: ['*'], addresses: [pod, custom]}]";
+    "rules: [{namespaces: [default], formats: [curator], names: ['*'], addresses: [pod, custom, node]}]";
 const HOLD: &str = "endpoints/not-ready";
 
 /// A bridge that publishes `orders` with the pods 1 to 3, and `carts` with 4 and 5.
@@ -107,6 +107,26 @@ impl Cluster {
         slices.patch(&format!("{service}-1"), &PatchParams::default(), &patch).await.unwrap();
     }
 
+    /// Sets the condition `Ready` of these nodes, which are cordoned.
+    async fn nodes(&self, numbers: &[u8], ready: &str) {
+        let api: Api<Node> = Api::all(self.sides.client.clone());
+        for number in numbers {
+            let name = format!("node-{number}");
+            let node = json!({"metadata": {"name": name}, "spec": {"unschedulable": true}});
+            if api.get_opt(&name).await.unwrap().is_none() {
+                api.create(&PostParams::default(), &from_value(node).unwrap()).await.unwrap();
+            }
+            let addresses = json!([{"type": "InternalIP", "address": format!("10.1.0.{number}")}]);
+            let status = json!({"status": {"addresses": addresses, "conditions": [{"type": "Ready", "status": ready}]}});
+            api.patch_status(&name, &PatchParams::default(), &Patch::Merge(status)).await.unwrap();
+        }
+    }
+
+    async fn until_node_ports(&self, nodes: &[u8]) {
+        let names: Vec<_> = nodes.iter().map(|node| format!("10.1.0.{node}:30080")).collect();
+        until(&self.reader, "/services/orders", &Vec::from_iter(names.iter().map(String::as_str))).await;
+    }
+
     async fn until(&self, name: &str, pods: &[u8]) {
         let names: Vec<_> = pods.iter().map(|pod| format!("10.0.0.{pod}:8080")).collect();
         let names: Vec<_> = names.iter().map(String::as_str).collect();
@@ -189,6 +209,49 @@ async fn endpoints_of_silent_kubelets_stay_or_return_until_they_are_reported() {
     let cluster = cluster.fail_over().await;
     cluster.holds(&[]).await;
     cluster.until("orders", &[]).await;
+}
+
+#[tokio::test]
+async fn node_ports_are_held_like_pod_addresses() {
+    let cluster = Cluster::new(RULES, |client| client).await;
+    let client = &cluster.sides.client;
+    let nodes: Api<Node> = Api::all(client.clone());
+    for node in nodes.list(&Default::default()).await.unwrap() {
+        nodes.delete(&node.metadata.name.unwrap(), &DeleteParams::default()).await.unwrap();
+    }
+    cluster.nodes(&[1, 2, 3, 4], "True").await;
+    edit(
+        client,
+        "orders",
+        json!({"spec": {"type": "NodePort", "ports": [{"name": "http", "port": 80, "nodePort": 30080}]}}),
+    )
+    .await;
+    annotate(client, "orders", "address", Some("node")).await;
+    cluster.until_node_ports(&[1, 2, 3, 4]).await;
+    cluster.nodes(&[2, 4], "Unknown").await;
+    cluster.nodes(&[3], "False").await;
+    cluster.until_node_ports(&[1]).await;
+
+    // Kubernetes marks a node before its pods.
+    cluster.nodes(&[1], "Unknown").await;
+    cluster.holds(&[HOLD]).await;
+    cluster.until_node_ports(&[1]).await;
+    cluster.pods("orders", "s1 s2 f3").await;
+    cluster.until_node_ports(&[1, 2]).await;
+    let cluster = cluster.fail_over().await;
+    cluster.holds(&[HOLD]).await;
+    cluster.until_node_ports(&[1, 2]).await;
+    assert_eq!(cluster.files.run(&["confirm", HOLD]).await.0, 0);
+    cluster.until_node_ports(&[]).await;
+
+    cluster.nodes(&[1], "True").await;
+    cluster.pods("orders", "r1").await;
+    cluster.until_node_ports(&[1]).await;
+    cluster.holds(&[]).await;
+    let labels =
+        json!({"metadata": {"labels": {"node.kubernetes.io/exclude-from-external-load-balancers": ""}}});
+    nodes.patch("node-1", &PatchParams::default(), &Patch::Merge(labels)).await.unwrap();
+    cluster.until_node_ports(&[]).await;
 }
 
 #[tokio::test]

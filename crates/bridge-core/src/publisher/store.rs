@@ -44,6 +44,9 @@ pub trait StoreView {
     /// All nodes; `None` if the bridge does not watch them, or before their list is complete.
     fn nodes(&self) -> Option<&Nodes>;
 
+    /// Whether only its silent kubelet keeps a node from taking traffic.
+    fn is_node_silent(&self, name: &str) -> bool;
+
     /// The members that come from this source. Unknown before its list is complete.
     fn members(&self, source: &MemberSource) -> Known<Members<'_>>;
 

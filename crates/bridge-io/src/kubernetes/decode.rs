@@ -238,6 +238,11 @@ fn ip(text: &str) -> Option<IpAddr> {
 /// # Errors
 /// A field that the bridge needs is malformed.
 pub fn node(object: &NodeObject) -> Result<(Arc<str>, Node), Malformed> {
+    node_with_silence(object).map(|(name, node, _)| (name, node))
+}
+
+/// Like [`node`], and whether only its silent kubelet keeps it from taking traffic.
+pub(super) fn node_with_silence(object: &NodeObject) -> Result<(Arc<str>, Node, bool), Malformed> {
     read_node(object).map_err(|field| malformed("Node", &object.metadata, field))
 }
 
@@ -253,7 +258,7 @@ pub fn node_name(object: &NodeObject) -> Result<Arc<str>, Malformed> {
 
 /// Whether a node takes traffic follows the service controller's rules: `nodeReadyPredicate` and its neighbours in
 /// `k8s.io/cloud-provider/controllers/service`.
-fn read_node(NodeObject { metadata, spec, status }: &NodeObject) -> Decoded<(Arc<str>, Node)> {
+fn read_node(NodeObject { metadata, spec, status }: &NodeObject) -> Decoded<(Arc<str>, Node, bool)> {
     /// The label that excludes a node from external load balancers.
     const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
     /// The taint with which the cluster autoscaler marks a node that it is about to remove.
@@ -270,10 +275,14 @@ fn read_node(NodeObject { metadata, spec, status }: &NodeObject) -> Decoded<(Arc
         is_scaling_down |= taint.key.get("spec.taints.key")?.is_some_and(|key| key == SCALE_DOWN_TAINT);
     }
     let mut is_ready = false;
+    let mut is_silent = false;
     for condition in status.conditions.items("status.conditions")? {
         let kind = condition.r#type.get("status.conditions.type")?;
         let status = condition.status.get("status.conditions.status")?;
-        is_ready |= kind.is_some_and(|kind| kind == "Ready") && status.is_some_and(|status| status == "True");
+        if kind.is_some_and(|kind| kind == "Ready") {
+            is_ready |= status.is_some_and(|status| status == "True");
+            is_silent |= status.is_some_and(|status| status == "Unknown");
+        }
     }
     let mut addresses = Vec::new();
     for address in status.addresses.items("status.addresses")? {
@@ -285,8 +294,12 @@ fn read_node(NodeObject { metadata, spec, status }: &NodeObject) -> Decoded<(Arc
     }
     let zone = label("topology.kubernetes.io/zone").map(|zone| zone.as_str().into());
     let placement = Placement { node: Some(name.clone()), zone, hints: None };
-    let takes_traffic = is_ready && !is_scaling_down && label(EXCLUDED).is_none();
-    Ok((name, Node { addresses, ready: is_ready, takes_traffic, placement }))
+    let is_eligible = !is_scaling_down && label(EXCLUDED).is_none();
+    Ok((
+        name,
+        Node { addresses, ready: is_ready, takes_traffic: is_ready && is_eligible, placement },
+        is_silent && is_eligible,
+    ))
 }
 
 /// Decodes a Lease.

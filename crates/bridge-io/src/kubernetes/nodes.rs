@@ -1,7 +1,10 @@
 //! The store of nodes.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use kube::runtime::watcher;
-use zoobridge_core::model::Nodes;
+use zoobridge_core::model::{Node, Nodes};
 
 use super::decode::{self, Malformed};
 use super::objects::NodeObject;
@@ -9,15 +12,36 @@ use super::objects::NodeObject;
 /// The nodes. Like the other stores, it applies a list only when the list is complete.
 #[derive(Debug, Default)]
 pub(super) struct NodeStore {
-    nodes: Nodes,
-    staged: Option<Nodes>,
+    nodes: NodeList,
+    staged: Option<NodeList>,
     complete_once: bool,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+struct NodeList {
+    all: Nodes,
+    silent: BTreeSet<Arc<str>>,
+}
+
+impl NodeList {
+    /// Sets or removes a node. Returns whether that is a change.
+    fn set(&mut self, name: Arc<str>, node: Option<Node>, is_silent: bool) -> bool {
+        let has_toggled =
+            if is_silent { self.silent.insert(Arc::clone(&name)) } else { self.silent.remove(&name) };
+        let has_changed = self.all.remove(&name) != node;
+        self.all.extend(node.map(|node| (name, node)));
+        has_toggled || has_changed
+    }
 }
 
 impl NodeStore {
     /// All nodes; `None` before the first list is complete.
     pub(super) fn get(&self) -> Option<&Nodes> {
-        self.complete_once.then_some(&self.nodes)
+        self.complete_once.then_some(&self.nodes.all)
+    }
+
+    pub(super) fn is_silent(&self, name: &str) -> bool {
+        self.nodes.silent.contains(name)
     }
 
     /// Applies an event. Returns whether the nodes have changed.
@@ -26,25 +50,22 @@ impl NodeStore {
     /// The object is malformed. Its last known state is kept.
     pub(super) fn observe(&mut self, event: watcher::Event<NodeObject>) -> Result<bool, Malformed> {
         match event {
-            watcher::Event::Init => self.staged = Some(Nodes::new()),
+            watcher::Event::Init => self.staged = Some(NodeList::default()),
             watcher::Event::InitApply(object) | watcher::Event::Apply(object) => {
                 let name = decode::node_name(&object)?;
-                let read = decode::node(&object);
-                let (node, error) = match read {
-                    Ok((_, node)) => (Some(node), Ok(())),
-                    Err(malformed) => (self.nodes.get(&name).cloned(), Err(malformed)),
+                let (node, is_silent, error) = match decode::node_with_silence(&object) {
+                    Ok((_, node, is_silent)) => (Some(node), is_silent, Ok(())),
+                    Err(malformed) => {
+                        (self.nodes.all.get(&name).cloned(), self.is_silent(&name), Err(malformed))
+                    }
                 };
-                let nodes = self.staged.as_mut().unwrap_or(&mut self.nodes);
-                let before = node.and_then(|node| {
-                    let is_same = nodes.get(&name) == Some(&node);
-                    (!is_same).then(|| nodes.insert(name, node))
-                });
+                let has_changed = self.staged.as_mut().unwrap_or(&mut self.nodes).set(name, node, is_silent);
                 error?;
-                return Ok(before.is_some() && self.staged.is_none());
+                return Ok(has_changed && self.staged.is_none());
             }
             watcher::Event::Delete(object) => {
                 let name = decode::node_name(&object)?;
-                let existed = self.staged.as_mut().unwrap_or(&mut self.nodes).remove(&name).is_some();
+                let existed = self.staged.as_mut().unwrap_or(&mut self.nodes).set(name, None, false);
                 return Ok(existed && self.staged.is_none());
             }
             watcher::Event::InitDone => {

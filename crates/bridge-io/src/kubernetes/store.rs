@@ -201,6 +201,10 @@ impl Store {
         self.nodes.as_ref()?.get()
     }
 
+    pub(super) fn is_node_silent(&self, name: &str) -> bool {
+        self.nodes.as_ref().is_some_and(|nodes| nodes.is_silent(name))
+    }
+
     /// The members that come from this source. Unknown before its list is complete.
     #[must_use]
     pub fn members(&self, source: &MemberSource) -> Known<Members<'_>> {

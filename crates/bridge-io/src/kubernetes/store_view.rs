@@ -54,6 +54,10 @@ impl StoreView for Store {
         Store::nodes(self)
     }
 
+    fn is_node_silent(&self, name: &str) -> bool {
+        Store::is_node_silent(self, name)
+    }
+
     fn members(&self, source: &MemberSource) -> Known<Members<'_>> {
         Store::members(self, source)
     }

@@ -136,10 +136,8 @@ impl Planner {
         let Known::Known((Some(service), slices)) = store.get(key) else { return None };
         let desired = self.desired(store, &Owner::Service(key.clone()), now);
         let resolution = self.resolve(store, service, &slices, now);
-        Some(
-            self.with_context(store, key, now, |context| {
-                resolution.explain(service, &slices, context, &desired)
-            }),
-        )
+        Some(self.with_context(store.nodes(), key, now, |context| {
+            resolution.explain(service, &slices, context, &desired)
+        }))
     }
 }

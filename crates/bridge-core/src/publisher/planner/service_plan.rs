@@ -8,7 +8,7 @@ use super::Planner;
 use super::unready::serving_directories;
 use crate::exports::Resolution;
 use crate::format::Format;
-use crate::model::{Host, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
+use crate::model::{Host, Nodes, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
 use crate::publish::budget::Size;
 use crate::publish::{
     Desired, DirectoryState, Drains, ExportSource, FirstReady, KeptZnodes, NextOutage, Overlay, PlanContext,
@@ -45,7 +45,7 @@ impl Planner {
         now: Duration,
     ) -> ServicePlan {
         let kept_publications = resolution.kept(&self.roots);
-        let (mut desired, size) = self.desired_for(store, service, slices, resolution, now);
+        let (mut desired, size) = self.desired_for(store.nodes(), service, slices, resolution, now);
         let mut kept = kept_publications.leaves(&desired, &self.roots);
         self.deny_revoked(service, slices, &mut desired);
 
@@ -86,7 +86,7 @@ impl Planner {
         now: Duration,
     ) -> Desired {
         let resolution = self.resolve(store, service, slices, now);
-        self.with_context(store, &service.key, now, |context| {
+        self.with_context(store.nodes(), &service.key, now, |context| {
             let directory_state = |_: &ZnodePath| DirectoryState::nobody();
             let context = PlanContext { beside: &directory_state, ..*context };
             self.within_budget(service, slices, resolution, &context).0
@@ -133,13 +133,13 @@ impl Planner {
     /// The znodes of these publications, and their size.
     pub(super) fn desired_for(
         &self,
-        store: &impl StoreView,
+        nodes: Option<&Nodes>,
         service: &Service,
         slices: &[&Slice],
         resolution: Resolution,
         now: Duration,
     ) -> (Desired, Size) {
-        self.with_context(store, &service.key, now, |context| {
+        self.with_context(nodes, &service.key, now, |context| {
             self.within_budget(service, slices, resolution, context)
         })
     }
@@ -161,7 +161,7 @@ impl Planner {
 
     pub(super) fn with_context<T>(
         &self,
-        store: &impl StoreView,
+        nodes: Option<&Nodes>,
         key: &ServiceKey,
         now: Duration,
         with: impl FnOnce(&PlanContext<'_>) -> T,
@@ -175,7 +175,7 @@ impl Planner {
         with(&PlanContext {
             rules: &self.rules,
             roots: &self.roots,
-            nodes: store.nodes(),
+            nodes,
             draining: self.draining.get(key).unwrap_or(&Drains::new()),
             now,
             warm_up: WarmUp {

@@ -9,7 +9,7 @@ use super::Planner;
 use crate::format::Format;
 use crate::guard::{NO_SLICES, NOT_READY};
 use crate::model::{
-    Host, PodId, RequiredContent, Service, ServiceKey, Slice, SliceEndpoint, Writer, ZnodePath,
+    Host, Nodes, PodId, RequiredContent, Service, ServiceKey, Slice, SliceEndpoint, Writer, ZnodePath,
 };
 use crate::owner::Owner;
 use crate::publish::budget::Size;
@@ -31,7 +31,10 @@ impl Planner {
         serving: &BTreeSet<ZnodePath>,
         now: Duration,
     ) -> Option<NextOutage> {
-        let unready: Vec<_> = unready_pods(store, key).filter(|_| !store.is_being_deleted(key)).collect();
+        let unready: Vec<_> = unready_pods(store, key)
+            .chain(ready_on_silent_nodes(store, key))
+            .filter(|_| !store.is_being_deleted(key))
+            .collect();
         let is_empty = |directory: &&ZnodePath| {
             !serving.contains(*directory) && !self.directories.is_served_by_others(key, directory)
                 || failpoints::is_active("holds-unready-majority") && unready.len() > desired.leaves.len()
@@ -70,7 +73,9 @@ impl Planner {
             let slices = with_ready(store, &service.key, &pods);
             let slices: Vec<_> = slices.iter().collect();
             let resolution = self.resolve(store, service, &slices, now);
-            let (ready, ready_size) = self.desired_for(store, service, &slices, resolution, now);
+            let nodes = with_silent_nodes(store, service, &pods, &outage.last_hosts);
+            let (ready, ready_size) =
+                self.desired_for(nodes.as_ref().or(store.nodes()), service, &slices, resolution, now);
             for (path, data) in ready.leaves {
                 let Some((_, host)) = self.roots.endpoint_of(&path) else { continue };
                 let is_kept = path.parent().is_some_and(|directory| outage.directories.contains(&directory))
@@ -220,6 +225,42 @@ fn unready_pods<'s, S: StoreView>(
         let is_on_a_node = slice.writer == Writer::Controller && endpoint.placement.node.is_some();
         (is_on_a_node && !is_ready && !conditions.terminating).then_some((pod?, endpoint))
     })
+}
+
+fn has_node_ports(service: &Service) -> bool {
+    service.ports.iter().any(|port| port.node_port.is_some())
+}
+
+/// The pods that the node controller is about to mark. It marks their node first, which already withdraws a node port.
+fn ready_on_silent_nodes<'s, S: StoreView>(
+    store: &'s S,
+    key: &ServiceKey,
+) -> impl Iterator<Item = (PodId, &'s SliceEndpoint)> + use<'s, S> {
+    let is_needed = store.service(key).is_some_and(has_node_ports);
+    endpoints(store, key).take_while(move |_| is_needed).filter_map(move |(slice, endpoint, pod)| {
+        let conditions = endpoint.conditions;
+        let is_ready = conditions.ready && conditions.serving && !conditions.terminating;
+        let is_silent = store.is_node_silent(endpoint.placement.node.as_ref()?);
+        (slice.writer == Writer::Controller && is_ready && is_silent).then_some((pod?, endpoint))
+    })
+}
+
+/// A copy of the nodes in which a silent one takes traffic, if it runs one of these pods or is among the last hosts. Any
+/// other may have failed long ago. `None` if the Service has no use for nodes.
+fn with_silent_nodes(
+    store: &impl StoreView,
+    service: &Service,
+    pods: &HashSet<PodId>,
+    last_hosts: &BTreeSet<Host>,
+) -> Option<Nodes> {
+    let mut nodes = store.nodes().filter(|_| has_node_ports(service))?.clone();
+    let kept = endpoints(store, &service.key).filter(|(.., pod)| pod.is_some_and(|pod| pods.contains(&pod)));
+    let of_pods: HashSet<_> = kept.filter_map(|(_, endpoint, _)| endpoint.placement.node.as_ref()).collect();
+    for (name, node) in nodes.iter_mut().filter(|(name, _)| store.is_node_silent(name)) {
+        node.takes_traffic =
+            of_pods.contains(name) || node.addresses.iter().any(|ip| last_hosts.contains(&Host::Ip(*ip)));
+    }
+    Some(nodes)
 }
 
 /// Copies of a Service's slices in which these pods are ready.
