@@ -16,6 +16,7 @@ mod feedback;
 mod foreign;
 mod gates;
 mod groups;
+mod holds;
 mod identity;
 mod imports;
 mod kubeconfig;

@@ -1,7 +1,7 @@
 //! Every surface reports a running provider that callers cannot find, and none reports an intended state.
 
 mod mistakes;
-mod setup;
+pub(crate) mod setup;
 
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::api::{Patch, PatchParams};

@@ -225,7 +225,7 @@ fn explain(
     observed: &ObservedState,
     verdict: Option<Verdict>,
 ) -> anyhow::Result<ToolResult<Explanation>> {
-    let import = Imported::of(key, &observed.imports);
+    let import = Imported::of(key, &observed.imports).map(|import| import.with_hold(&observed.records));
     let explained = observed.dry_run.explain(&observed.store, key);
     let mut kept = KeptZnode::all(observed);
     // A dry run cannot tell which Service had the znode of an endpoint that is gone.
@@ -448,6 +448,9 @@ fn explain_import(import: &Imported) -> std::io::Result<()> {
         rows.push([format!("  {}", zoobridge_core::format::shortened(name)), "no".to_owned(), because]);
     }
     table(["  INSTANCE", "CALLED", "BECAUSE"], &rows)?;
+    if let Some(hold) = &import.hold {
+        terminal::line(&printable(&format!("held, because {}: {}", hold.cause, hold.remedy)))?;
+    }
     for Refused { reason, message } in &import.refusals {
         terminal::line(&format!("refused ({reason}): {}", printable(message)))?;
     }

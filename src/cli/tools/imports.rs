@@ -8,10 +8,11 @@ use kube::Client;
 use serde::Serialize;
 use zk_wire::ids::SessionId;
 use zoobridge_controllers::import::{ImportDryRun, OMITTED_PODS, PlannedImport};
+use zoobridge_core::guard::{HoldKind, HoldStatus};
 use zoobridge_core::import::{Caveat, EmptyImport, ProblemKind};
 use zoobridge_core::model::{ServiceKey, ZnodePath, is_label};
 use zoobridge_core::publish::Refused;
-use zoobridge_io::zookeeper::{FailedWrite, read_failures, read_state};
+use zoobridge_io::zookeeper::{FailedWrite, Records, read_failures, read_state, stored_holds};
 
 use super::observed::{Registry, session};
 use crate::config::Config;
@@ -51,6 +52,9 @@ pub(super) struct Imported {
     pub(super) endpoints: Vec<ImportedEndpoint>,
     /// Endpoints in its EndpointSlices that the import would remove.
     pub(super) stale_endpoints: Vec<String>,
+    /// The hold of its import, if it has such endpoints. Only `explain` has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) hold: Option<HoldStatus>,
     /// Instances that are not imported.
     pub(super) refused_instances: Vec<RefusedInstance>,
     pub(super) refusals: Vec<Refused>,
@@ -214,8 +218,20 @@ impl Imported {
             endpoints: endpoints.collect(),
             refused_instances: denied.collect(),
             stale_endpoints: stale.map(ToString::to_string).collect(),
+            hold: None,
             refusals: imports.refusals(key).collect(),
         })
+    }
+
+    /// Adds the hold that keeps its stale endpoints.
+    pub(super) fn with_hold(self, records: &Records) -> Self {
+        let id = self
+            .import
+            .as_ref()
+            .filter(|_| !self.stale_endpoints.is_empty())
+            .map(|import| HoldKind::Import.id(import));
+        let active = stored_holds(records).into_iter().find(|active| Some(active.hold.id()) == id);
+        Imported { hold: active.map(|active| active.status()), ..self }
     }
 
     /// Its source, in one line.

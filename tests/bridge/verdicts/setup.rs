@@ -68,7 +68,7 @@ pub(super) fn configuration(setup: &Value, connect: &str) -> Value {
 }
 
 /// Creates a znode and its parents.
-pub(super) async fn create(session: &Session, path: &str, data: &str, mode: CreateMode) {
+pub(crate) async fn create(session: &Session, path: &str, data: &str, mode: CreateMode) {
     for (end, _) in path.match_indices('/').skip(1) {
         let _ = session.create(&path[..end], "", Acl::open(), CreateMode::Persistent).await;
     }

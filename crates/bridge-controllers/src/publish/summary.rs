@@ -58,6 +58,8 @@ pub struct Summary {
     /// The Services whose verdict fails; `None` if the leader is older than 0.6.
     pub unserved: Option<Unserved>,
     kept: Vec<Kept>,
+    /// The tools of 0.5 cannot read a summary with this reason in `kept`.
+    kept_without_registration: Vec<Kept>,
 }
 
 /// A number of Services, and the verdicts of the first.
@@ -197,7 +199,7 @@ impl Summary {
             because: reason.because(),
             until: reason.until(),
         };
-        self.kept.iter().map(status).collect()
+        self.kept_without_registration.iter().chain(&self.kept).map(status).collect()
     }
 }
 
@@ -268,12 +270,15 @@ impl LeaderView<'_> {
             znodes: status.znodes,
             services: status.services.into_iter().collect(),
         });
+        let (kept_without_registration, kept) =
+            kept.partition(|kept| kept.reason == KeepReason::RegistrationLost);
         let mut summary = Summary {
             is_behind: self.waiting.is_some_and(|waiting| waiting > INTERVAL),
             sessions: self.pool.loads().into_iter().map(|load| (load.id, load.znodes)).collect(),
             self_registered: self.self_registered.values().sum(),
             unselected: self.unselected.into(),
-            kept: kept.collect(),
+            kept,
+            kept_without_registration,
             ..counts
         };
         for state in self.planner.service_states() {

@@ -3,6 +3,7 @@
 pub(super) mod absence;
 mod attribution;
 mod evidence;
+mod hold;
 mod instances;
 pub(super) mod pod;
 
@@ -24,6 +25,7 @@ use crate::model::{PodId, ServiceKey};
 use crate::publish::ExportProblem;
 use absence::{Absence, withdraw_absent};
 use attribution::PodSessions;
+use hold::HeldPods;
 use pod::TrackedPod;
 
 pub use attribution::IgnoredRegistration;
@@ -44,6 +46,9 @@ pub struct Tracker {
     with_deleted_pod: BTreeMap<IpAddr, BTreeSet<ServiceKey>>,
     /// The Services to update, because another one at their addresses has changed.
     due: BTreeSet<ServiceKey>,
+    held: BTreeMap<ServiceKey, HeldPods>,
+    /// See [`Tracker::has_reviewed_losses`].
+    unreviewed: BTreeSet<ServiceKey>,
 }
 
 /// A record to store for the next leader, or to delete. A Service has one record with an empty name, which lists its
@@ -116,6 +121,9 @@ impl Tracker {
             for &(ip, session) in sessions {
                 self.owners.insert((ip, SessionId(session)), Ownership { pod, contested: None });
             }
+        }
+        if tracked.index.values().any(|record| record.lost_ms.is_some()) {
+            self.unreviewed.insert(key.clone());
         }
         self.services.insert(key, tracked);
     }
@@ -194,6 +202,7 @@ impl Tracker {
     /// Forgets a Service that does not publish registrations.
     pub fn forget(&mut self, key: &ServiceKey) -> Vec<RecordChange> {
         let Some(tracked) = self.services.remove(key) else { return Vec::new() };
+        self.forget_held(key);
         for ip in &tracked.addresses {
             self.addresses.remove(&(*ip, key.clone()));
         }
@@ -304,6 +313,7 @@ impl Tracker {
         }
         let time = (now, self.wall_ms(now));
         tracked.problems = withdraw_absent(&mut tracked.pods, by_pod, grants.rules.hold_for(), time, wake);
+        self.record_held(&grants.service.key, tracked, by_pod);
         for (id, absence) in tracked.pods.iter().filter_map(|(id, pod)| Some((id, pod.absence.as_ref()?))) {
             let record = index.entry(id.to_bits()).or_default();
             record.lost_ms = absence.record();

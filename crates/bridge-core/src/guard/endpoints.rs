@@ -9,6 +9,8 @@ use crate::model::ServiceKey;
 pub const NOT_READY: &str = "not-ready";
 /// The subject of the hold for missing EndpointSlices.
 pub const NO_SLICES: &str = "no-slices";
+/// The subject of the hold for strict pods that have lost their registrations together.
+pub const NOT_REGISTERED: &str = "not-registered";
 /// A shorter wait for Kubernetes is ordinary, and is not reported as a hold.
 pub const REPORT_DELAY: Duration = Duration::from_secs(2);
 /// The fingerprint of a hold for a single node. With a second node it becomes a new hold.

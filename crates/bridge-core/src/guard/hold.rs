@@ -108,6 +108,9 @@ impl Hold {
     /// The actions that an operator can take.
     pub fn remedy(&self) -> String {
         let repair = match self.kind {
+            HoldKind::Endpoints if self.subject == super::NOT_REGISTERED => {
+                "check the pods' access to ZooKeeper"
+            }
             HoldKind::Endpoints => "check the nodes and the control plane",
             _ => "revert the cause",
         };

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use serde::{Deserialize, Serialize};
 
 use super::{Desired, Roots};
-use crate::guard::{HoldKind, NO_SLICES, NOT_READY};
+use crate::guard::{HoldKind, NO_SLICES, NOT_READY, NOT_REGISTERED};
 use crate::model::ZnodePath;
 
 /// Every reason to keep a znode, in the order in which a plan applies them. A znode has the first one that applies.
@@ -15,6 +15,8 @@ pub enum KeepReason {
     LastKnownGood,
     /// A rule change is held.
     RuleChange,
+    /// Most strict pods of the Service have lost their registrations together.
+    RegistrationLost,
     /// The directory would be empty, and only the node controller has marked the pod unready.
     SilentKubelet,
     /// The Service's EndpointSlices are deleted, or lack a renamed port.
@@ -62,6 +64,7 @@ impl KeepReason {
         match self {
             KeepReason::LastKnownGood => "the current request is refused, so the last good one applies",
             KeepReason::RuleChange => "a rule change that revokes the name is held",
+            KeepReason::RegistrationLost => "most pods have lost their registrations together",
             KeepReason::SilentKubelet => "the kubelet is silent, and the directory would be empty",
             KeepReason::NoSlices => "the EndpointSlices are missing or outdated",
             KeepReason::Undetermined => "the endpoint is ready, and its correct znode is unknown",
@@ -77,6 +80,7 @@ impl KeepReason {
         match self {
             KeepReason::LastKnownGood => "the refusal is resolved",
             KeepReason::RuleChange => "the rules are reverted",
+            KeepReason::RegistrationLost => "the pods register again, or are unready",
             KeepReason::SilentKubelet => "the kubelet reports, or another endpoint is ready",
             KeepReason::NoSlices => "Kubernetes writes the slices",
             KeepReason::Undetermined => "the refusal is resolved, or the endpoint is unready",
@@ -91,6 +95,7 @@ impl KeepReason {
     pub fn hold(self) -> Option<String> {
         match self {
             KeepReason::RuleChange => Some(HoldKind::Rules.id("")),
+            KeepReason::RegistrationLost => Some(HoldKind::Endpoints.id(NOT_REGISTERED)),
             KeepReason::SilentKubelet => Some(HoldKind::Endpoints.id(NOT_READY)),
             KeepReason::NoSlices => Some(HoldKind::Endpoints.id(NO_SLICES)),
             _ => None,

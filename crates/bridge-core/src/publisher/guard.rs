@@ -2,6 +2,7 @@
 //!
 //! - An invalid edit of a Service: its last known good request stays in effect (`crate::publish::LastGood`).
 //! - A rule change that withdraws many endpoints or has a typo: existing publications stay under the previous rules.
+//! - Strict pods that lose their registrations together: `exports/tracker/absence.rs` decides.
 //! - Endpoints that are lost in Kubernetes and may still serve: `planner/unready.rs` uses the state that is kept here.
 
 mod expiries;
@@ -14,8 +15,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::further_directories::FurtherDirectories;
+use crate::exports::Tracker;
 use crate::guard::{
-    ActiveHold, HeldEndpoints, Hold, HoldKind, NO_SLICES, NOT_READY, is_mass_deletion, ms_after, time_until,
+    ActiveHold, HeldEndpoints, Hold, HoldKind, NO_SLICES, NOT_READY, NOT_REGISTERED, is_mass_deletion,
+    ms_after, time_until,
 };
 use crate::model::{Service, ServiceKey};
 use crate::publish::budget::Usage;
@@ -56,6 +59,8 @@ pub struct PublishGuard {
     pub(super) slices: MissingSlices,
     /// The previous leader's holds, until each Service has been planned.
     inherited: Vec<ActiveHold>,
+    /// Its hold for lost registrations, which also waits for the staging root.
+    inherited_losses: Option<Hold>,
     expiries: Expiries,
     /// The previous leader's sizes of Services, until the planner takes them.
     pub(super) inherited_usage: Usage,
@@ -108,6 +113,11 @@ impl PublishGuard {
             revocations: Revocations::stored(records),
             kubelets: SilentKubelets::new(timeout),
             slices: MissingSlices::new(timeout),
+            inherited_losses: inherited
+                .iter()
+                .map(|active| &active.hold)
+                .find(|hold| hold.id() == HoldKind::Endpoints.id(NOT_REGISTERED))
+                .cloned(),
             inherited,
             ..PublishGuard::default()
         }
@@ -149,10 +159,11 @@ impl PublishGuard {
     }
 
     /// Records until when the last plan of a Service keeps endpoints.
-    pub(super) fn record_expiry(&mut self, key: &ServiceKey) {
+    pub(super) fn record_expiry(&mut self, key: &ServiceKey, tracker: &Tracker) {
         let stored_time = |time| ms_after(self.began_ms, time);
         let expiry = Expiry {
             not_ready_ms: self.kubelets.expiry(key).map(stored_time),
+            not_registered_ms: tracker.held_pods(key).map(|held| stored_time(held.expires)),
             no_slices_ms: self.slices.expiry(key).map(stored_time),
         };
         self.changed.extend(self.expiries.set(key, expiry));
@@ -288,7 +299,7 @@ impl PublishGuard {
     }
 
     /// The current holds, each with some of the Services that it concerns.
-    pub(super) fn holds(&self, now: Duration) -> Vec<(Hold, Vec<ServiceKey>)> {
+    pub(super) fn holds(&self, tracker: &Tracker, now: Duration) -> Vec<(Hold, Vec<ServiceKey>)> {
         let mut holds = Vec::from_iter(
             self.rule_hold.iter().map(|rules| (rules.hold.clone(), rules.held.services.clone())),
         );
@@ -302,6 +313,14 @@ impl PublishGuard {
                 None => holds.extend(
                     held.map(|held| (held.hold(HoldKind::Endpoints, subject, self.began_ms), held.services)),
                 ),
+            }
+        }
+        match self.inherited_losses.as_ref().filter(|_| !tracker.has_reviewed_losses()) {
+            Some(hold) => holds.push((hold.clone(), Vec::new())),
+            None => {
+                holds.extend(tracker.hold().map(|held| {
+                    (held.hold(HoldKind::Endpoints, NOT_REGISTERED, self.began_ms), held.services)
+                }))
             }
         }
         holds

@@ -44,7 +44,7 @@ use super::owned::{DirtyZnode, InheritedLeaves, LeafLists, ReadResult};
 use super::store::StoreView;
 use crate::exports::Comparison;
 use crate::groups::Groups;
-use crate::guard::Hold;
+use crate::guard::{Hold, NOT_REGISTERED};
 use crate::model::{Host, Known, MemberSource, ServiceKey, ZnodePath};
 use crate::owner::Owner;
 use crate::publish::budget::Usage;
@@ -408,7 +408,10 @@ impl Planner {
 
     /// Ends a hold that an operator has confirmed.
     pub fn confirm(&mut self, hold: &Hold, now: Duration) {
-        let released = self.guard.confirm(hold, now);
+        let released = match &*hold.subject {
+            NOT_REGISTERED => self.exports.tracker.release(),
+            _ => self.guard.confirm(hold, now),
+        };
         self.observed(released.into_iter().map(Owner::Service));
     }
 

@@ -30,17 +30,30 @@ pub(in crate::exports) struct Absence {
     pub(in crate::exports) is_loss: bool,
     /// Whether it is a loss that has outlasted the grace period while the pod was ready.
     pub(in crate::exports) is_reported: bool,
+    /// Whether it is a reported loss of a strict pod, which stays because most pods are affected.
+    is_held: bool,
     pub(in crate::exports) is_withdrawn: bool,
 }
 
 impl Absence {
     pub(super) fn new(is_loss: bool, now_ms: i64) -> Self {
-        Absence { since_ms: now_ms, until: Duration::MAX, is_loss, is_reported: false, is_withdrawn: false }
+        Absence {
+            since_ms: now_ms,
+            until: Duration::MAX,
+            is_loss,
+            is_reported: false,
+            is_held: false,
+            is_withdrawn: false,
+        }
     }
 
     /// Continues from [`Absence::record`].
     pub(super) fn restored(since_ms: i64, is_withdrawn: bool) -> Self {
         Absence { is_reported: true, is_withdrawn, ..Absence::new(true, since_ms) }
+    }
+
+    pub(super) fn held_until(&self) -> Option<Duration> {
+        self.is_held.then_some(self.until)
     }
 
     /// What the next leader needs, so that a failover does not extend a hold.
@@ -75,14 +88,12 @@ pub(super) fn withdraw_absent(
         let is_strict = pod.options.is_strict();
         let elapsed = Duration::from_millis(now_ms.abs_diff(absence.since_ms));
         let end_of_hold = now.saturating_add(hold_for.max(GRACE).saturating_sub(elapsed));
-        absence.until = if address.is_some() && census.is_majority(absence) {
-            end_of_hold
-        } else {
-            absence.until.min(now + GRACE)
-        };
+        let is_majority = address.is_some() && census.is_majority(absence);
+        absence.until = if is_majority { end_of_hold } else { absence.until.min(now + GRACE) };
         absence.is_withdrawn |=
             is_strict && now >= absence.until && !failpoints::is_active("keeps-unregistered");
         absence.is_reported |= absence.is_loss && address.is_some() && elapsed >= GRACE;
+        absence.is_held = is_majority && is_strict && absence.is_reported && !absence.is_withdrawn;
         wake.extend((elapsed < GRACE).then(|| now + GRACE - elapsed));
         wake.extend((is_strict && !absence.is_withdrawn && now < absence.until).then_some(absence.until));
         let reported = address.filter(|_| absence.is_reported);

@@ -21,6 +21,9 @@ const PREFIX: &str = "expiries-";
 pub(super) struct Expiry {
     pub(super) not_ready_ms: Option<i64>,
     pub(super) no_slices_ms: Option<i64>,
+    /// Only for the tools. The next leader has the time of each loss.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) not_registered_ms: Option<i64>,
 }
 
 /// The expiries of the Services that keep endpoints.
@@ -77,6 +80,7 @@ pub fn stored_expiry(records: &Records, key: &ServiceKey, reason: KeepReason) ->
     let expiry: Expiry = serde_json::from_slice(records.get(&record_key(PREFIX, key))?).ok()?;
     match reason {
         KeepReason::SilentKubelet => expiry.not_ready_ms,
+        KeepReason::RegistrationLost => expiry.not_registered_ms,
         KeepReason::NoSlices => expiry.no_slices_ms,
         _ => None,
     }

@@ -81,7 +81,7 @@ impl Planner {
 
     /// The current holds, each with some of the Services that it concerns.
     pub fn holds(&self, now: Duration) -> Vec<(Hold, Vec<ServiceKey>)> {
-        self.guard.holds(now)
+        self.guard.holds(&self.exports.tracker, now)
     }
 
     /// The number of Services that have recently lost a name to a rule change.

@@ -146,7 +146,7 @@ impl Planner {
         let ServicePlan { mut desired, kept, size, serving, outage, silent_hosts, without_slices } = plan;
         let hold_ends = self.guard.kubelets.planned(key, outage, silent_hosts, now);
         let wait_ends = self.await_slices(key, without_slices, &mut desired, now);
-        self.guard.record_expiry(key);
+        self.guard.record_expiry(key, &self.exports.tracker);
 
         let reserved_until = self.usage.planned(key, size, &desired.refusals, now);
         if self.usage.is_contending(key) {

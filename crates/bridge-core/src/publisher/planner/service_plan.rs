@@ -11,8 +11,8 @@ use crate::format::Format;
 use crate::model::{Host, Nodes, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
 use crate::publish::budget::Size;
 use crate::publish::{
-    Desired, DirectoryState, Drains, ExportSource, FirstReady, KeptZnodes, NextOutage, Overlay, PlanContext,
-    PublicationResolver, WarmUp, revoked_directories,
+    Desired, DirectoryState, Drains, ExportSource, FirstReady, KeepReason, KeptZnodes, NextOutage, Overlay,
+    PlanContext, PublicationResolver, WarmUp, revoked_directories,
 };
 use crate::publisher::store::StoreView;
 use crate::rules::Rules;
@@ -50,6 +50,14 @@ impl Planner {
         self.deny_revoked(service, slices, &mut desired);
 
         let host_of = |path: &ZnodePath| Some(self.roots.endpoint_of(path)?.1);
+        if let Some(held) = self.exports.tracker.held_pods(&service.key) {
+            let is_held = |path: &&ZnodePath| {
+                host_of(path).and_then(|host| host.ip()).is_some_and(|ip| held.addresses.contains(&ip))
+            };
+            for path in desired.leaves.keys().filter(is_held) {
+                kept.entry(path.clone()).or_insert(KeepReason::RegistrationLost);
+            }
+        }
         let serving = serving_directories(&desired, host_of);
         let outage = self.next_outage(store, &service.key, &desired, &serving, now);
         let (silent, size_with_silent) = outage
