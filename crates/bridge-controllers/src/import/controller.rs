@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
 use kube::Client;
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use zoobridge_core::guard::{DEFAULT_HOLD, HoldKind};
-use zoobridge_core::import::{Import, ImportPlanner, ObjectEvent, PodSlice, RegistryEvent};
+use zoobridge_core::import::{Import, ImportPlanner, ObjectEvent, PodSlice};
 use zoobridge_core::model::ServiceKey;
 use zoobridge_core::queue::Deadlines;
 use zoobridge_core::rules::Rules;
@@ -28,7 +28,7 @@ use super::objects::ImportOwner;
 use super::observe::{Observation, observations, pod_slices};
 use super::resolver::{LookupResult, Resolver};
 use super::verdicts::{SCAN_INTERVAL, Verdicts, failing_providers};
-use super::watch::{EarlierReads, watch_registries};
+use super::watch::{WatchEvent, watch_registries};
 use super::write::{WriteOutcome, write};
 use super::{records, report};
 use crate::driver::{Driver, Ended, Reconciler, leading, received};
@@ -116,8 +116,9 @@ impl Importer {
         let ended = driver.run(&mut controller, &stop).await;
         // The next leader can safely retry an interrupted write, since each names the version that it replaces.
         driver.shutdown(Duration::ZERO).await;
-        if !failpoints::is_active("forgets-wipe") {
-            controller.keep_unhandled_reset();
+        if let Some((pool, _)) = controller.leader.as_ref().filter(|_| failpoints::is_active("forgets-wipe"))
+        {
+            pool.with_data_losses(|losses| losses.handled(losses.count()));
         }
         match ended {
             Ended::Stopped => Ok(()),
@@ -142,14 +143,8 @@ struct Controller {
     relisted: Duration,
     /// The name of this replica, for the history.
     by: String,
-    /// Until the holds for a wipe or a restore are stored: what the process knew before this term.
-    before_reset: Option<BeforeReset>,
-}
-
-/// The values of the same names in [`ImportInstruments`].
-struct BeforeReset {
-    resets: u64,
-    newest_ms: i64,
+    /// The number of the loss of data that the planner knows of, until its holds are stored.
+    read_loss: Option<u64>,
 }
 
 enum Event {
@@ -157,7 +152,7 @@ enum Event {
     Leading(Option<Pool>),
     /// The result of the search for Services of former imports.
     Leftovers(Result<Imported, ImportedError>),
-    Registry(RegistryEvent),
+    Watched(WatchEvent),
     Cluster(Box<Observation>),
     /// An event of Kubernetes' own slices in this namespace.
     Pods(String, ObjectEvent<PodSlice>),
@@ -221,7 +216,8 @@ impl Reconciler<'_> for Controller {
                 tracing::warn!("cannot list the Services of earlier imports: {error}");
                 self.deadlines.set(Timer::Leftovers, Some(driver.now() + LEFTOVERS_RETRY));
             }
-            Event::Registry(event) => {
+            Event::Watched(WatchEvent::LossRead(number)) => self.read_loss = Some(number),
+            Event::Watched(WatchEvent::Registry(event)) => {
                 let missed = self.planner.handle(event);
                 for _ in 0..missed {
                     metrics.audit_found(Direction::Reverse);
@@ -236,6 +232,9 @@ impl Reconciler<'_> for Controller {
                 }
             }
             Event::Written(WriteOutcome { key, answers, error, at }) => {
+                if let Some((pool, _)) = self.leader.as_ref().filter(|_| !answers.is_empty()) {
+                    pool.count_import_write();
+                }
                 answers.iter().for_each(|answer| instruments.wrote(answer));
                 let answers = answers.into_iter().map(|answer| answer.decode(&importing.owner)).collect();
                 if let Some(event_time) = self.planner.written(key, answers, error) {
@@ -293,8 +292,13 @@ impl Reconciler<'_> for Controller {
                 now,
             );
             records::store(&mut self.planner, pool);
+            // If the term ends before that, the next term of this process handles the loss again.
+            if let Some(number) =
+                self.read_loss.take_if(|_| self.planner.has_reviewed_imports() && !pool.state().is_pending())
+            {
+                pool.with_data_losses(|losses| losses.handled(number));
+            }
         }
-        self.forget_handled_reset();
         if self.is_active {
             self.importer.instruments.set_status(self.planner.status());
         }
@@ -319,7 +323,7 @@ impl Controller {
             is_active: !imports.is_empty(),
             relisted: Duration::ZERO,
             by: process_name(),
-            before_reset: None,
+            read_loss: None,
             importer,
         }
     }
@@ -330,27 +334,20 @@ impl Controller {
         if !self.is_active {
             return holds.retain(|_| false);
         }
-        let Importer { importing, ensemble, instruments, .. } = &self.importer;
+        let Importer { importing, ensemble, .. } = &self.importer;
         let hold_for = self.importer.hold_for();
-        let resets = instruments.resets.swap(pool.resets(), Ordering::Relaxed);
-        let is_reset =
-            resets < pool.resets() && pool.last_reset().is_some_and(|time| time.elapsed() < hold_for);
-        let newest_ms = instruments.newest_ms.load(Ordering::Relaxed);
-        self.before_reset = is_reset.then_some(BeforeReset { resets, newest_ms });
-        let past =
-            EarlierReads { is_reset, resets: pool.resets(), newest_ms: Arc::clone(&instruments.newest_ms) };
+        pool.with_data_losses(|losses| losses.expire(hold_for, Instant::now()));
         let (sender, receiver) = mpsc::channel(FINDINGS);
         let watcher = watch_registries(
             ensemble.clone(),
             pool.clone(),
             importing.imports.clone(),
             importing.audit,
-            past,
             driver.started(),
             sender,
         );
         driver.spawn(watcher.map(|()| Event::WatchEnded));
-        driver.watch("registries", received(receiver).map(Event::Registry));
+        driver.watch("registries", received(receiver).map(Event::Watched));
         driver.watch("holds", holds.changes().map(|()| Event::HoldsChanged));
         // The watches of a standby may lag far behind.
         self.planner.await_lists();
@@ -363,20 +360,6 @@ impl Controller {
         records::inherit(&mut self.planner, &importing.owner, &pool);
         report::inherit(&mut self.planner, &holds);
         self.planner.lead(Box::new(move |path, session| pool.has_published(path, session)));
-    }
-
-    fn forget_handled_reset(&mut self) {
-        let is_stored = || self.leader.as_ref().is_some_and(|(pool, _)| !pool.state().is_pending());
-        self.before_reset.take_if(|_| self.planner.has_reviewed_imports() && is_stored());
-    }
-
-    /// Leaves a wipe or a restore to the next term of this process, if this one has ended before its holds were stored.
-    fn keep_unhandled_reset(&mut self) {
-        self.forget_handled_reset();
-        if let Some(BeforeReset { resets, newest_ms }) = self.before_reset {
-            self.importer.instruments.resets.store(resets, Ordering::Relaxed);
-            self.importer.instruments.newest_ms.store(newest_ms, Ordering::Relaxed);
-        }
     }
 
     /// Restarts the watches of the cluster, each with a list.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Duration;
 
 use prometheus::{Histogram, IntGauge, Registry};
@@ -28,10 +27,6 @@ pub struct ImportInstruments {
     status: Arc<watch::Sender<ImportStatus>>,
     /// The warnings that need attention, for the leader's summary.
     pub(crate) warnings: Arc<watch::Sender<BTreeMap<ServiceKey, Vec<Refused>>>>,
-    /// How many wipes and restores of ZooKeeper this process had noticed when its importer last became the leader.
-    pub(super) resets: Arc<AtomicU64>,
-    /// See [`EarlierReads::newest_ms`](super::watch::Past::newest_ms).
-    pub(super) newest_ms: Arc<AtomicI64>,
 }
 
 /// The kinds of objects that imports write.
@@ -71,8 +66,6 @@ impl Default for ImportInstruments {
             pending: gauge("zoobridge_imports_pending"),
             status: Arc::default(),
             warnings: Arc::default(),
-            resets: Arc::default(),
-            newest_ms: Arc::default(),
         }
     }
 }
@@ -96,8 +89,6 @@ impl ImportInstruments {
             pending,
             status: _,
             warnings: _,
-            resets: _,
-            newest_ms: _,
         } = self;
         refused.register(registry);
         writes.register(registry);

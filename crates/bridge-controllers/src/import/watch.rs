@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -20,15 +19,11 @@ use zoobridge_io::zookeeper::{Ensemble, Pool};
 use super::read::{Reading, read_all, read_some};
 use super::read_rules::{concerns_rules, mapped_interfaces, read_rules, rule_roots};
 
-/// What this process knew before the watcher started.
-pub(super) struct EarlierReads {
-    /// Whether the ensemble has just lost data.
-    pub(super) is_reset: bool,
-    /// How many losses of data the election session had detected.
-    pub(super) resets: u64,
-    /// When the newest instance that it has ever read was created, in milliseconds of ZooKeeper's clock, or zero. No
-    /// instance of a backup is newer.
-    pub(super) newest_ms: Arc<AtomicI64>,
+/// What the watcher reports.
+pub(super) enum WatchEvent {
+    Registry(RegistryEvent),
+    /// The events so far have everything that was read after the loss of data with this number.
+    LossRead(u64),
 }
 
 /// Reads and watches the registries until the receiver is dropped.
@@ -37,27 +32,26 @@ pub(super) async fn watch_registries(
     pool: Pool,
     imports: Vec<Import>,
     audit: Duration,
-    mut past: EarlierReads,
     started: Instant,
-    sender: mpsc::Sender<RegistryEvent>,
+    sender: mpsc::Sender<WatchEvent>,
 ) {
     let roots = imports.iter().map(|import| import.root.clone()).chain(rule_roots(&imports)).collect();
     let scope = ReadScope::Imports(imports.clone());
     let options = WatchOptions { resumes: true, audit: Some(audit), scope, ..WatchOptions::default() };
     let mut watcher = TreeWatcher::new(ensemble, roots, options);
+    let mut known_losses = 0;
     loop {
         let Err(error) = match watcher.connect().await {
             Ok(watch) => {
                 // An idle session learns of later zxids only by its pings, so the election session may detect a restore that
                 // this one misses. It has done so when it confirms the fence.
                 pool.wait_for_fence().await;
-                let resets = pool.resets();
-                past.is_reset |= std::mem::replace(&mut past.resets, resets) < resets;
                 Reader {
                     watch,
                     imports: &imports,
-                    past: &mut past,
-                    last_restore: pool.last_restore(),
+                    pool: &pool,
+                    known_losses: &mut known_losses,
+                    last_restore: pool.with_data_losses(|losses| losses.last_restore),
                     started,
                     sender: &sender,
                     rootless: BTreeSet::new(),
@@ -72,7 +66,7 @@ pub(super) async fn watch_registries(
         };
         let pause = watcher.failed();
         tracing::warn!(?pause, "cannot read the registry; imported Services are left unchanged: {error}");
-        if sender.send(RegistryEvent::Disconnected).await.is_err() {
+        if sender.send(WatchEvent::Registry(RegistryEvent::Disconnected)).await.is_err() {
             return;
         }
     }
@@ -82,12 +76,14 @@ pub(super) async fn watch_registries(
 struct Reader<'w> {
     watch: TreeWatch<'w>,
     imports: &'w [Import],
-    past: &'w mut EarlierReads,
+    pool: &'w Pool,
+    /// How many losses of data had been detected when the last complete read began.
+    known_losses: &'w mut u64,
     /// See [`RegistryEvent::Restored`].
     last_restore: Option<Zxid>,
     /// When the controller started.
     started: Instant,
-    sender: &'w mpsc::Sender<RegistryEvent>,
+    sender: &'w mpsc::Sender<WatchEvent>,
     /// The imports whose root did not exist at the last read.
     rootless: BTreeSet<usize>,
     /// The rules as they were last read.
@@ -111,7 +107,7 @@ impl Reader<'_> {
                     for (index, finding) in self.read_everything().await? {
                         self.send(RegistryEvent::Found(index, finding, None)).await;
                     }
-                    self.send(RegistryEvent::Complete).await;
+                    self.complete().await;
                 }
             }
             if !self.revisions.is_empty() {
@@ -144,7 +140,7 @@ impl Reader<'_> {
             } else {
                 read_some(&reading, import, paths).await?
             };
-            self.past.newest_ms.fetch_max(reading.newest_ms(), Ordering::Relaxed);
+            self.pool.with_data_losses(|losses| losses.record_instance(reading.newest_ms()));
             self.revisions.extend(reading.into_revisions());
             if let Some(finding) = finding {
                 self.rootless.remove(&index);
@@ -168,31 +164,36 @@ impl Reader<'_> {
         for (index, finding) in found {
             self.send(RegistryEvent::Audited(index, finding, Arc::clone(&notified))).await;
         }
-        self.send(RegistryEvent::Complete).await;
+        self.complete().await;
         Ok(pending)
     }
 
     /// Reads everything below each import's root, after a `sync`.
     async fn read_everything(&mut self) -> Result<Vec<(usize, Finding)>, WatchError> {
         self.watch.session.sync("/").await?;
-        self.past.is_reset |= self.watch.is_reset();
+        let (loss, count) = self.pool.with_data_losses(|losses| {
+            if self.watch.is_reset() {
+                losses.record(*self.known_losses, Instant::now());
+            }
+            (losses.pending().filter(|loss| loss.number > *self.known_losses), losses.count())
+        });
         self.read_rules().await?;
-        let known_ms = self.past.newest_ms.load(Ordering::Relaxed);
+        let known_ms = loss.map_or(0, |loss| loss.newest_ms);
         let is_certain = known_ms > 0;
         let reading = Reading::new(&self.watch.session, if is_certain { known_ms } else { i64::MAX });
         let mut reads = Vec::new();
         for import in self.imports {
             reads.push(read_all(&reading, import).await?);
         }
-        self.past.newest_ms.fetch_max(reading.newest_ms(), Ordering::Relaxed);
+        self.pool.with_data_losses(|losses| losses.record_instance(reading.newest_ms()));
         let backup = Backup { last: reading.last_old(), is_certain };
         self.revisions.extend(reading.into_revisions());
-        let is_reset = std::mem::take(&mut self.past.is_reset);
+        *self.known_losses = count;
         let mut found = Vec::new();
         for (index, (import, read)) in self.imports.iter().zip(reads).enumerate() {
             if read.is_none() {
                 self.send(RegistryEvent::Lost(index, Backup::NONE)).await;
-            } else if is_reset {
+            } else if loss.is_some() {
                 self.send(RegistryEvent::Lost(index, backup)).await;
             }
             // Without a root the configuration may be wrong, or the ensemble has lost its data. Neither is a reason to
@@ -246,6 +247,11 @@ impl Reader<'_> {
 
     async fn send(&self, event: RegistryEvent) {
         // The driver drops the receiver only when it aborts this task.
-        let _ = self.sender.send(event).await;
+        let _ = self.sender.send(WatchEvent::Registry(event)).await;
+    }
+
+    async fn complete(&self) {
+        self.send(RegistryEvent::Complete).await;
+        let _ = self.sender.send(WatchEvent::LossRead(*self.known_losses)).await;
     }
 }

@@ -25,6 +25,7 @@ use zk_wire::request::CreateRequest;
 
 use super::config::PoolConfig;
 use super::credentials::CredentialStore;
+use super::data_loss::{Progress, counter_key, parse_counter};
 use super::election::{Duty, FenceListing, LEADER, Owner, Whose};
 use super::ensemble::{AttemptError, Ensemble, MAX_TIMER_BASE};
 use super::error::{PoolError, is_transient};
@@ -32,6 +33,7 @@ use super::metrics::SessionMetrics;
 use super::own::fence::Fence;
 use super::own::{Own, outage};
 use super::restores::last_restore;
+use super::state::record_path;
 use crate::kubernetes::api_error::with_causes;
 use crate::kubernetes::lease::Leadership;
 
@@ -83,6 +85,8 @@ pub(super) struct ElectionSession {
     logged: Option<Instant>,
     /// The last zxid of the previous connection, which may be that of the probe.
     last_zxid: Zxid,
+    /// See [`Progress::counter`].
+    last_counter: Option<u64>,
     started: Instant,
     /// Whether a keeper had recorded an outage at the last listing.
     has_outage: bool,
@@ -131,6 +135,7 @@ impl ElectionSession {
             failure: None,
             logged: None,
             last_zxid: Zxid::ZERO,
+            last_counter: None,
             started: Instant::now(),
             has_outage: false,
         }
@@ -234,10 +239,11 @@ impl ElectionSession {
         let directory = self.own.fence.as_str();
         let listing = async {
             session.sync(directory).await?;
-            session.children(directory).await
+            tokio::try_join!(session.children(directory), read_counter(&session, &self.own))
         };
         match listing.await {
-            Ok(found) => {
+            Ok((found, counter)) => {
+                self.last_counter = counter;
                 self.leadership.ensemble_answered();
                 self.has_outage = found.as_ref().is_some_and(|(_, stat)| stat.data_length > 0);
                 Ok(Some((session, FenceListing::new(found.unwrap_or_default().0))))
@@ -318,19 +324,18 @@ impl ElectionSession {
         }
         let directory = self.own.fence.as_str();
         session.sync(directory).await?;
+        let counter = read_counter(session, &self.own).await?;
         // Every response has the server's last zxid.
-        if let Err(lost @ (RequestError::NotSent(_) | RequestError::Unknown(_))) =
-            session.exists(directory).await
-        {
-            return Err(lost);
-        }
-        let before = std::mem::replace(&mut self.last_zxid, Zxid::ZERO);
-        let now = session.credentials().last_zxid;
-        let is_restored = self.metrics.last_restore.borrow().is_some_and(|resumed| before < resumed);
-        if now < before || is_restored {
-            self.metrics.resets.inc();
-            self.metrics.last_reset.send_replace(Some(Instant::now()));
-            tracing::warn!(%before, %now, "ZooKeeper has older data than before: it was wiped or restored from a backup");
+        let after = Progress { zxid: session.credentials().last_zxid, counter };
+        let before = Progress {
+            zxid: std::mem::replace(&mut self.last_zxid, Zxid::ZERO),
+            counter: std::mem::replace(&mut self.last_counter, counter),
+        };
+        if self.metrics.with_data_losses(|losses| losses.reconnected(before, after, Instant::now())) {
+            tracing::warn!(
+                before = %before.zxid, now = %after.zxid,
+                "ZooKeeper has older data than before: it was wiped or restored from a backup"
+            );
         }
         Ok(())
     }
@@ -378,7 +383,8 @@ impl ElectionSession {
         }
         let _ = timeout(CLOSE_TIMEOUT, probe.close()).await;
         let read = read.map_err(|_| Trouble::Passing("the server does not answer".to_owned()))?;
-        self.metrics.last_restore.send_replace(read.map_err(|error| Trouble::Passing(error.to_string()))?);
+        let last_restore = read.map_err(|error| Trouble::Passing(error.to_string()))?;
+        self.metrics.with_data_losses(|losses| losses.last_restore = last_restore);
         Ok(())
     }
 
@@ -418,6 +424,15 @@ impl ElectionSession {
         if let Err(error) = session.multi(vec![fence.check(), create]).await {
             tracing::debug!("cannot create the leader znode: {error}");
         }
+    }
+}
+
+/// `None` if ZooKeeper refuses the read.
+async fn read_counter(session: &Session, own: &Own) -> Result<Option<u64>, RequestError> {
+    match session.get(&record_path(&counter_key(), own)).await {
+        Ok(found) => Ok(Some(parse_counter(found.as_ref().map(|(data, _)| &data[..])))),
+        Err(error) if is_transient(&error) => Err(error),
+        Err(_) => Ok(None),
     }
 }
 

@@ -1,12 +1,16 @@
 //! Metrics of the session pool.
 
+use std::sync::{Arc, Mutex};
+
 use prometheus::{IntCounter, IntGauge, Registry};
 use zk_wire::multi::{MultiResult, WriteOp};
 use zoobridge_core::guard::HoldKind;
 
+use super::data_loss::DataLosses;
 use super::error::WriteError;
 use super::exposure::{Exposure, OpenTo};
 use super::failures::FailedWrite;
+use super::locked::lock;
 use crate::metrics::{CounterBy, GaugeBy, Label, counter, gauge, register};
 
 /// Counters of the sessions and of what is written through them.
@@ -24,12 +28,9 @@ pub struct SessionMetrics {
     pub(super) expiries: IntCounter,
     /// Attempts to attach that failed.
     pub(super) attach_failures: IntCounter,
-    /// How often ZooKeeper came back up with older data.
-    pub(super) resets: IntCounter,
-    /// When that was last noticed.
-    pub(super) last_reset: tokio::sync::watch::Sender<Option<tokio::time::Instant>>,
-    /// The zxid at which ZooKeeper resumed after its last restore that ended all sessions.
-    pub(super) last_restore: tokio::sync::watch::Sender<Option<zk_wire::ids::Zxid>>,
+    /// Mirrors the count of `data_losses`.
+    resets: IntCounter,
+    data_losses: Arc<Mutex<DataLosses>>,
     pub(super) held_deletions: GaugeBy<HoldKind>,
     pub(super) failing_writes: GaugeBy<FailedWrite>,
     pub(super) used_bytes: IntGauge,
@@ -134,8 +135,7 @@ impl Default for SessionMetrics {
             expiries: counter("zoobridge_session_expiries_total"),
             attach_failures: counter("zoobridge_session_attach_failures_total"),
             resets: counter("zoobridge_zookeeper_resets_total"),
-            last_restore: tokio::sync::watch::Sender::new(None),
-            last_reset: tokio::sync::watch::Sender::new(None),
+            data_losses: Arc::default(),
             held_deletions: GaugeBy::new("zoobridge_held_deletions"),
             failing_writes: GaugeBy::new("zoobridge_failing_writes"),
             used_bytes: gauge("zoobridge_session_used_bytes"),
@@ -164,7 +164,15 @@ impl SessionMetrics {
 
     /// How often ZooKeeper has restarted with older data.
     pub fn resets(&self) -> u64 {
-        self.resets.get()
+        lock(&self.data_losses).count()
+    }
+
+    pub(super) fn with_data_losses<T>(&self, access: impl FnOnce(&mut DataLosses) -> T) -> T {
+        let mut losses = lock(&self.data_losses);
+        let before = losses.count();
+        let result = access(&mut losses);
+        self.resets.inc_by(losses.count() - before);
+        result
     }
 
     /// Resets the gauges that only a leader reports.

@@ -16,6 +16,7 @@ mod budget;
 mod capacity;
 mod config;
 mod credentials;
+mod data_loss;
 mod directory_index;
 mod election;
 mod election_session;

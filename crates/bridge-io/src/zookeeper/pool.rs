@@ -23,6 +23,7 @@ use zoobridge_core::publisher::{DirtyZnode, Inherited, InheritedLeaves, LeafList
 use super::budget::{Demand, OverBudget, Placement, cost, place};
 use super::config::PoolConfig;
 use super::credentials::CredentialStore;
+use super::data_loss::{DataLosses, counter_key, parse_counter};
 use super::directory_index::DirectoryIndex;
 use super::election_session::{ElectionSession, Stage};
 use super::end::PoolEnd;
@@ -330,20 +331,21 @@ impl Pool {
 
     /// How often this process has noticed that ZooKeeper was wiped or restored.
     pub fn resets(&self) -> u64 {
-        self.0.metrics.resets.get()
+        self.0.metrics.resets()
     }
 
-    /// When this process last noticed that.
+    /// Reads or updates what this process knows about that. It is current after [`Self::wait_for_fence`].
     #[doc(hidden)]
-    pub fn last_reset(&self) -> Option<tokio::time::Instant> {
-        *self.0.metrics.last_reset.borrow()
+    pub fn with_data_losses<T>(&self, access: impl FnOnce(&mut DataLosses) -> T) -> T {
+        self.0.metrics.with_data_losses(access)
     }
 
-    /// The zxid at which ZooKeeper resumed after its last restore that ended all sessions, even one before this process
-    /// started. It is current after [`Self::wait_for_fence`].
+    /// Advances the counter by which a backup from before this write is recognized. The rate limits of the imports
+    /// bound it, and advances during a transaction share the next one.
     #[doc(hidden)]
-    pub fn last_restore(&self) -> Option<zk_wire::ids::Zxid> {
-        *self.0.metrics.last_restore.borrow()
+    pub fn count_import_write(&self) {
+        let next = parse_counter(self.state().get(&counter_key()).as_deref()).saturating_add(1);
+        self.state().set(counter_key(), Some(next.to_string().into()));
     }
 
     /// Whether changes are recorded in the history.

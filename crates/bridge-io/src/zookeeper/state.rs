@@ -110,6 +110,10 @@ impl State {
         lock(&self.inner).records.clone()
     }
 
+    pub(super) fn get(&self, key: &RecordKey) -> Option<Bytes> {
+        lock(&self.inner).records.get(key).cloned()
+    }
+
     /// Sets a record, or deletes it.
     pub fn set(&self, key: RecordKey, data: Option<Bytes>) {
         let data = data.filter(|data| data.len() <= MAX_RECORD_BYTES);
