@@ -24,6 +24,10 @@ pub(super) struct Conditions {
     pub(super) release: Release,
     /// The longest sequence of requests that one change needs, such as the pages of a list and the watch after it.
     pub(super) round_trips: u32,
+    /// The keeper's `holdFor`, if there is one.
+    pub(super) keeper_seconds: Option<u64>,
+    /// Whether the keeper is that of another cluster with the same name. The replicas must then do without it.
+    pub(super) is_keeper_foreign: bool,
 }
 
 /// `Retry-After: 1` with the client's jitter.
@@ -39,6 +43,8 @@ impl Default for Conditions {
             has_old_multi: false,
             release: Release::Current,
             round_trips: 8,
+            keeper_seconds: None,
+            is_keeper_foreign: false,
         }
     }
 }
@@ -58,6 +64,8 @@ impl Conditions {
             } else {
                 random.choice([Release::Old, Release::OldAndSilent, Release::Mixed]).unwrap()
             },
+            keeper_seconds: random.choice([10, 30, 3_600]),
+            is_keeper_foreign: random.u8(..4) == 0,
             ..Conditions::default()
         }
     }

@@ -6,7 +6,7 @@
 //!     └─every write─▶ Workload: the users of one controller, and their invariants
 //! ```
 //!
-//! `leadership.rs`, `verdicts.rs` and each file in `workloads/` list their invariants. Safety is checked after every write. Soon
+//! `leadership.rs`, `keeper.rs`, `verdicts.rs` and each file in `workloads/` list their invariants. Safety is checked after every write. Soon
 //! after the last fault everything must have converged, and when the users stop, nothing may be written or listed any
 //! more. The seed also chooses the conditions of `conditions.rs`, such as the session timeout and a busy API server.
 //!
@@ -28,6 +28,7 @@
 
 mod cluster;
 mod conditions;
+mod keeper;
 mod kubernetes;
 mod leadership;
 mod neighbour;
@@ -163,9 +164,15 @@ fn two_runs_of_a_seed_make_the_same_transactions() {
     assert_eq!(results[0], results[1]);
 }
 
-/// The injected bugs of plain `cargo test`: one each for publishing, registrations, groups, imports and bindings.
-const QUICK_BUGS: [&str; 5] =
-    ["deletes-first", "keeps-unregistered", "no-keep-for", "no-import-hold", "no-binding-hold"];
+/// The injected bugs of plain `cargo test`: one each for publishing, registrations, groups, imports, bindings and the keeper.
+const QUICK_BUGS: [&str; 6] = [
+    "deletes-first",
+    "keeps-unregistered",
+    "no-keep-for",
+    "no-import-hold",
+    "no-binding-hold",
+    "renews-after-hold",
+];
 
 #[test]
 fn an_injected_bug_of_each_controller_is_found() {

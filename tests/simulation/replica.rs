@@ -44,7 +44,7 @@ pub(super) struct Replica {
     now: Duration,
     stop: CancellationToken,
     rules: watch::Sender<Rules>,
-    main: JoinHandle<anyhow::Result<()>>,
+    main: Option<JoinHandle<anyhow::Result<()>>>,
     dialer: Dialer,
     index: usize,
     instruments: Arc<OnceLock<Instruments>>,
@@ -59,23 +59,43 @@ impl Replica {
         dialer: Dialer,
         now: Duration,
     ) -> Replica {
+        let replica = Replica::empty(index, config, dialer, now);
+        let rules = replica.rules.subscribe();
+        let stop = replica.stop.clone();
+        let instruments = Arc::clone(&replica.instruments);
+        replica.running(|| run(name, config.clone(), rules, client(), stop, instruments))
+    }
+
+    /// A process that runs nothing yet.
+    pub(super) fn empty(index: usize, config: &Config, dialer: Dialer, now: Duration) -> Replica {
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
-        let stop = CancellationToken::new();
-        let rules = watch::Sender::new(config.rules.clone());
-        let instruments = Arc::default();
-        let (main, own_now) = {
+        let own_now = {
             let _entered = runtime.enter();
-            let main = tokio::spawn(run(
-                name,
-                config.clone(),
-                rules.subscribe(),
-                client(),
-                stop.clone(),
-                Arc::clone(&instruments),
-            ));
-            (main, Instant::now())
+            Instant::now()
         };
-        Replica { runtime, started: (now, own_now), now, stop, rules, main, dialer, index, instruments }
+        let rules = watch::Sender::new(config.rules.clone());
+        Replica {
+            runtime,
+            started: (now, own_now),
+            now,
+            stop: CancellationToken::new(),
+            rules,
+            main: None,
+            dialer,
+            index,
+            instruments: Arc::default(),
+        }
+    }
+
+    /// Creates the main task in the process's runtime.
+    pub(super) fn running<F: Future<Output = anyhow::Result<()>> + Send + 'static>(
+        mut self,
+        main: impl FnOnce() -> F,
+    ) -> Replica {
+        let entered = self.runtime.enter();
+        self.main = Some(tokio::spawn(main()));
+        drop(entered);
+        self
     }
 
     /// Runs until this time. After a pause, the process finds that its clock has jumped.
@@ -118,7 +138,7 @@ impl Replica {
     }
 
     pub(super) fn has_ended(&self) -> bool {
-        self.main.is_finished()
+        self.main.as_ref().is_none_or(JoinHandle::is_finished)
     }
 }
 

@@ -59,6 +59,12 @@ pub(super) enum Fault {
     /// The next replica that takes over is paused right after that.
     PauseNextLeader,
     Kill,
+    /// All replicas crash.
+    KillAll,
+    /// The same, and their Deployment has no replicas.
+    ScaleToZero,
+    KillKeeper,
+    PartitionKeeper(Link),
     /// A graceful shutdown, and a restart.
     Stop,
     Api(Access),

@@ -463,3 +463,29 @@
 - name: unserved-through-a-failover
   is-quick: true
   scenario: {controllers: [mistakes], is-scripted: true, script: [[70, stop, 1]]}
+
+# The keeper renews sessions after its hold, which its restart must not extend either.
+- name: renews-after-hold
+  violation: after the hold
+  is-quick: true
+  scenario:
+    controllers: [publishing]
+    conditions: {keeper-seconds: 60}
+    is-scripted: true
+    script: [[15, kill-all, 130], [60, kill-keeper, 1]]
+
+# The keeper lets the sessions expire when the bridge is scaled to zero.
+- name: scaled-to-zero
+  scenario:
+    controllers: [publishing]
+    conditions: {keeper-seconds: 3600}
+    is-scripted: true
+    script: [[15, kill-all, 50], [60, scale-to-zero, 60]]
+
+# The keeper of another cluster renews nothing.
+- name: foreign-keeper
+  scenario:
+    controllers: [publishing]
+    conditions: {keeper-seconds: 3600, is-keeper-foreign: true}
+    is-scripted: true
+    script: [[15, kill-all, 50]]

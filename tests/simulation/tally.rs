@@ -23,6 +23,7 @@ listed! {
     Check {
         Fence: "a replica writes a znode that needs the fence",
         Resume: "a replica resumes a session with published znodes",
+        Renewal: "the keeper renews a session",
         Expiry: "a session with published znodes expires",
         Publication: "a pod is published",
         Removal: "a pod is removed",
@@ -69,9 +70,7 @@ listed! {
         LostRegistration: "crates/bridge-core/spec/imports.md#deletion-guard",
         /// A process that has never seen the data from before a wipe does not hold such instances.
         UnseenWipe: "crates/bridge-core/spec/imports.md#deletion-guard",
-        /// A value from before an accident of the source is overwritten, until both sides have been equal.
-        RevertedSource: "crates/bridge-core/spec/bindings.md#restores-and-re-created-objects",
-        /// The same with both directions, if ZooKeeper is restored after the ConfigMap was reverted.
+        /// With both directions, a value is overwritten if ZooKeeper is restored after the ConfigMap was reverted.
         RevertedTwice: "crates/bridge-core/spec/bindings.md#restores-and-re-created-objects",
         /// A key that a re-created ConfigMap lacked when it was edited is a conflict, until users resolve it.
         UnconfirmedWrite: "crates/bridge-core/spec/bindings.md#restores-and-re-created-objects",

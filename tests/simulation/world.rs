@@ -9,6 +9,7 @@ use zoobridge::config::Config;
 
 use crate::cluster::{Checked, Cluster};
 use crate::conditions::Conditions;
+use crate::keeper::{KEEPER, KeeperProcess};
 use crate::kubernetes::Access;
 use crate::leadership::Leadership;
 use crate::neighbour::NEIGHBOUR;
@@ -25,6 +26,7 @@ struct World {
     /// Each with the time of its next change.
     workloads: Vec<(Box<dyn Workload>, Duration)>,
     leadership: Leadership,
+    keeper: KeeperProcess,
     faults: Faults,
     verdicts: Verdicts,
     config: Config,
@@ -133,6 +135,7 @@ impl World {
             .collect();
         World {
             scheduler: cluster.random.fork(),
+            keeper: KeeperProcess::new(&mut cluster),
             cluster,
             config: config(&workloads, &scenario.conditions, false),
             workloads,
@@ -200,6 +203,7 @@ impl World {
         for n in 0..self.processes.len() {
             self.run_process((first + n) % self.processes.len());
         }
+        self.keeper.run(&self.config, &self.cluster);
         if let Some(neighbour) = &mut self.cluster.neighbour {
             neighbour.run_until(now, &self.config, &self.cluster.zookeeper);
         }
@@ -242,12 +246,21 @@ impl World {
                     commit
                 }
                 Seen::Resumes(NEIGHBOUR, ..) => continue,
+                Seen::Resumes(KEEPER, _, opened_at) => {
+                    self.keeper.renews(opened_at, cluster)?;
+                    continue;
+                }
                 Seen::Committed(by, txn) => cluster.tree.apply(by, &txn),
                 Seen::Resumes(replica, session, opened_at) => {
                     leadership.resumes(replica, session, opened_at, cluster)?;
                     continue;
                 }
             };
+            self.keeper.committed(&commit, cluster)?;
+            if commit.by == Some(KEEPER) {
+                self.transactions += commit.changes.len();
+                continue;
+            }
             if let Some(replica) = commit.by {
                 cluster.replicas[replica].first_commit.get_or_insert(cluster.now);
             }

@@ -40,8 +40,8 @@ struct Binding {
     /// The keys that a re-created ConfigMap lacked when it was edited. A new leader cannot tell whether the edit has
     /// removed them, and reports conflicts.
     unconfirmed: BTreeSet<&'static str>,
-    /// The last edit that an accident may undo, and why.
-    reverted: Option<(usize, KnownLimit)>,
+    /// The last edit before an accident of the only source, or before one of each side.
+    reverted: Option<usize>,
     /// Whether the ConfigMap was re-created or restored.
     has_old_config_map: bool,
     edits: usize,
@@ -197,18 +197,22 @@ impl Binding {
     /// Records that an accident has replaced the content of a side.
     fn revert(&mut self, side: Side, accident: Accident) {
         if self.sources == [side] {
-            self.reverted = Some((self.edits, KnownLimit::RevertedSource));
+            self.reverted = Some(self.edits);
         } else if self.sources == BOTH && side == Side::Kubernetes {
             self.has_old_config_map |= matches!(accident, Accident::Recreated | Accident::EtcdRestored);
         } else if self.has_old_config_map && accident == Accident::ZookeeperRestored {
-            self.reverted = Some((self.edits, KnownLimit::RevertedTwice));
+            self.reverted = Some(self.edits);
         }
     }
 
-    fn may_lose(&self, side: Side, key: &str, value: &str, cluster: &Cluster) -> bool {
-        let Some((last_edit, limit)) = self.reverted else { return false };
-        let is_target = self.sources != BOTH || side == Side::Zookeeper;
-        cluster.excuses(limit, is_target && edit_number(value) <= last_edit && self.contested.contains(key))
+    /// Whether a value precedes such an accident, and the two sides have differed since.
+    fn is_reverted(&self, key: &str, value: &str) -> bool {
+        self.reverted.is_some_and(|last_edit| edit_number(value) <= last_edit) && self.contested.contains(key)
+    }
+
+    /// Whether a user has replaced a value. With one direction, an accident of the source counts as its edit.
+    fn is_replaced(&self, key: &str, value: &str) -> bool {
+        self.replaced.contains(value) || self.sources != BOTH && self.is_reverted(key, value)
     }
 
     /// Checks the change of one key.
@@ -246,7 +250,10 @@ impl Binding {
             self.replaced.insert(value.to_owned());
         } else if after.is_none() && !key.ends_with("optional") {
             return Err(format!("binding {name} deletes the key {key} in {side:?} after an accident"));
-        } else if !self.replaced.contains(value) && !self.may_lose(side, key, value, cluster) {
+        } else if !self.is_replaced(key, value)
+            && !cluster
+                .excuses(KnownLimit::RevertedTwice, side == Side::Zookeeper && self.is_reverted(key, value))
+        {
             return Err(format!("binding {name} loses the value {value} in {side:?} to {after:?}"));
         }
         Ok(())

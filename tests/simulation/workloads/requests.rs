@@ -18,7 +18,7 @@ use super::bindings::{edit_number, is_held};
 use crate::cluster::{Checked, Cluster};
 use crate::kubernetes::Write;
 use crate::scenario::{Accident, Action};
-use crate::tally::{Check, KnownLimit};
+use crate::tally::Check;
 use crate::tree::Commit;
 
 pub(super) struct Requests {
@@ -353,11 +353,9 @@ impl Workload for Requests {
                     .before
                     .as_ref()
                     .is_some_and(|before| edit_number(&before.data) > edit_number(value));
-                let is_damaged = self.teams.iter().any(|other| other.name == team && other.is_damaged);
-                if is_older
-                    && !self.rollbacks.contains(value)
-                    && !cluster.excuses(KnownLimit::RevertedSource, is_damaged)
-                {
+                let is_source_restored =
+                    self.teams.iter().any(|other| other.name == team && other.is_damaged);
+                if is_older && !self.rollbacks.contains(value) && !is_source_restored {
                     return Err(format!("{path} lacks the intended version: it goes back to {value}"));
                 }
             } else if cluster.is_overdue(self.rearranged, SYNC) {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{World, config};
+use crate::keeper::{KEEPER, scale};
 use crate::kubernetes::Access;
 use crate::leadership::publishers;
 use crate::scenario::{Accident, Fault, Scenario};
@@ -113,7 +114,7 @@ impl World {
         let replica = self.leadership.leader().filter(|_| cluster.one_in(2)).unwrap_or(any);
         let outages = [Access::Refused, Access::Timeout, Access::ResponsesLost, Access::Lagging];
         let (up, down) = cluster.choose(&[(false, false), (true, false), (false, true)]).unwrap();
-        let faults = match cluster.random.u8(..18) {
+        let faults = match cluster.random.u8(..23) {
             0..=2 => vec![Fault::Partition(Link { up, down })],
             3 => vec![Fault::Partition(Link { up, down }), Fault::DeleteZnode],
             4 | 5 => vec![Fault::Pause],
@@ -126,6 +127,10 @@ impl World {
             13 => vec![Fault::Lose(cluster.choose(&[Loss::Request, Loss::Response]).unwrap())],
             14 => vec![Fault::Hang, Fault::DeleteZnode],
             15 => vec![Fault::ClockStep(cluster.random.i64(-180..180)), Fault::DeleteZnode],
+            18 | 19 => vec![Fault::KillAll],
+            20 => vec![Fault::ScaleToZero],
+            21 => vec![Fault::KillKeeper],
+            22 => vec![Fault::PartitionKeeper(Link { up, down })],
             _ => vec![Fault::Reset, Fault::DeleteZnode],
         };
         let duration = cluster.seconds(0.05..45.0);
@@ -155,6 +160,13 @@ impl World {
                 process.paused = Duration::ZERO;
                 process.absent_until = cluster.now + duration;
             }
+            Fault::KillAll => all.for_each(|replica| self.begin(Fault::Kill, replica, duration)),
+            Fault::ScaleToZero => {
+                scale(&mut cluster.kubernetes, 0);
+                self.begin(Fault::KillAll, replica, duration);
+            }
+            Fault::KillKeeper => self.keeper.kill(cluster.now + duration),
+            Fault::PartitionKeeper(link) => cluster.zookeeper.set_link(KEEPER, link),
             Fault::Stop => process.replica.iter().for_each(|replica| replica.ask_to_stop()),
             Fault::Api(access) => cluster.kubernetes.set_access(replica, access),
             Fault::ApiForAll(access) => {
@@ -201,6 +213,8 @@ impl World {
         let all = 0..self.processes.len();
         match fault {
             Fault::Partition(_) => cluster.zookeeper.set_link(replica, OPEN),
+            Fault::PartitionKeeper(_) => cluster.zookeeper.set_link(KEEPER, OPEN),
+            Fault::ScaleToZero => scale(&mut cluster.kubernetes, self.processes.len()),
             Fault::Pause => self.processes[replica].is_paused = false,
             Fault::Api(_) => cluster.kubernetes.set_access(replica, Access::Open),
             Fault::ApiForAll(_) => {

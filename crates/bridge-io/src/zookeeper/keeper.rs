@@ -1,7 +1,8 @@
 //! The keeper renews the bridge's sessions while no replica leads. That it runs shows that the cluster is alive.
 //!
 //! A renewal resumes a session and disconnects. The keeper closes no session, takes no fence, and writes only the
-//! record of the outage. Keepers need no coordination. `tests/robustness/model/keeper.py` is the model.
+//! record of the outage. Keepers need no coordination. `tests/robustness/model/keeper.py` is the model, and
+//! `tests/simulation/keeper.rs` checks its invariants against this code.
 
 mod state;
 
@@ -161,6 +162,9 @@ impl Keeper {
             recorded => recorded?,
         };
         Ok(match self.hold_for.checked_sub(self.age_of_outage(since_ms)) {
+            None if failpoints::is_active("renews-after-hold") => {
+                KeeperState { remaining: Some(Duration::ZERO), problem }
+            }
             None => KeeperState::blocked("the hold has ended, and the endpoints expire; repair the bridge"),
             remaining => KeeperState { remaining, problem },
         })
