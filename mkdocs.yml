@@ -100,6 +100,7 @@ nav:
           - operations/password.md
           - operations/upgrade.md
           - operations/upgrade-notes.md
+          - operations/cluster-swap.md
           - operations/cluster-loss.md
           - operations/uninstall.md
       - Troubleshooting:

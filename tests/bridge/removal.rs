@@ -16,7 +16,7 @@ use zoobridge_io::zookeeper::Acls;
 
 use crate::operators::{Files, Process};
 use crate::sides::Sides;
-use crate::world::{DIRECTORY, World, leaves, service, session, slice, until, within};
+use crate::world::{DIRECTORY, World, eventually, leaves, service, session, slice, until, within};
 
 const CONFIG: &str = "rules: [{formats: [curator, dubbo, dubbo3], names: ['*'], addresses: [pod, custom]}]\n\
     imports: [{name: legacy, format: curator, root: /legacy, namespace: default, addresses: [10.0.0.0/8]}]\n";
@@ -262,4 +262,49 @@ async fn a_directory_that_is_created_again_is_recorded_again() {
     assert_eq!(made, [DIRECTORY, "/services"]);
     assert_eq!(left.sessions.len(), 1);
     world.local.stop().await.unwrap();
+}
+
+/// The steps of docs/operations/cluster-swap.md.
+#[tokio::test]
+async fn a_second_cluster_takes_over_the_same_names() {
+    let sides = Sides::new().await;
+    let eye = session(sides.zookeeper()).await;
+    let (new_kube, new_client) = crate::sides::kubernetes().await;
+    let files = |kube, cluster: &str, is_shared: bool| {
+        let rule =
+            format!("{{formats: [dubbo, dubbo3], names: ['*'], addresses: [custom], shared: {is_shared}}}");
+        let http = "{address: '127.0.0.1:0', statusPage: none}";
+        let connect = sides.zookeeper();
+        Files::whole(
+            kube,
+            &format!(
+                "{{cluster: {cluster}, zookeeper: {{connect: '{connect}'}}, http: {http}, rules: [{rule}]}}"
+            ),
+        )
+    };
+    let until_providers = async |count: usize| {
+        eventually(async || leaves(&eye, "/dubbo/shop.A/providers").await.len() == count).await;
+        eventually(async || leaves(&eye, "/services/orders").await.len() == count).await;
+    };
+    for (client, pod) in [(&sides.client, 1), (&new_client, 2)] {
+        service(client, "orders", &[("dubbo", "shop.A"), ("dubbo3", "shop.A")]).await;
+        slice(client, "orders", &[pod]).await;
+    }
+    let old = files(&sides.kube, "old", true);
+    let old_bridge = old.bridge();
+    until_providers(1).await;
+    let verify = ["verify", "--within", "0s", "default/orders"];
+    assert_eq!(files(&new_kube, "new", false).run(&verify).await.0, 3);
+    let new = files(&new_kube, "new", true);
+    let new_bridge = new.bridge();
+    until_providers(2).await;
+    slice(&sides.client, "orders", &[]).await;
+    until_providers(1).await;
+    let mapping = eye.exists("/dubbo/mapping/shop.A").await.unwrap().unwrap();
+    old_bridge.stop().await;
+    eventually(async || old.run(&["uninstall", "--yes"]).await.0 == 0).await;
+    assert_eq!(eye.exists("/dubbo/mapping/shop.A").await.unwrap(), Some(mapping));
+    let (code, text) = new.run(&verify).await;
+    assert_eq!(code, 0, "{text}");
+    new_bridge.stop().await;
 }
