@@ -300,17 +300,14 @@ async fn a_self_registered_pod_that_is_taken_offline_raises_no_alarm() {
 }
 
 #[tokio::test]
-async fn verify_of_a_named_service_fails_if_its_workload_neither_registers_nor_has_the_patch() {
+async fn a_workload_that_lacks_the_patch_and_has_no_name_is_unknown() {
     let mut setup = annotated();
     let mut application = Application::start(&setup).await;
     setup["pod"] = unpatched()["pod"].take();
-    for (roots, expected) in [(json!(["/dubbo"]), 0), (json!([]), 3)] {
-        setup["roots"] = roots;
-        application.replace_provider(&setup).await;
-        application.settle().await;
-        let (code, text) = application.verify(&["default/orders-zk"]).await;
-        assert_eq!((code, text.contains("apply the whole patch")), (expected, expected == 3), "{text}");
-    }
+    application.replace_provider(&setup).await;
+    application.settle().await;
+    let (code, text) = application.verify(&["default/orders-zk"]).await;
+    assert!(code == 0 && text.contains("lacks the label"), "{text}");
 }
 
 #[tokio::test]

@@ -150,16 +150,10 @@ impl Evidence {
         }
     }
 
-    /// See [`unpatched::search`].
-    pub(super) async fn search_unpatched(&mut self, config: &Config, key: &ServiceKey) -> anyhow::Result<()> {
-        let Some(providers) = self.providers.get_mut(key) else { return Ok(()) };
-        unpatched::search(config, &self.pods, providers).await
-    }
-
     /// A tool cannot wait for a grace period. It applies that to the age of pods which may be starting.
     pub(super) fn verdicts(&self) -> BTreeMap<ServiceKey, Verdict> {
         let lasted = |id, cause: &Cause| match (cause, self.pods.get(&id)) {
-            (Cause::Unregistered { .. } | Cause::Unpatched | Cause::NotWritten, Some(pod)) => pod.ready_for,
+            (Cause::Unregistered { .. } | Cause::NotWritten, Some(pod)) => pod.ready_for,
             (Cause::Unregistered { .. }, None) => Duration::ZERO,
             _ => Duration::MAX,
         };

@@ -151,9 +151,6 @@ async fn verify_within(
         verified.extend(imports::verify(&args.some, config, client, &observed, &mut reader).await?);
         let mut evidence =
             Evidence::gather(config, client, &observed, pods, &|key| args.some.is_about(key)).await?;
-        for key in args.some.named_keys() {
-            evidence.search_unpatched(config, key).await?;
-        }
         let is_last = previous.is_some() && began.elapsed() >= args.within;
         let failed_before = std::mem::replace(&mut failing, evidence.failing());
         if is_last {

@@ -28,9 +28,6 @@ pub enum Cause {
         /// Whether the pod may have registered itself since the last search for it.
         may_be_stale: bool,
     },
-    /// A pod lacks the patch that the Service from `adopt` needs.
-    #[error("it does not register itself, and lacks the label that the Service selects")]
-    Unpatched,
     /// A strict pod lacks the annotation of a format.
     #[error("neither the pod nor its Service has an annotation with a name to publish")]
     NoExports,
@@ -96,9 +93,6 @@ impl Cause {
             Cause::Unregistered { .. } => {
                 "check that the application's registry address names that root, and that it registers the pod's IP \
                  address and a targetPort of the Service"
-            }
-            Cause::Unpatched => {
-                "apply the whole patch to the pod template, or turn the application's registration on"
             }
             Cause::NoExports => "add one to the pod template, such as zoobridge.io/spring",
             Cause::NotSelected => UnselectedPods::REMEDY,

@@ -1,21 +1,15 @@
 //! The pods of the workload `NAME` beside an idle Service `NAME-zk` with `exports: pod`, as `adopt` prints it. Without
-//! its patch they have no name to look for, so only a search shows whether they register themselves.
+//! its patch they have no name to look for, and may register a host name or below another root, so they are unknown.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use futures::TryStreamExt;
-use zoobridge_core::exports::{RegistrationRoots, SERVICE_LABEL};
+use zoobridge_core::exports::SERVICE_LABEL;
 use zoobridge_core::model::ServiceKey;
 use zoobridge_core::publish::{ExportSource, source};
-use zoobridge_core::verdict::{Cause, ListedPods, Provider, Providers, Visibility};
+use zoobridge_core::verdict::{ListedPods, Provider, Providers, Visibility};
 use zoobridge_io::kubernetes::Store;
-use zoobridge_io::zookeeper::Pace;
-use zoobridge_io::zookeeper::search::Search;
 
-use super::super::observed::session;
-use crate::config::Config;
-
-const UNSEARCHED: Visibility = Visibility::Unknown(
+const UNPATCHED: Visibility = Visibility::Unknown(
     "lacks the label that the Service selects, so callers find it only if it registers itself",
 );
 /// The characters of the hashes and suffixes that Kubernetes generates.
@@ -36,7 +30,7 @@ pub(super) fn add(store: &Store, pods: &ListedPods, all: &mut BTreeMap<ServiceKe
         for (pod, id) in unmarked.range::<ServiceKey, _>(first..end) {
             if is_generated(&pod.name[workload.len() + 1..]) {
                 providers
-                    .insert(*id, Provider { name: format!("the pod {}", pod.name), visibility: UNSEARCHED });
+                    .insert(*id, Provider { name: format!("the pod {}", pod.name), visibility: UNPATCHED });
             }
         }
     }
@@ -47,33 +41,4 @@ fn is_generated(suffix: &str) -> bool {
     let is_random =
         |part: &str| part.len() >= 5 && part.chars().all(|character| GENERATED.contains(character));
     suffix.parse::<u32>().is_ok() || suffix.split('-').all(is_random)
-}
-
-/// Searches the registry until it finds one of a Service's pods. If it finds none, they are all missing.
-pub(super) async fn search(
-    config: &Config,
-    pods: &ListedPods,
-    providers: &mut Providers,
-) -> anyhow::Result<()> {
-    let unsearched = providers.iter().filter(|(_, provider)| provider.visibility == UNSEARCHED);
-    let addresses: BTreeSet<_> = unsearched
-        .filter_map(|(id, _)| pods.get(id))
-        .flat_map(|pod| &pod.addresses)
-        .map(|(ip, _)| *ip)
-        .collect();
-    if addresses.is_empty() {
-        return Ok(());
-    }
-    let session = session(config).await?;
-    let roots = RegistrationRoots::real(&config.roots()?);
-    let pace = Pace::of_tools();
-    let search = Search { session: &session, roots: &roots, addresses: &addresses, pace: &pace };
-    let is_found = search.start().await?.try_any(|matches| std::future::ready(!matches.is_empty())).await?;
-    let _ = session.close().await;
-    if !is_found {
-        providers
-            .values_mut()
-            .for_each(|provider| provider.visibility = Visibility::Missing(Cause::Unpatched));
-    }
-    Ok(())
 }
