@@ -252,6 +252,12 @@ async fn node_ports_are_held_like_pod_addresses() {
         json!({"metadata": {"labels": {"node.kubernetes.io/exclude-from-external-load-balancers": ""}}});
     nodes.patch("node-1", &PatchParams::default(), &Patch::Merge(labels)).await.unwrap();
     cluster.until_node_ports(&[]).await;
+    // The pod's own node need not be published.
+    cluster.nodes(&[2], "True").await;
+    cluster.until_node_ports(&[2]).await;
+    cluster.nodes(&[1, 2], "Unknown").await;
+    cluster.holds(&[HOLD]).await;
+    cluster.until_node_ports(&[2]).await;
 }
 
 #[tokio::test]

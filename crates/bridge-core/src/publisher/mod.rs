@@ -33,4 +33,4 @@ pub use planner::{
     UnpublishedRegistrations, VerdictContext,
 };
 pub use postponed::Postponed;
-pub use store::StoreView;
+pub use store::{SilentNode, StoreView};

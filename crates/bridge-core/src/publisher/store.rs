@@ -6,6 +6,13 @@ use crate::exports::PodOptions;
 use crate::model::{Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice};
 use crate::publish::Annotations;
 
+/// A node with `Ready: Unknown`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SilentNode {
+    /// Whether it would take traffic if it were ready.
+    pub is_eligible: bool,
+}
+
 /// Read access to the current objects in Kubernetes.
 pub trait StoreView {
     /// Whether all watches have completed a list. Before that, an object that is not in the store may still exist.
@@ -44,8 +51,8 @@ pub trait StoreView {
     /// All nodes; `None` if the bridge does not watch them, or before their list is complete.
     fn nodes(&self) -> Option<&Nodes>;
 
-    /// Whether only its silent kubelet keeps a node from taking traffic.
-    fn is_node_silent(&self, name: &str) -> bool;
+    /// The node of this name, if its kubelet is silent.
+    fn silent_node(&self, name: &str) -> Option<SilentNode>;
 
     /// The members that come from this source. Unknown before its list is complete.
     fn members(&self, source: &MemberSource) -> Known<Members<'_>>;

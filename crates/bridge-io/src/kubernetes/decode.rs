@@ -12,6 +12,7 @@ use zoobridge_core::model::{
     Lease, Node, Placement, PodId, Point, Protocol, Service, ServiceKey, ServicePort, ServiceType, Slice,
     SliceEndpoint, SlicePort, Writer,
 };
+use zoobridge_core::publisher::SilentNode;
 
 use super::field::Field;
 use super::objects::{
@@ -241,8 +242,10 @@ pub fn node(object: &NodeObject) -> Result<(Arc<str>, Node), Malformed> {
     node_with_silence(object).map(|(name, node, _)| (name, node))
 }
 
-/// Like [`node`], and whether only its silent kubelet keeps it from taking traffic.
-pub(super) fn node_with_silence(object: &NodeObject) -> Result<(Arc<str>, Node, bool), Malformed> {
+/// Like [`node`], and whether its kubelet is silent.
+pub(super) fn node_with_silence(
+    object: &NodeObject,
+) -> Result<(Arc<str>, Node, Option<SilentNode>), Malformed> {
     read_node(object).map_err(|field| malformed("Node", &object.metadata, field))
 }
 
@@ -258,7 +261,9 @@ pub fn node_name(object: &NodeObject) -> Result<Arc<str>, Malformed> {
 
 /// Whether a node takes traffic follows the service controller's rules: `nodeReadyPredicate` and its neighbours in
 /// `k8s.io/cloud-provider/controllers/service`.
-fn read_node(NodeObject { metadata, spec, status }: &NodeObject) -> Decoded<(Arc<str>, Node, bool)> {
+fn read_node(
+    NodeObject { metadata, spec, status }: &NodeObject,
+) -> Decoded<(Arc<str>, Node, Option<SilentNode>)> {
     /// The label that excludes a node from external load balancers.
     const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
     /// The taint with which the cluster autoscaler marks a node that it is about to remove.
@@ -298,7 +303,7 @@ fn read_node(NodeObject { metadata, spec, status }: &NodeObject) -> Decoded<(Arc
     Ok((
         name,
         Node { addresses, ready: is_ready, takes_traffic: is_ready && is_eligible, placement },
-        is_silent && is_eligible,
+        is_silent.then_some(SilentNode { is_eligible }),
     ))
 }
 

@@ -1,10 +1,11 @@
 //! The store of nodes.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kube::runtime::watcher;
 use zoobridge_core::model::{Node, Nodes};
+use zoobridge_core::publisher::SilentNode;
 
 use super::decode::{self, Malformed};
 use super::objects::NodeObject;
@@ -20,14 +21,14 @@ pub(super) struct NodeStore {
 #[derive(Debug, Default, PartialEq, Eq)]
 struct NodeList {
     all: Nodes,
-    silent: BTreeSet<Arc<str>>,
+    silent: BTreeMap<Arc<str>, SilentNode>,
 }
 
 impl NodeList {
     /// Sets or removes a node. Returns whether that is a change.
-    fn set(&mut self, name: Arc<str>, node: Option<Node>, is_silent: bool) -> bool {
-        let has_toggled =
-            if is_silent { self.silent.insert(Arc::clone(&name)) } else { self.silent.remove(&name) };
+    fn set(&mut self, name: Arc<str>, node: Option<Node>, silent: Option<SilentNode>) -> bool {
+        let has_toggled = self.silent.remove(&name) != silent;
+        self.silent.extend(silent.map(|silent| (Arc::clone(&name), silent)));
         let has_changed = self.all.remove(&name) != node;
         self.all.extend(node.map(|node| (name, node)));
         has_toggled || has_changed
@@ -40,8 +41,8 @@ impl NodeStore {
         self.complete_once.then_some(&self.nodes.all)
     }
 
-    pub(super) fn is_silent(&self, name: &str) -> bool {
-        self.nodes.silent.contains(name)
+    pub(super) fn silent(&self, name: &str) -> Option<SilentNode> {
+        self.nodes.silent.get(name).copied()
     }
 
     /// Applies an event. Returns whether the nodes have changed.
@@ -53,19 +54,19 @@ impl NodeStore {
             watcher::Event::Init => self.staged = Some(NodeList::default()),
             watcher::Event::InitApply(object) | watcher::Event::Apply(object) => {
                 let name = decode::node_name(&object)?;
-                let (node, is_silent, error) = match decode::node_with_silence(&object) {
-                    Ok((_, node, is_silent)) => (Some(node), is_silent, Ok(())),
+                let (node, silent, error) = match decode::node_with_silence(&object) {
+                    Ok((_, node, silent)) => (Some(node), silent, Ok(())),
                     Err(malformed) => {
-                        (self.nodes.all.get(&name).cloned(), self.is_silent(&name), Err(malformed))
+                        (self.nodes.all.get(&name).cloned(), self.silent(&name), Err(malformed))
                     }
                 };
-                let has_changed = self.staged.as_mut().unwrap_or(&mut self.nodes).set(name, node, is_silent);
+                let has_changed = self.staged.as_mut().unwrap_or(&mut self.nodes).set(name, node, silent);
                 error?;
                 return Ok(has_changed && self.staged.is_none());
             }
             watcher::Event::Delete(object) => {
                 let name = decode::node_name(&object)?;
-                let existed = self.staged.as_mut().unwrap_or(&mut self.nodes).set(name, None, false);
+                let existed = self.staged.as_mut().unwrap_or(&mut self.nodes).set(name, None, None);
                 return Ok(existed && self.staged.is_none());
             }
             watcher::Event::InitDone => {

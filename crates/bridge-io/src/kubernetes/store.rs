@@ -18,6 +18,7 @@ use zoobridge_core::model::{
 };
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::Annotations;
+use zoobridge_core::publisher::SilentNode;
 
 use super::decode::{self, Malformed};
 use super::leases::LeaseStore;
@@ -201,8 +202,8 @@ impl Store {
         self.nodes.as_ref()?.get()
     }
 
-    pub(super) fn is_node_silent(&self, name: &str) -> bool {
-        self.nodes.as_ref().is_some_and(|nodes| nodes.is_silent(name))
+    pub(super) fn silent_node(&self, name: &str) -> Option<SilentNode> {
+        self.nodes.as_ref()?.silent(name)
     }
 
     /// The members that come from this source. Unknown before its list is complete.

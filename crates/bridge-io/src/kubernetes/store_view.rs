@@ -5,7 +5,7 @@ use std::sync::Arc;
 use zoobridge_core::exports::PodOptions;
 use zoobridge_core::model::{Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice};
 use zoobridge_core::publish::Annotations;
-use zoobridge_core::publisher::StoreView;
+use zoobridge_core::publisher::{SilentNode, StoreView};
 
 use super::store::Store;
 
@@ -54,8 +54,8 @@ impl StoreView for Store {
         Store::nodes(self)
     }
 
-    fn is_node_silent(&self, name: &str) -> bool {
-        Store::is_node_silent(self, name)
+    fn silent_node(&self, name: &str) -> Option<SilentNode> {
+        Store::silent_node(self, name)
     }
 
     fn members(&self, source: &MemberSource) -> Known<Members<'_>> {

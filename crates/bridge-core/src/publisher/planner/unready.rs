@@ -240,7 +240,7 @@ fn ready_on_silent_nodes<'s, S: StoreView>(
     endpoints(store, key).take_while(move |_| is_needed).filter_map(move |(slice, endpoint, pod)| {
         let conditions = endpoint.conditions;
         let is_ready = conditions.ready && conditions.serving && !conditions.terminating;
-        let is_silent = store.is_node_silent(endpoint.placement.node.as_ref()?);
+        let is_silent = store.silent_node(endpoint.placement.node.as_ref()?).is_some();
         (slice.writer == Writer::Controller && is_ready && is_silent).then_some((pod?, endpoint))
     })
 }
@@ -256,7 +256,9 @@ fn with_silent_nodes(
     let mut nodes = store.nodes().filter(|_| has_node_ports(service))?.clone();
     let kept = endpoints(store, &service.key).filter(|(.., pod)| pod.is_some_and(|pod| pods.contains(&pod)));
     let of_pods: HashSet<_> = kept.filter_map(|(_, endpoint, _)| endpoint.placement.node.as_ref()).collect();
-    for (name, node) in nodes.iter_mut().filter(|(name, _)| store.is_node_silent(name)) {
+    for (name, node) in
+        nodes.iter_mut().filter(|(name, _)| store.silent_node(name).is_some_and(|node| node.is_eligible))
+    {
         node.takes_traffic =
             of_pods.contains(name) || node.addresses.iter().any(|ip| last_hosts.contains(&Host::Ip(*ip)));
     }
