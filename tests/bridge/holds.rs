@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use futures::future::join_all;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Api;
@@ -218,6 +217,10 @@ async fn check((id, accident, object): (&str, Accident, &str)) {
     );
 
     bridge.stop().await.unwrap();
+    if matches!(accident, Accident::LostRegistrations) {
+        // The next leader cannot review the hold.
+        keys = keys.replace("staging: /staging", "");
+    }
     let (bridge, _) = shop.start(&keys).await;
     until_metric(&bridge, count).await;
     assert_eq!((stored().await["since"].take(), shop.count(name).await), (since, count), "{id}");
@@ -230,5 +233,7 @@ async fn check((id, accident, object): (&str, Accident, &str)) {
 #[tokio::test]
 async fn every_hold_is_reported_and_confirmed_alike() {
     assert!(HoldKind::ALL.iter().all(|kind| HOLDS.iter().any(|(id, ..)| id.starts_with(kind.name()))));
-    join_all(HOLDS.map(|hold| Box::pin(check(hold)))).await;
+    for hold in HOLDS {
+        Box::pin(check(hold)).await;
+    }
 }

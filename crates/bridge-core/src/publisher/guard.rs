@@ -315,7 +315,10 @@ impl PublishGuard {
                 ),
             }
         }
-        match self.inherited_losses.as_ref().filter(|_| !tracker.has_reviewed_losses()) {
+        let applies = |hold: &&Hold| {
+            !tracker.has_reviewed_losses() && hold.expires_ms > Some(ms_after(self.began_ms, now))
+        };
+        match self.inherited_losses.as_ref().filter(applies) {
             Some(hold) => holds.push((hold.clone(), Vec::new())),
             None => {
                 holds.extend(tracker.hold().map(|held| {

@@ -409,6 +409,8 @@ impl Planner {
     /// Ends a hold that an operator has confirmed.
     pub fn confirm(&mut self, hold: &Hold, now: Duration) {
         let released = match &*hold.subject {
+            // Only a plan shows which pods are strict. The confirmation is repeated until the hold ends.
+            NOT_REGISTERED if !self.ledger.all_planned() => Vec::new(),
             NOT_REGISTERED => self.exports.tracker.release(),
             _ => self.guard.confirm(hold, now),
         };

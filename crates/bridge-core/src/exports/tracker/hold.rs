@@ -66,11 +66,15 @@ impl Tracker {
 
     /// Ends the hold. Returns the Services to update.
     pub(crate) fn release(&mut self) -> Vec<ServiceKey> {
-        let keys = Vec::from_iter(std::mem::take(&mut self.held).into_keys());
+        let inherited = std::mem::take(&mut self.unreviewed);
+        let keys = Vec::from_iter(std::mem::take(&mut self.held).into_keys().chain(inherited));
         for key in &keys {
             let pods = self.services.get_mut(key).into_iter().flat_map(|tracked| tracked.pods.values_mut());
-            for absence in pods.filter_map(|pod| pod.absence.as_mut()) {
-                absence.is_withdrawn |= absence.held_until().is_some();
+            for pod in pods.filter(|pod| pod.options.is_strict()) {
+                if let Some(absence) = pod.absence.as_mut().filter(|absence| absence.is_reported) {
+                    absence.is_withdrawn = true;
+                    pod.withdraw();
+                }
             }
         }
         keys
