@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import signal
+import time
 
 import pytest
 
@@ -55,6 +56,8 @@ def test_a_restore_is_held_and_a_failover_is_not(processes, tmp_path, kind):
 
     for member in members:
         shutil.copytree(member.data, member.data.with_name("backup"))
+    # The counter advances at most once in this time.
+    time.sleep(3)
     counted = client.get(COUNTER)[0]
     register(client, 2)
     until_imported(2)

@@ -145,6 +145,8 @@ struct Controller {
     by: String,
     /// The number of the loss of data that the planner knows of, until its holds are stored.
     read_loss: Option<u64>,
+    /// The earliest time for [`Pool::count_import_write`].
+    next_count: Duration,
 }
 
 enum Event {
@@ -183,6 +185,8 @@ const LEFTOVERS_RETRY: Duration = Duration::from_secs(60);
 /// The minimum interval between two relists of the cluster: after conflicts, and without any.
 const RELIST_AFTER_CONFLICTS: Duration = Duration::from_secs(10);
 const RELIST_AFTER_AUDIT: Duration = Duration::from_secs(60);
+/// Limits the rate at which the counter of imports is written.
+const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 /// The capacity of the watcher's channel.
 const FINDINGS: usize = 64;
 
@@ -232,7 +236,11 @@ impl Reconciler<'_> for Controller {
                 }
             }
             Event::Written(WriteOutcome { key, answers, error, at }) => {
-                if let Some((pool, _)) = self.leader.as_ref().filter(|_| !answers.is_empty()) {
+                if let Some((pool, _)) = &self.leader
+                    && !answers.is_empty()
+                    && driver.now() >= self.next_count
+                {
+                    self.next_count = driver.now() + COUNT_INTERVAL;
                     pool.count_import_write();
                 }
                 answers.iter().for_each(|answer| instruments.wrote(answer));
@@ -324,6 +332,7 @@ impl Controller {
             relisted: Duration::ZERO,
             by: process_name(),
             read_loss: None,
+            next_count: Duration::ZERO,
             importer,
         }
     }

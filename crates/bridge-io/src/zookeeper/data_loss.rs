@@ -42,7 +42,7 @@ pub struct DataLoss {
     pub newest_ms: i64,
 }
 
-/// The record that the leader advances after each write of an imported Service.
+/// The record that the leader advances when it has written imported Services.
 pub(super) fn counter_key() -> RecordKey {
     RecordKey::new("import-writes", "count")
 }

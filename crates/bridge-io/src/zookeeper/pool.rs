@@ -340,8 +340,7 @@ impl Pool {
         self.0.metrics.with_data_losses(access)
     }
 
-    /// Advances the counter by which a backup from before this write is recognized. The rate limits of the imports
-    /// bound it, and advances during a transaction share the next one.
+    /// Advances the counter by which a backup from before this write is recognized.
     #[doc(hidden)]
     pub fn count_import_write(&self) {
         let next = parse_counter(self.state().get(&counter_key()).as_deref()).saturating_add(1);
