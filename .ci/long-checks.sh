@@ -109,6 +109,7 @@ check_clients() { marked; } # server: clients and programs of others, against bo
 check_suites() { marked -rP; } # server: the test suites of Apache ZooKeeper, Curator and kazoo
 check_formats() { marked; } # bridge: consumers of every format, before both servers
 check_busy-api-server() { marked -s; } # bridge: a failover with 4,000 Services and an import, in five seats that reject
+check_capacity() { marked -s; } # bridge: failures and peak memory with 144,000 providers, beside self-registered ones
 check_large-cluster() { marked -s; } # bridge: the time and memory of status, explain and doctor at 10,000 Services
 
 check_old-kubernetes() { # installation: publishing, imports, bindings and installations on Kubernetes 1.29 and 1.23
