@@ -101,7 +101,7 @@ impl KeeperProcess {
             let kubernetes = self.other_cluster.as_ref().unwrap_or(&cluster.kubernetes);
             let process = Replica::empty(KEEPER, config, cluster.zookeeper.dialer(KEEPER), now);
             self.process =
-                Some(process.running(|| keep(config.clone(), kubernetes.client(KEEPER), hold_for)));
+                Some(process.running(|| run_keeper(config.clone(), kubernetes.client(KEEPER), hold_for)));
         }
         if let Some(process) = &mut self.process {
             process.run_until(now, Duration::ZERO, EPOCH_MS + i64::try_from(now.as_millis()).unwrap());
@@ -173,7 +173,7 @@ impl KeeperProcess {
     }
 }
 
-async fn keep(config: Config, transport: Client, hold_for: Duration) -> anyhow::Result<()> {
+async fn run_keeper(config: Config, transport: Client, hold_for: Duration) -> anyhow::Result<()> {
     let connection = Connection::new(transport);
     let deployment = watch::Sender::default();
     let keeper = Keeper::new(config.zookeeper.ensemble()?, config.own()?, hold_for, deployment.subscribe());
