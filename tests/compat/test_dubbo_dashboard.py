@@ -94,8 +94,6 @@ def test_the_page_agrees_with_real_consumers(module, network, processes, zoobrid
         release(FIRST, [ORDERS], "interface")
         compare("the mode interface", ORDERS, {FIRST: "yes"})
     release(FIRST, [ORDERS], "instance")
-    processes.wait(FIRST, "the page has its instance", lambda: dashboard.name("orders")["providers"])
-    # The instance of Dubbo 2.7.23 has no revision, so neither consumer finds the interface there.
-    compare("the mode instance", ORDERS, {FIRST: "unknown"} if module == "dubbo3" else {})
+    compare("the mode instance", ORDERS, {FIRST: "unknown"})
     consumers[0].wait_for_failures(ORDERS)
     assert "dubbo2" in dashboard.name(ORDERS)["problems"][0]["applications"]

@@ -155,6 +155,7 @@ export const MESSAGES = {
   "it has another version or group": "版本或分组不匹配",
   "the mapping still names its application, but it registers only other interfaces": "接口映射中仍有该应用，但它只注册了其他接口",
   "it is found by the mapping, which does not show whether it still provides this interface, or in which version": "通过接口映射找到，无法得知它是否仍提供该接口，以及提供哪个版本",
+  "its instance has no revision, so consumers may skip it": "实例没有 revision，消费者可能会跳过它",
   "its znode is persistent, so it stays if the provider stops": "使用持久节点，提供者停止后节点仍会保留",
   "all providers are disabled, and running consumers may keep calling the last ones": "所有提供者均被禁用，运行中的消费者可能继续调用最后的提供者",
   "an override or a route excludes its interface, but consumers of its instance may call it": "动态配置或路由规则排除了该接口，但应用级消费者仍可能调用它",

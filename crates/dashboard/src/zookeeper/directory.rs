@@ -27,6 +27,9 @@ const MAX_DEPTH: usize = 8;
 const MAX_ROUTES: usize = 100;
 /// Dubbo's own services, which an application may register in any register mode.
 const BUILT_IN: &str = "org.apache.dubbo.metadata.";
+/// The class of the payload. Dubbo 2.7 can register an instance without a revision.
+const INSTANCE_CLASS: &str = "org.apache.dubbo.registry.zookeeper.ZookeeperInstance";
+const NO_REVISION: &str = "its instance has no revision, so consumers may skip it";
 const UNKNOWN_ROUTE: &str = "a Dubbo route that is unreadable or not evaluated may exclude it";
 const HIDDEN_OVERRIDES: &str = "it is registered, but an unreadable override may disable it";
 
@@ -180,7 +183,9 @@ impl Round<'_> {
             return Ok(Child::Provider(known.clone()));
         }
         let (data, stat) = self.session.get(path, true).await?;
-        let is_dubbo3 = context.format.may_share_a_root(Format::Dubbo3) && revision(&data).is_some();
+        let is_dubbo3 = context.format.may_share_a_root(Format::Dubbo3)
+            && (std::str::from_utf8(&data).is_ok_and(|text| text.contains(INSTANCE_CLASS))
+                || revision(&data).is_some());
         let format = if is_dubbo3 { Format::Dubbo3 } else { context.format };
         let Some(registered) = read_provider(format, context.name, path.name(), &data) else {
             let is_directory =
@@ -189,12 +194,16 @@ impl Round<'_> {
         };
         let owner = self.owner_of(path, &stat).await?;
         let description = Description { application: context.name.to_owned(), ..Description::default() };
-        let (settings, registers) = if is_dubbo3 {
-            (ProviderSettings::of_instance(&data), Registers::Instance)
+        let mut offer = Offer::new(format);
+        if !is_dubbo3 {
+            offer.settings = ProviderSettings::of_readiness(&registered);
+        } else if revision(&data).is_some() {
+            offer.settings = ProviderSettings::of_instance(&data);
         } else {
-            (ProviderSettings::of_readiness(&registered), Registers::Other)
-        };
-        Ok(provider(id, registered, description, owner, registers, Offer { settings, ..Offer::new(format) }))
+            offer.caveat = Some(NO_REVISION);
+        }
+        let registers = if is_dubbo3 { Registers::Instance } else { Registers::Other };
+        Ok(provider(id, registered, description, owner, registers, offer))
     }
 
     async fn read_url(&self, context: &Context<'_>, path: &ZnodePath, id: u64) -> Result<Child, Unread> {
