@@ -161,7 +161,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "zoobridge.yaml has a mistake, and the rules from before still count."
-          description: 'To see the line: kubectl -n {{ or $labels.namespace "zoobridge" }} logs deploy/zoobridge'
+          description: 'To see the line: kubectl -n {{ or $labels.namespace "zoobridge" }} logs -l app=zoobridge --prefix --tail 50'
           runbook: docs/runbook.md#zoobridgeconfigrefused
           runbook_url: docs/runbook.md#zoobridgeconfigrefused
       - alert: ZoobridgeDeletionsHeld
@@ -260,7 +260,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ or $labels.pod $labels.instance }} has no vote, so it adds no fault tolerance."
-          description: "Add the pod as a voter, or scale the StatefulSet back."
+          description: 'To check the voters: zoobridge doctor --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgeserverwithoutvote
           runbook_url: docs/runbook.md#zoobridgeserverwithoutvote
       - alert: ZoobridgeMemberOutOfSync
