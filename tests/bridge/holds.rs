@@ -37,15 +37,18 @@ enum Accident {
     SilentKubelets,
     DeletedSlice,
     LostRegistrations,
+    /// The same, and the next leader lacks `paths.staging`. The hold ends, but the pods stay as `Undetermined`.
+    LostStagingRoot,
     EmptiedConfigMap,
 }
 
 /// Each hold with its cause, and the object that it concerns.
-const HOLDS: [(&str, Accident, &str); 6] = [
+const HOLDS: [(&str, Accident, &str); 7] = [
     ("rules", Accident::Edit("[default]", "[defualt]"), "default/orders"),
     ("endpoints/not-ready", Accident::SilentKubelets, "default/orders"),
     ("endpoints/no-slices", Accident::DeletedSlice, "default/orders"),
     ("endpoints/not-registered", Accident::LostRegistrations, "default/orders"),
+    ("endpoints/not-registered", Accident::LostStagingRoot, "default/orders"),
     ("import/vms", Accident::Edit("10.2.", "10.3."), "default/billing"),
     ("binding/settings", Accident::EmptiedConfigMap, "configmap/default/settings"),
 ];
@@ -172,7 +175,7 @@ impl Shop {
             Accident::DeletedSlice => {
                 drop(self.api::<EndpointSlice>().delete("orders", &DeleteParams::default()).await.unwrap())
             }
-            Accident::LostRegistrations => {
+            Accident::LostRegistrations | Accident::LostStagingRoot => {
                 for name in leaves(&self.session, STAGED).await {
                     self.session.delete(&format!("{STAGED}/{name}"), -1).await.unwrap();
                 }
@@ -185,11 +188,13 @@ impl Shop {
     }
 }
 
+#[tokio::main(flavor = "current_thread")]
 async fn check((id, accident, object): (&str, Accident, &str)) {
     let name = object.rsplit('/').next().unwrap();
     let count = if name == "settings" { 20 } else { 2 };
     let metric = format!(r#"zoobridge_held_deletions{{kind="{}"}}"#, id.split('/').next().unwrap());
     let until_metric = async |bridge: &RunningBridge, held: usize| {
+        eprintln!("{id}: waiting for the metric to be {held}");
         let scraper = Scraper::new(bridge.monitored()).await;
         eventually(async || scraper.scrape().await.value(&metric) == held as f64).await;
     };
@@ -217,8 +222,9 @@ async fn check((id, accident, object): (&str, Accident, &str)) {
     );
 
     bridge.stop().await.unwrap();
-    if matches!(accident, Accident::LostRegistrations) {
-        // The next leader cannot review the hold.
+    let mut remaining = 0;
+    if matches!(accident, Accident::LostStagingRoot) {
+        remaining = count;
         keys = keys.replace("staging: /staging", "");
     }
     let (bridge, _) = shop.start(&keys).await;
@@ -226,14 +232,16 @@ async fn check((id, accident, object): (&str, Accident, &str)) {
     assert_eq!((stored().await["since"].take(), shop.count(name).await), (since, count), "{id}");
     let (code, text) = files.run(&["confirm", id]).await;
     assert_eq!(code, 0, "{id}: {text}");
-    eventually(async || shop.count(name).await == 0).await;
+    eventually(async || shop.count(name).await == remaining).await;
     until_metric(&bridge, 0).await;
 }
 
-#[tokio::test]
-async fn every_hold_is_reported_and_confirmed_alike() {
+#[test]
+fn every_hold_is_reported_and_confirmed_alike() {
     assert!(HoldKind::ALL.iter().all(|kind| HOLDS.iter().any(|(id, ..)| id.starts_with(kind.name()))));
-    for hold in HOLDS {
-        Box::pin(check(hold)).await;
-    }
+    std::thread::scope(|scope| {
+        for hold in HOLDS {
+            scope.spawn(move || check(hold));
+        }
+    });
 }

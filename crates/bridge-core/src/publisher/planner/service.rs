@@ -45,7 +45,9 @@ impl Planner {
             let alone = compared.map(|service| self.desired_alone(store, service, &slices, now));
             self.record_comparison(key, alone.as_ref(), &mut plan.desired);
         }
-        self.record_directories(key, &recorded, &plan.desired);
+        if source == ExportSource::Service || plan.without_slices.is_empty() {
+            self.record_directories(key, &recorded, &plan.desired);
+        }
         Some(self.record_plan(key, plan, now))
     }
 

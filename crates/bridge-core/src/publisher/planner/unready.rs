@@ -14,7 +14,8 @@ use crate::model::{
 use crate::owner::Owner;
 use crate::publish::budget::Size;
 use crate::publish::{
-    Desired, Emptied, KeepReason, KeptZnodes, NextOutage, Outage, PodCheck, PodList, awaits_slices,
+    Desired, Emptied, ExportSource, KeepReason, KeptZnodes, NextOutage, Outage, PodCheck, PodList,
+    awaits_slices,
 };
 use crate::publisher::store::StoreView;
 
@@ -134,7 +135,12 @@ impl Planner {
             return BTreeSet::new();
         }
         let is_its = |holder: Option<&Owner>| holder.is_none_or(|holder| holder.service() == Some(key));
-        let leaves = directories(desired).flat_map(|directory| self.ledger.hosts_in(directory));
+        // Without slices no pod is known, and neither are the names that pods export.
+        let has_pod_exports = self.export_source(service) != ExportSource::Service;
+        let recorded = self.guard.last_good(key).directories().into_iter().filter(|_| has_pod_exports);
+        let recorded: Vec<_> = recorded.filter_map(|path| ZnodePath::new(&path).ok()).collect();
+        let leaves =
+            directories(desired).chain(&recorded).flat_map(|directory| self.ledger.hosts_in(directory));
         leaves.filter(|(.., holder)| is_its(*holder)).map(|(format, host, _)| (format, host)).collect()
     }
 
