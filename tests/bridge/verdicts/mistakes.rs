@@ -8,6 +8,7 @@ use serde_json::Value;
 use zoobridge::config::Config;
 
 use super::setup::{Application, annotated, configuration, imported, staging};
+use crate::world::within;
 
 /// The parts of a setup in which mistakes are made.
 const PARTS: [&str; 7] = [
@@ -90,7 +91,17 @@ async fn is_unnoticed(working: &Value, mistaken: &Value, what: &str) -> bool {
     application.settle().await;
     let is_found = application.is_found().await;
 
-    let verdicts = application.tool(&["status"]).await.1["verdicts"].take();
+    // `status` relies on the leader's search for a pod that may register itself.
+    let verdicts = within(async {
+        loop {
+            let verdicts = application.tool(&["status"]).await.1["verdicts"].take();
+            if !verdicts.to_string().contains("not checked yet") {
+                break verdicts;
+            }
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        }
+    })
+    .await;
     let fails = verdicts["notServed"]["services"].as_u64().unwrap() > 0;
     let is_not_served = fails || verdicts["refused"]["services"] != 0;
     eprintln!("{what}: found: {is_found}, not served: {is_not_served}, fails: {fails}");
