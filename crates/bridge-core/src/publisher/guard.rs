@@ -244,8 +244,9 @@ impl PublishGuard {
             None => (next.clone(), inherited.unwrap_or(now + self.timeout)),
         };
         let typo = typo.filter(|_| !is_large).map(|typo| format!(", and {typo}")).unwrap_or_default();
+        let noun = if services.len() == 1 { "Service" } else { "Services" };
         let cause = format!(
-            "a rule change withdraws {withdrawn} of {published} endpoints, from {} Services{typo}",
+            "a rule change withdraws {withdrawn} of {published} endpoints, from {} {noun}{typo}",
             services.len()
         );
         let held = HeldEndpoints::new(withdrawn, cause, expires, services.iter());
