@@ -215,6 +215,8 @@ impl World {
             self.recover("a majority")?;
         }
         self.recover_all()?;
+        // A disk fault waits for its operation, so it could otherwise occur during an accident.
+        self.members.iter().for_each(|member| member.disk.cancel_faults());
         // Accidents need a known majority: with weights, one member may be the only one with a transaction.
         let is_plain = !self.configuration.may_change && !self.configuration.members.has_groups();
         if is_plain && self.chance.below(3) == 0 {

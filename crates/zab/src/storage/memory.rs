@@ -66,6 +66,14 @@ impl MemoryDisk {
         self.state().strike = Some((after, how));
     }
 
+    /// Cancels the injected faults that have not occurred yet, and the limit of its capacity.
+    pub fn cancel_faults(&self) {
+        let mut state = self.state();
+        state.faults.clear();
+        state.strike = None;
+        state.capacity = None;
+    }
+
     /// An unused copy of the disk, with the same files and the same durable state.
     #[must_use]
     pub fn copy(&self) -> MemoryDisk {
