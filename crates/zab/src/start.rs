@@ -331,6 +331,9 @@ pub(crate) fn open(
     let had_snapshot = restoring.had_snapshot();
     let replayed = restoring.replayed();
     let recent: Vec<_> = restoring.take_recent().map(|txn| Arc::new(Entry::new(txn))).collect();
+    if config.ensemble.is_some() && storage.stored().map_err(failed)?.is_fuzzy() {
+        restoring.accept_incomplete_log();
+    }
     let (tree, mismatches) = restoring.finish();
     tally.recovery.add(began.elapsed());
     tally.digest_mismatches.fetch_add(mismatches, std::sync::atomic::Ordering::Relaxed);

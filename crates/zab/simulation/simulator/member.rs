@@ -219,6 +219,10 @@ impl Member {
         let had_snapshot = restoring.had_snapshot();
         let replayed = restoring.replayed();
         let recent = restoring.take_recent().map(|txn| Arc::new(Entry::new(txn))).collect();
+        let stored = storage.stored()?;
+        if stored.is_fuzzy() {
+            restoring.accept_incomplete_log();
+        }
         let (tree, mismatches) = restoring.finish();
         if !had_snapshot && replayed == 0 {
             write_snapshot(storage.snapshot_writer(tree.last_zxid())?, &tree)?;
@@ -233,7 +237,6 @@ impl Member {
         let mut config = configuration.of(me);
         let members = self.members(configuration);
         config.reconfig_enabled = self.is_dynamic;
-        let stored = storage.stored()?;
         let logged = tree.members().and_then(|text| text.parse().ok());
         let tally = if self.is_dynamic {
             if let Some(resumed) = stored.resumed(logged.as_ref()) {

@@ -77,6 +77,8 @@ const FAILED_ONCE: &[(u64, &str)] = &[
     (3_641, "no quorum formed while a voter had a log that could not be truncated"),
     (4_000_112, "a member kept uncommitted data, because a leader without data sent no snapshot"),
     (4_006_744, "the simulator expected transactions of a later epoch at a leader that was late"),
+    (123_203_908, "the simulator let an earlier disk fault stop the leader before an accident"),
+    (123_204_807, "a crash after the installation of a fuzzy snapshot was reported as a digest mismatch"),
     (299_400_892, "an abandoned connection took a local session back while newer writes were forwarded"),
     (466_901_288, "a write that followed the close of a local session upgraded the session"),
     (466_901_729, "a member missed a change of the voters, and asked only the former ones"),
@@ -115,11 +117,11 @@ fn is_found(bug: &'static str, first: u64, run: impl Fn(u64) -> Option<Violation
 fn old_bugs_of_apache_zookeeper_are_found() {
     for (bug, first) in [
         // A log that a crash has left empty prevents startup.
-        ("zookeeper-2332", 147),
+        ("zookeeper-2332", 238),
         // The vote has the last zxid of the tree instead of that of the log.
         ("zookeeper-2845", 99),
         // An incomplete snapshot is installed as if it were complete.
-        ("zookeeper-2872", 68),
+        ("zookeeper-2872", 108),
         // A snapshot is reported as installed before it is on disk.
         ("zookeeper-3642", 11),
         // `NEWLEADER` is acknowledged while the proposals of a DIFF are only in memory.
@@ -145,7 +147,7 @@ fn old_bugs_of_apache_zookeeper_are_found() {
 fn old_bugs_of_this_server_are_found() {
     for (bug, first) in [
         // A disk of another ensemble, or an older one with a later epoch, deposes the leader and replaces all data.
-        ("foreign-disk-wins", 128),
+        ("foreign-disk-wins", 150),
         // A member that has lost its data votes, and the member that has the writes drops them.
         ("empty-member-votes", 132),
         // A member whose disk hangs is treated as in sync.
@@ -179,7 +181,7 @@ fn members_that_differ_in_reconfig_enabled_survive_reconfigurations() {
     for what in ["reconfigurations beside a static member", "writes: reconfig is disabled"] {
         assert!(counts.get(what) > 0, "{counts}");
     }
-    is_found("static-learner-ignores-reconfig", 18, |seed| World::run_with_mixed_modes(seed).err());
+    is_found("static-learner-ignores-reconfig", 46, |seed| World::run_with_mixed_modes(seed).err());
 }
 
 /// The bug: an observer serves a resumed session while writes of its earlier connection are not committed.

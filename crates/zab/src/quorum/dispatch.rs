@@ -43,7 +43,7 @@ impl Quorum {
                 }
                 let member = &self.member;
                 let is_foreign = self.vote_filter.is_foreign_here(member);
-                let may_read = !(member.is_torn
+                let may_read = !(member.record.is_fuzzy
                     || member.needs_snapshot
                     || member.is_empty()
                     || member.stays_out()
@@ -134,11 +134,12 @@ impl Quorum {
             Done::Installed(zxid) => {
                 member.history.replace(zxid);
                 member.needs_snapshot = false;
-                member.is_torn = true;
+                member.record.is_fuzzy = true;
                 member.record.has_mismatch = false;
                 if std::mem::take(&mut member.differs) && member.repair != Repair::NotOrdered {
                     member.repair = Repair::Done;
                 }
+                member.save(commands);
             }
             Done::Logged(zxid) => member.history.logged(zxid),
             Done::Recorded(identity, voters) => {

@@ -412,7 +412,7 @@ impl Learning {
                     self.keeps_its_role(member)?;
                 }
                 self.phase = LearnerPhase::Serving;
-                member.is_torn = false;
+                member.record.is_fuzzy = false;
                 if let Some(terms) = self.terms.take() {
                     member.record.terms = terms;
                 }

@@ -33,8 +33,6 @@ pub(super) struct LocalMember {
     pub(super) history: History,
     /// Whether only a snapshot can help, because `TRUNC` failed.
     pub(super) needs_snapshot: bool,
-    /// Whether the tree is from a fuzzy snapshot, and may include parts of transactions not yet received.
-    pub(super) is_torn: bool,
     /// Whether a membership change has not been applied to the connections yet.
     pub(super) has_new_members: bool,
     /// The leader designated by the last reconfiguration. It is followed without an election.
@@ -76,7 +74,6 @@ impl LocalMember {
             min_epoch: 0,
             history,
             needs_snapshot: false,
-            is_torn: false,
             has_new_members: false,
             successor: None,
             differs: false,
@@ -118,6 +115,7 @@ impl LocalMember {
         self.record.is_diverged = stored.is_diverged;
         self.record.rescued = stored.rescued;
         self.record.has_mismatch = stored.has_mismatch;
+        self.record.is_fuzzy = stored.is_fuzzy;
         self.stored_identity = stored.ensemble;
         if !self.tally.is_fixed() {
             self.is_readdressed = self.tally.readdress(&stored.configured, &self.record.configured);

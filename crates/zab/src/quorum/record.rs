@@ -29,6 +29,8 @@ pub struct Record {
     pub rescued: Option<Sid>,
     /// Whether its tree differed from that of its leader, or of one of its learners, when they were last compared.
     pub has_mismatch: bool,
+    /// Whether its tree is from a leader's fuzzy snapshot, and may include parts of transactions that its log lacks.
+    pub is_fuzzy: bool,
     /// The ensembles from which this member was rescued.
     pub replaces: Vec<Replaces>,
     /// The voters in force, in a static ensemble. With `reconfigEnabled` they stay until a configuration is as recent.
@@ -52,6 +54,7 @@ impl Record {
             is_diverged: false,
             rescued: None,
             has_mismatch: false,
+            is_fuzzy: false,
             replaces: Vec::new(),
             voters: None,
             is_static,
@@ -75,6 +78,9 @@ impl fmt::Display for Record {
         self.rescued.iter().try_for_each(|rescued| writeln!(f, "rescued={rescued}"))?;
         if self.has_mismatch {
             writeln!(f, "mismatch=true")?;
+        }
+        if self.is_fuzzy {
+            writeln!(f, "fuzzy=true")?;
         }
         self.replaces.iter().try_for_each(|replaces| writeln!(f, "{replaces}"))?;
         self.voters.iter().try_for_each(|voters| writeln!(f, "{voters}"))?;
@@ -104,6 +110,7 @@ impl FromStr for Record {
             terms,
             rescued: value(text, "rescued").ok().map(Sid),
             has_mismatch: value(text, "mismatch").unwrap_or(false),
+            is_fuzzy: value(text, "fuzzy").unwrap_or(false),
             replaces: text.lines().filter_map(|line| line.parse().ok()).collect(),
             voters: voters.map(str::parse).transpose().map_err(|()| "voters")?,
             is_diverged: value(text, "diverged")?,
@@ -179,6 +186,12 @@ pub enum StartRefusal {
 }
 
 impl Stored {
+    /// Whether the member stopped after it had installed a snapshot, and before it was in sync.
+    #[must_use]
+    pub fn is_fuzzy(&self) -> bool {
+        self.record.as_ref().is_some_and(|record| record.is_fuzzy)
+    }
+
     /// The last active configuration.
     #[must_use]
     pub fn members(&self) -> Option<&Members> {
@@ -344,6 +357,7 @@ mod tests {
     fn a_record_is_read_as_it_was_written() {
         let record = Record {
             is_diverged: true,
+            is_fuzzy: true,
             rescued: Some(Sid(3)),
             replaces: vec![Replaces(EnsembleId(5)), Replaces(EnsembleId(6))],
             voters: Some(Voters::of_epoch(members(5, 0), 2)),

@@ -72,6 +72,12 @@ impl Restoring {
         std::mem::take(&mut self.recent).into_iter()
     }
 
+    /// Declares, after the replay, that the log may end before the last transaction whose effects the snapshot contains.
+    /// It is then no mismatch that no digest has matched yet.
+    pub fn accept_incomplete_log(&mut self) {
+        self.differs = false;
+    }
+
     /// Returns the tree, and the number of transactions whose digest differed from the log.
     #[must_use]
     pub fn finish(mut self) -> (Tree, u64) {
@@ -232,7 +238,7 @@ impl Restore for Restoring {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zk_wire::codes::OpCode;
+    use zk_wire::codes::{ErrorCode, OpCode};
     use zk_wire::txn::{CreateTxn, Txn, TxnHeader};
 
     fn create(zxid: i64, path: &str, acl: Acl) -> LoggedTxn {
@@ -272,6 +278,28 @@ mod tests {
         assert_eq!(restored(true, Some(true)), 0, "the next transaction shows that nothing is wrong");
         assert_eq!(restored(true, Some(false)), 2, "it shows that something is");
         assert_eq!(restored(true, None), 1, "nothing shows that it is right");
+    }
+
+    #[test]
+    fn an_incomplete_log_explains_only_the_mismatches_before_the_first_match() {
+        let mismatches = |has_matched: bool, is_incomplete: bool| {
+            let mut restoring = Restoring::default();
+            restoring.node("", None, -1, StatPersisted::default()).unwrap();
+            restoring.snapshot_end(Zxid(10), None).unwrap();
+            let first = if has_matched { restoring.tree.digest() } else { Digest(1) };
+            for (zxid, digest) in [(11, first), (12, Digest(2))] {
+                let header = TxnHeader { op: OpCode::Error, ..create(zxid, "/a", Acl::world(31)).header };
+                let txn = Txn::Error(ErrorCode::NoNode);
+                restoring.txn(LoggedTxn { header, txn, digest: Some(TxnDigest::new(digest)) }).unwrap();
+            }
+            if is_incomplete {
+                restoring.accept_incomplete_log();
+            }
+            restoring.finish().1
+        };
+        assert_eq!(mismatches(false, true), 0);
+        assert_eq!(mismatches(false, false), 1);
+        assert_eq!(mismatches(true, true), 1);
     }
 
     #[test]

@@ -619,6 +619,7 @@ impl Leading {
         tracing::info!(epoch, last = %member.history.last(), "leading");
         self.phase = LeaderPhase::Serving(epoch);
         member.record.terms = self.terms.clone();
+        member.record.is_fuzzy = false;
         for (link, learner) in &mut self.learners {
             if learner.stage == JoinStage::Ready {
                 learner.serve(member.history.last());

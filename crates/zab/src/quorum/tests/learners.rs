@@ -226,3 +226,28 @@ fn a_leader_waits_for_a_needed_follower_as_long_as_its_snapshot_is_being_sent() 
     quorum.timeout(now + TIMING.init_limit, &mut Vec::new());
     assert!(matches!(quorum.role, Role::Looking(_)));
 }
+
+#[test]
+fn a_member_that_restarts_with_a_fuzzy_tree_serves_no_reads_until_it_is_in_sync() {
+    let mut world = World::of(1..=3);
+    let last = world.write(3);
+    let others = [2, 3].map(|sid| (sid, world.shut_down(sid)));
+    world.act(1, |quorum, now, commands| quorum.handle(now, Event::Done(Done::Installed(last)), commands));
+    let restart = |world: &mut World| {
+        let saved = world.shut_down(1);
+        let timing = Timing { read_only_after: Duration::from_secs(1), ..TIMING };
+        world.start_with(1, Tally::new(members(3, 0)), saved, timing);
+        world.run(3);
+    };
+    restart(&mut world);
+    assert_eq!(world.members[&1].serves, None);
+    for (sid, saved) in others {
+        world.start_on(sid, Tally::new(members(3, 0)), saved);
+    }
+    world.run(5);
+    assert_eq!(world.serving(), [1, 2, 3]);
+    world.stop(2);
+    world.stop(3);
+    restart(&mut world);
+    assert_eq!(world.members[&1].serves, Some(Serving::ReadOnly));
+}
