@@ -101,7 +101,7 @@ check_bindings() { marked; } # bridge: Dubbo, Spring and kazoo read ConfigMaps, 
 check_nodes() { marked; } # installation: on real nodes, a Dubbo consumer calls through rollouts, upgrades, drains and power cuts
 check_moves() { marked -s -k together; } # installation: on real nodes, a team moves three applications and rolls them back, each with one release
 check_upgrade() { marked; } # installation: an installation of release 0.1 becomes an ensemble of three
-check_chart() { marked; } # installation: upgrades from 0.2, 0.3 and 0.5, their accidents, and restores, under a consumer; rendered manifests
+check_chart() { marked -n 3 --dist worksteal; } # installation: upgrades from 0.2, 0.3 and 0.5, their accidents, and restores, under a consumer; rendered manifests
 check_kubernetes() { marked; } # installation: an Apache ensemble moves into Kubernetes and back; nodes and observers come and go
 check_restore() { marked; } # installation: the chart's backups are restored into a second namespace and in place; a volume grows
 check_old-ensembles() { marked; } # bridge: the bridge with older releases of Apache's server
