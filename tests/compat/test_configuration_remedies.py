@@ -447,6 +447,22 @@ def test_rescue_and_reset_are_refused(processes):
     members.serve(*THREE)
 
 
+def test_rescue_warns_of_an_unfinished_synchronization(processes):
+    members = started(processes)
+    members.serve(*THREE)
+    members.stop(*THREE)
+    record = members[1].data / "version-2/zab.member"
+    record.write_text(record.read_text().replace("static=", "fuzzy=true\nstatic="))
+    assert "rescue another member" in members.tool("rescue", "--config", members[1].config).stderr
+    steps = members.tool("rescue", "--config", members[2].config).stderr
+    assert "rescue another member" not in steps
+    members.tool("rescue", "--config", members[2].config, *last_option(steps))
+    for myid in (1, 3):
+        members.tool("reset", "--config", members[myid].config)
+    members.start(*THREE)
+    members.serve(*THREE)
+
+
 def test_copies_get_their_own_addresses(processes):
     members = started(processes)
     members.stop(*THREE)

@@ -72,6 +72,12 @@ impl Survivor {
         let (Some(quorum), Some(ensemble)) = (quorum, &config.ensemble) else {
             return Err(RescueError::Standalone);
         };
+        if storage.stored()?.is_fuzzy() {
+            tracing::warn!(
+                "this member stopped during a synchronization, so its data may have parts of transactions: rescue \
+                 another member if one has data"
+            );
+        }
         let others = quorum.tally().all().without(ensemble.me);
         let own = quorum.tally().member(ensemble.me).or(ensemble.members.get(ensemble.me));
         let own = own.cloned().ok_or(RescueError::Standalone)?;

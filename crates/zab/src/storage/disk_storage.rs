@@ -243,6 +243,7 @@ impl Storage for DiskStorage {
             OldData::Unverified => AsideReason::Unverified,
             OldData::Diverged => AsideReason::Diverged,
         };
+        record::mark_fuzzy(&self.files, &self.directories)?;
         adopt(&self.files, &self.directories, zxid, kind)
     }
 

@@ -6,6 +6,8 @@ use zk_wire::ids::Zxid;
 
 use super::place::{Found, log, snapshot};
 use crate::quorum::command::OldData::{self, Behind, Diverged, Unverified};
+use crate::quorum::members::Sid;
+use crate::quorum::record::Record;
 use crate::server::snapshot::{snapshot_chunk, snapshot_head};
 use crate::storage::{
     Archive, DiskStorage, MemoryDisk, Retention, Stopped, Storage, StorageError, StorageOptions, Strike,
@@ -169,6 +171,23 @@ fn a_crash_during_an_install_leaves_the_old_data_in_use_or_aside() {
         }
     }
     assert!(installed > 10, "{installed}");
+}
+
+#[test]
+fn an_installed_snapshot_is_recorded_as_fuzzy_after_any_crash() {
+    let record = Record::new(Sid(1), true, "server.1=127.0.0.1:2888:3888".parse().unwrap());
+    for at in 0.. {
+        let disk = ten();
+        let (mut storage, _) = open(&disk).unwrap();
+        storage.record(&record).unwrap();
+        disk.strike(at, Strike::Crash(at));
+        if install(&mut storage, 0x20, Behind).is_ok() {
+            assert!(at > 10, "{at}");
+            break;
+        }
+        let (storage, last) = open(&disk).unwrap();
+        assert!(last == Zxid(10) || storage.stored().unwrap().is_fuzzy(), "{at}");
+    }
 }
 
 #[test]
