@@ -88,12 +88,12 @@ leaderElection:
   leaseDuration: 10s
 
 # Whether to publish pods with the readiness gate zoobridge.io/registered as soon as their containers are ready, and
-# mark them ready when ZooKeeper has them (docs/guides/publish.md). The bridge then watches pods, and needs the RBAC
+# mark them ready when ZooKeeper has them (docs/concepts/readiness.md). The bridge then watches pods, and needs the RBAC
 # permissions in deploy/kustomize/readiness.
 readinessGates: false
 
 # Whether Services with zoobridge.io/exports: pod take their exports from the annotations of their pods
-# (docs/guides/exports.md). The bridge then watches the metadata of all pods.
+# (docs/reference/exports.md). The bridge then watches the metadata of all pods.
 podAnnotations: false
 
 http:
