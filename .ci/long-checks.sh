@@ -11,10 +11,10 @@ build() {
 # Runs Rust tests optimized, with assertions.
 optimized() { cargo test --workspace --locked --profile checked --no-fail-fast "$@"; }
 
-# Runs the tests that are marked with the name of the current check.
+# Runs the tests that are marked with the name of the current check. Checks whose tests mostly wait pass `-n`.
 marked() {
   build
-  tests/run tests -v -m "long(name='${name:?}')" "$@"
+  tests/run tests -v --dist worksteal -m "long(name='${name:?}')" "$@"
 }
 
 check_api() { # bridge: programs written against the Rust API of 0.1 and 0.2 still compile
@@ -72,7 +72,7 @@ check_leadership() { # bridge: two replicas lose one server after the other, in 
 
 check_differential() { # server: the same random requests and operations, on Apache's server and on ours
   [[ -n ${LONG_FULL:-} ]] || export OPERATIONS_SEED=${OPERATIONS_SEED:-$((RANDOM * 100))}
-  marked
+  marked -n 3
 }
 
 check_remedies() { # server: each remedy that the server prints works
@@ -85,27 +85,27 @@ check_macos() { # bridge: the workspace and its tests compile for macOS
 }
 
 # These checks have only marked tests.
-check_workstation() { marked; } # installation: with only a kubeconfig, the published chart is installed and operated by Helm 3 and 4
+check_workstation() { marked -n 2; } # installation: with only a kubeconfig, the published chart is installed and operated by Helm 3 and 4
 check_release-build() { marked; } # installation: the optimized program builds, and passes the tests that need its speed or size
 check_consumers() { marked; } # bridge: legacy consumers call pods, also with a bridge that deletes first
-check_members() { marked; } # server: ensembles with members of Apache 3.9 and 3.8
+check_members() { marked -n 3; } # server: ensembles with members of Apache 3.9 and 3.8
 check_partitions() { marked; } # server: faults of five real members, judged by Porcupine
 check_outages() { marked; } # bridge: endpoints outlive the bridge, and long sessions delay no failover
-check_accidents() { marked; } # bridge: typos, restores and mass failures, while a Dubbo consumer calls
-check_first-steps() { marked; } # installation: from the image, by the chart, to a consumer and the dashboards
-check_tutorials() { marked; } # installation: the tutorials for Dubbo, Spring Cloud and VMs end in real calls
-check_exports() { marked; } # bridge: Dubbo, Spring and Curator use exports from pod annotations and staged registrations
+check_accidents() { marked -n 2; } # bridge: typos, restores and mass failures, while a Dubbo consumer calls
+check_first-steps() { marked -n 2; } # installation: from the image, by the chart, to a consumer and the dashboards
+check_tutorials() { marked -n 2; } # installation: the tutorials for Dubbo, Spring Cloud and VMs end in real calls
+check_exports() { marked -n 2; } # bridge: Dubbo, Spring and Curator use exports from pod annotations and staged registrations
 check_later-releases() { marked -s; } # bridge: moved Dubbo and Spring Cloud applications fail no longer than self-registered ones
-check_imports() { marked; } # bridge: two minutes without writes, and calls through a real kube-proxy
-check_bindings() { marked; } # bridge: Dubbo, Spring and kazoo read ConfigMaps, while leaders are killed; teams bind their own
+check_imports() { marked -n 2; } # bridge: two minutes without writes, and calls through a real kube-proxy
+check_bindings() { marked -n 2; } # bridge: Dubbo, Spring and kazoo read ConfigMaps, while leaders are killed; teams bind their own
 check_nodes() { marked; } # installation: on real nodes, a Dubbo consumer calls through rollouts, upgrades, drains and power cuts
 check_moves() { marked -s -k together; } # installation: on real nodes, a team moves three applications and rolls them back, each with one release
 check_upgrade() { marked; } # installation: an installation of release 0.1 becomes an ensemble of three
-check_chart() { marked -n 3 --dist worksteal; } # installation: upgrades from 0.2, 0.3 and 0.5, their accidents, and restores, under a consumer; rendered manifests
-check_kubernetes() { marked; } # installation: an Apache ensemble moves into Kubernetes and back; nodes and observers come and go
-check_restore() { marked; } # installation: the chart's backups are restored into a second namespace and in place; a volume grows
-check_old-ensembles() { marked; } # bridge: the bridge with older releases of Apache's server
-check_clients() { marked; } # server: clients and programs of others, against both servers
+check_chart() { marked -n 3; } # installation: upgrades from 0.2, 0.3 and 0.5, their accidents, and restores, under a consumer; rendered manifests
+check_kubernetes() { marked -n 2; } # installation: an Apache ensemble moves into Kubernetes and back; nodes and observers come and go
+check_restore() { marked -n 2; } # installation: the chart's backups are restored into a second namespace and in place; a volume grows
+check_old-ensembles() { marked -n 2; } # bridge: the bridge with older releases of Apache's server
+check_clients() { marked -n 3; } # server: clients and programs of others, against both servers
 check_suites() { marked -rP; } # server: the test suites of Apache ZooKeeper, Curator and kazoo
 check_formats() { marked; } # bridge: consumers of every format, before both servers
 check_busy-api-server() { marked -s; } # bridge: a failover with 4,000 Services and an import, in five seats that reject
