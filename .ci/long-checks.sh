@@ -91,20 +91,20 @@ check_consumers() { marked; } # bridge: legacy consumers call pods, also with a 
 check_members() { marked -n 3; } # server: ensembles with members of Apache 3.9 and 3.8
 check_partitions() { marked; } # server: faults of five real members, judged by Porcupine
 check_outages() { marked; } # bridge: endpoints outlive the bridge, and long sessions delay no failover
-check_accidents() { marked -n 2; } # bridge: typos, restores and mass failures, while a Dubbo consumer calls
+check_accidents() { marked -n 4; } # bridge: typos, restores and mass failures, while a Dubbo consumer calls
 check_first-steps() { marked -n 2; } # installation: from the image, by the chart, to a consumer and the dashboards
 check_tutorials() { marked -n 2; } # installation: the tutorials for Dubbo, Spring Cloud and VMs end in real calls
-check_exports() { marked -n 2; } # bridge: Dubbo, Spring and Curator use exports from pod annotations and staged registrations
+check_exports() { marked -n 3; } # bridge: Dubbo, Spring and Curator use exports from pod annotations and staged registrations
 check_later-releases() { marked -s; } # bridge: moved Dubbo and Spring Cloud applications fail no longer than self-registered ones
-check_imports() { marked -n 2; } # bridge: two minutes without writes, and calls through a real kube-proxy
-check_bindings() { marked -n 2; } # bridge: Dubbo, Spring and kazoo read ConfigMaps, while leaders are killed; teams bind their own
+check_imports() { marked -n 3; } # bridge: two minutes without writes, and calls through a real kube-proxy
+check_bindings() { marked -n 3; } # bridge: Dubbo, Spring and kazoo read ConfigMaps, while leaders are killed; teams bind their own
 check_nodes() { marked; } # installation: on real nodes, a Dubbo consumer calls through rollouts, upgrades, drains and power cuts
 check_moves() { marked -s -k together; } # installation: on real nodes, a team moves three applications and rolls them back, each with one release
 check_upgrade() { marked; } # installation: an installation of release 0.1 becomes an ensemble of three
 check_chart() { marked -n 3; } # installation: upgrades from 0.2, 0.3 and 0.5, their accidents, and restores, under a consumer; rendered manifests
-check_kubernetes() { marked -n 2; } # installation: an Apache ensemble moves into Kubernetes and back; nodes and observers come and go
+check_kubernetes() { marked -n 3; } # installation: an Apache ensemble moves into Kubernetes and back; nodes and observers come and go
 check_restore() { marked -n 2; } # installation: the chart's backups are restored into a second namespace and in place; a volume grows
-check_old-ensembles() { marked -n 2; } # bridge: the bridge with older releases of Apache's server
+check_old-ensembles() { marked -n 3; } # bridge: the bridge with older releases of Apache's server
 check_clients() { marked -n 3; } # server: clients and programs of others, against both servers
 check_suites() { marked -rP; } # server: the test suites of Apache ZooKeeper, Curator and kazoo
 check_formats() { marked; } # bridge: consumers of every format, before both servers
