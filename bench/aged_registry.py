@@ -1,15 +1,16 @@
 """Measures what a small installation costs beside a large registry. Run it with tests/python; it needs Java and Maven."""
 
 import argparse
+import os
 import pathlib
 import tempfile
 
 from page import PAGE, replace_section
-from tables import machine, number, table
+from tables import machine, number, release, table
 
 from framework.aged_registry import AgedRegistry
-from framework.process import cleanup, run
-from framework.programs import zoobridge
+from framework.process import cleanup
+from framework.programs import ROOT, zoobridge
 from framework.small_installation import COMMANDS, SLOW_POD, Cost, SmallInstallation
 
 SERVERS = {"3.4.14": "3.4.14", "ours": "zoobridge"}
@@ -33,9 +34,9 @@ def main() -> None:
     parser.add_argument("--applications", type=int, default=1_000, help="at least 2; each has 330 znodes")
     parser.add_argument("--write", action="store_true", help="also rewrite the table on the benchmark page")
     options = parser.parse_args()
+    os.environ.setdefault("ZOOBRIDGE", str(ROOT / "target/release/zoobridge"))
     registry = AgedRegistry(options.applications)
-    program = f"the {zoobridge().parent.name} build of zoobridge {run(zoobridge(), '--version').split()[1]}"
-    text = f"{sum(1 for _ in registry.znodes()):,} znodes, with {program} on {machine()}:\n\n"
+    text = f"{sum(1 for _ in registry.znodes()):,} znodes, with {release(zoobridge())} on {machine()}:\n\n"
     pairs = (pair for version in SERVERS for pair in zip(measure(version, registry), measure(version, AgedRegistry(2))))
     text += table(TITLES, [[*large, small[-1]] for large, small in pairs])
     print(text)

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from page import PAGE, ROOT, replace_section
 from servers import Ensemble
-from tables import machine, number, table
+from tables import machine, number, release, table
 
 from framework.large_sessions import LONG_TIMEOUT_MS, Bystander, LargeSession
-from framework.process import cleanup, eventually, run
+from framework.process import cleanup, eventually
 from framework.programs import apache_classpath
 
 TIMEOUT_SECONDS = 4
@@ -76,7 +76,7 @@ def main() -> None:
         print(title, columns[title], file=sys.stderr)
     text = (
         f"{options.sessions} sessions, each with {options.znodes} paths of {options.path_bytes:,} bytes, "
-        f"with {run(options.zoobridge, '--version').strip()} on {machine()}:\n\n"
+        f"with {release(options.zoobridge)} on {machine()}:\n\n"
         + table(["Measurement", *columns], [list(row) for row in zip(ROWS, *columns.values(), strict=True)])
     )
     print(text)

@@ -15,7 +15,7 @@ import urllib.request
 from typing import Any
 
 from page import PAGE, ROOT, replace_section
-from tables import machine, number, table
+from tables import machine, number, release, table
 
 from framework.network import free_port
 from framework.process import Processes, cleanup, eventually, run
@@ -226,7 +226,7 @@ def main() -> None:
             with cleanup:
                 columns[title] = direction(options.zoobridge, version, options.instances).measure()
             print(title, *columns[title], sep="; ", file=sys.stderr, flush=True)
-    text = f"{options.instances:,} instances, with {run(options.zoobridge, '--version').strip()} on {machine()}:\n\n"
+    text = f"{options.instances:,} instances, with {release(options.zoobridge)} on {machine()}:\n\n"
     text += table(["Measurement", *columns], [list(row) for row in zip(ROWS, *columns.values())])
     print(text)
     if options.write:

@@ -12,7 +12,7 @@ import statistics
 import subprocess
 import sys
 
-from tables import machine, number, table
+from tables import machine, number, release, table
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 PAGE = ROOT / "docs/reference/benchmarks.md"
@@ -36,7 +36,7 @@ def quantiles(figures: dict[str, float], name: str) -> str:
 
 
 def captioned(program: str, text: str) -> str:
-    return f"With {output_of(program, '--version').strip()} on {machine()}:\n\n{text}"
+    return f"With {release(program)} on {machine()}:\n\n{text}"
 
 
 def without_column(text: str, title: str) -> str:
@@ -50,8 +50,7 @@ def server_sections(program: str) -> dict[str, str]:
     heading, loads = output_of(*command).split("\n\n")
     loads = without_column(loads, "Limit")
     capacity = output_of(*command, "--fresh", "--without-tuned", "--only", CAPACITY_ROWS).split("\n\n")[-1]
-    version = output_of(program, "--version").strip()
-    return {"machine": f"Measured with {version} on {heading.split(';')[0]}.", "loads": loads, "capacity": capacity}
+    return {"machine": f"Measured with {release(program)} on {heading.split(';')[0]}.", "loads": loads, "capacity": capacity}
 
 
 def publishing(program: str) -> str:

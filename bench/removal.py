@@ -22,7 +22,7 @@ from typing import Any
 
 from observers import Consumer, EndpointSlices, Observer, ProxyRules
 from page import PAGE, ROOT, replace_section
-from tables import machine, number, table
+from tables import machine, number, release, table
 
 from framework.images import Image
 from framework.kubernetes import credentials, items, kubectl
@@ -228,7 +228,7 @@ def main() -> None:
         pods = start_pods(nodes, zookeeper, options.samples)
         print("Measuring.", file=sys.stderr)
         results = measure(pods, observers, options.rate)
-    versions = " and ".join(run(command, "--version").strip() for command in (program, kubernetes_program("kubelet")))
+    versions = " and ".join(release(command) for command in (program, kubernetes_program("kubelet")))
     text = f"{len(pods)} events of each kind at {options.rate:g} per second, with {versions} on {machine()}:\n\n{report(results)}"
     print(text)
     if options.write:

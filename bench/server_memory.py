@@ -8,10 +8,10 @@ from pathlib import Path
 
 from page import PAGE, ROOT, replace_section
 from servers import Ensemble, Server
-from tables import machine, number, table
+from tables import machine, number, release, table
 
 from framework.large_sessions import LONG_TIMEOUT_MS, LargeSession
-from framework.process import cleanup, run
+from framework.process import cleanup
 from framework.zookeeper import connect
 
 SESSIONS = 300
@@ -59,7 +59,7 @@ def main() -> None:
     rows = [list(row) for row in zip(ROWS, measure(options, "ours"), strict=True)]
     text = (
         f"{SESSIONS} sessions, each with {ZNODES} paths of {PATH_BYTES:,} bytes, {number(TOTAL_BYTES / 1e6, 'MB')} in all, "
-        f"with {run(options.zoobridge, '--version').strip()} on {machine()}:\n\n"
+        f"with {release(options.zoobridge)} on {machine()}:\n\n"
         + table(["Server", "Resident memory, and its ratio to the paths"], rows)
     )
     print(text)

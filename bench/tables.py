@@ -3,6 +3,7 @@
 import os
 import pathlib
 import re
+import subprocess
 
 # The column of each kind of server.
 SERVER_TITLES = {"apache": "Apache", "tuned": "Apache, tuned", "earlier": "Earlier", "ours": "zoobridge", "limit": "Limit"}
@@ -17,6 +18,11 @@ def table(titles: list[str], rows: list[list[str]]) -> str:
 def machine() -> str:
     cpus = re.findall(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text()) or ["unknown CPU"]
     return f"{os.cpu_count()} x {cpus[0]}"
+
+
+def release(program: str | pathlib.Path) -> str:
+    """The name and version of a program, without its commit."""
+    return " ".join(subprocess.check_output([program, "--version"], text=True).split()[:2])
 
 
 def number(value: float | None, unit: str) -> str:
