@@ -10,7 +10,7 @@ from tables import machine, number, release, table
 
 from framework.aged_registry import AgedRegistry
 from framework.process import cleanup
-from framework.programs import ROOT, zoobridge
+from framework.programs import built, zoobridge
 from framework.small_installation import COMMANDS, SLOW_POD, Cost, SmallInstallation
 
 SERVERS = {"3.4.14": "3.4.14", "ours": "zoobridge"}
@@ -34,7 +34,7 @@ def main() -> None:
     parser.add_argument("--applications", type=int, default=1_000, help="at least 2; each has 330 znodes")
     parser.add_argument("--write", action="store_true", help="also rewrite the table on the benchmark page")
     options = parser.parse_args()
-    os.environ.setdefault("ZOOBRIDGE", str(ROOT / "target/release/zoobridge"))
+    os.environ["ZOOBRIDGE"] = str(built("ZOOBRIDGE", "release/zoobridge", "cargo build --release"))
     registry = AgedRegistry(options.applications)
     text = f"{sum(1 for _ in registry.znodes()):,} znodes, with {release(zoobridge())} on {machine()}:\n\n"
     pairs = (pair for version in SERVERS for pair in zip(measure(version, registry), measure(version, AgedRegistry(2))))

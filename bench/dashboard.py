@@ -13,7 +13,7 @@ from tables import number, table
 from e2e.dashboard import Dashboard
 from framework.aged_registry import AgedRegistry
 from framework.process import Processes, cleanup
-from framework.programs import ROOT, zoobridge
+from framework.programs import built, zoobridge
 from framework.small_installation import RecordingRelay
 from framework.zookeeper import Server
 
@@ -78,7 +78,7 @@ def main() -> None:
     parser.add_argument("--refreshes", type=int, default=20, help="of each viewer, every 1.5 s")
     parser.add_argument("--write", action="store_true", help="also rewrite the tables on the benchmark page")
     options = parser.parse_args()
-    os.environ.setdefault("ZOOBRIDGE", str(ROOT / "target/release/zoobridge"))
+    os.environ["ZOOBRIDGE"] = str(built("ZOOBRIDGE", "release/zoobridge", "cargo build --release"))
     registry = AgedRegistry(options.applications)
     speeds = {"Result": speed(f"--applications {options.applications} --refreshes {options.refreshes}")}
     costs = {title: cost(kind, registry) for kind, title in SERVERS.items()}

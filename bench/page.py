@@ -60,8 +60,7 @@ def publishing(program: str) -> str:
         rows.append([f"{title}, until ready", number(figures[f"{name}_s"], "s"), ""])
         rows.append([f"{title}, CPU time", number(figures[f"{name}_cpu_s"], "s"), number(figures[f"{name}_others_cpu_s"], "s")])
     for title, name in [("new znode", "create"), ("deletion", "delete")]:
-        delays = ", ".join(number(figures[f"handover_{name}_{quantile}_s"], "s") for quantile in ("p50", "max"))
-        rows.append([f"Change during a handover to {title}, p50 and longest", delays, ""])
+        rows.append([f"Change during a handover to {title}, longest", number(figures[f"handover_{name}_max_s"], "s"), ""])
     rows.append(["Peak resident memory", number(figures["peak_rss_mb"], "MB"), ""])
     rows.append(["Idle", number(figures["steady_cpu_percent"], "% of a CPU"), ""])
     rows.append(["EndpointSlice event to znode at 200 changes/s, p50 and p99", quantiles(figures, "commit"), ""])
