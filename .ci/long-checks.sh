@@ -48,8 +48,8 @@ check_simulated-ensembles() { # server: 5,000 fresh seeds, more than ten million
   optimized --test voters_model -- --ignored
 }
 
-check_fuzz() { # server: ten minutes for each reader of requests, logs and snapshots
-  fuzz/run 600
+check_fuzz() { # server: the readers of requests, logs and snapshots, for ten minutes of CPU time each on two cores
+  fuzz/run 900
 }
 
 check_stress() { # bridge: races show in repetition; then 10,000 Services of which half are wrong
@@ -67,7 +67,7 @@ check_stories() { # bridge: in five incidents, status, doctor, the log and the r
 }
 
 check_leadership() { # bridge: two replicas lose one server after the other, in every way
-  marked -n 8
+  marked -n 12
 }
 
 check_differential() { # server: the same random requests and operations, on Apache's server and on ours
@@ -78,6 +78,12 @@ check_differential() { # server: the same random requests and operations, on Apa
 check_remedies() { # server: each remedy that the server prints works
   build
   tests/run tests/compat/*remedies.py -v -m "long(name='remedies')" -n 4
+}
+
+check_suites() { # server: the test suites of Apache ZooKeeper, Curator and kazoo
+  marked -rP -n 3 -k kazoo
+  # The Java suites need an idle machine.
+  marked -rP -k 'not kazoo'
 }
 
 check_macos() { # bridge: the workspace and its tests compile for macOS
@@ -98,7 +104,7 @@ check_exports() { marked -n 3; } # bridge: Dubbo, Spring and Curator use exports
 check_later-releases() { marked -s; } # bridge: moved Dubbo and Spring Cloud applications fail no longer than self-registered ones
 check_imports() { marked -n 3; } # bridge: two minutes without writes, and calls through a real kube-proxy
 check_bindings() { marked -n 3; } # bridge: Dubbo, Spring and kazoo read ConfigMaps, while leaders are killed; teams bind their own
-check_nodes() { marked; } # installation: on real nodes, a Dubbo consumer calls through rollouts, upgrades, drains and power cuts
+check_nodes() { marked -n 2; } # installation: on real nodes, a Dubbo consumer calls through rollouts, upgrades, drains and power cuts
 check_moves() { marked -s -k together; } # installation: on real nodes, a team moves three applications and rolls them back, each with one release
 check_upgrade() { marked; } # installation: an installation of release 0.1 becomes an ensemble of three
 check_chart() { marked -n 3; } # installation: upgrades from 0.2, 0.3 and 0.5, their accidents, and restores, under a consumer; rendered manifests
@@ -106,7 +112,6 @@ check_kubernetes() { marked -n 3; } # installation: an Apache ensemble moves int
 check_restore() { marked -n 2; } # installation: the chart's backups are restored into a second namespace and in place; a volume grows
 check_old-ensembles() { marked -n 3; } # bridge: the bridge with older releases of Apache's server
 check_clients() { marked -n 3; } # server: clients and programs of others, against both servers
-check_suites() { marked -rP; } # server: the test suites of Apache ZooKeeper, Curator and kazoo
 check_formats() { marked; } # bridge: consumers of every format, before both servers
 check_busy-api-server() { marked -s; } # bridge: a failover with 4,000 Services and an import, in five seats that reject
 check_capacity() { marked -s; } # bridge: failures and peak memory with 144,000 providers, beside self-registered ones
