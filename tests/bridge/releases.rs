@@ -34,10 +34,11 @@ use crate::world::{eventually, leaves, session, until};
 #[derive(Clone, Copy)]
 struct Release(&'static str);
 
-const RELEASES: [Release; 5] =
-    [Release("0.1"), Release("0.2"), Release("0.3"), Release("0.4"), Release("0.5")];
+const RELEASES: [Release; 6] =
+    [Release("0.1"), Release("0.2"), Release("0.3"), Release("0.4"), Release("0.5"), Release("0.6")];
 /// The releases whose recordings have imported Services, bindings and ensembles.
-const SINCE_0_2: [Release; 4] = [Release("0.2"), Release("0.3"), Release("0.4"), Release("0.5")];
+const SINCE_0_2: [Release; 5] =
+    [Release("0.2"), Release("0.3"), Release("0.4"), Release("0.5"), Release("0.6")];
 
 impl Release {
     fn path(self, name: &str) -> PathBuf {
