@@ -1,5 +1,6 @@
 //! A million steps of ensembles, seeds that once failed, and old bugs that must be found.
 
+use zab::config::Reattach;
 use zk_wire::acl::{Acl, perms};
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::txn::{LoggedTxn, SetAclTxn, Txn, TxnHeader};
@@ -9,6 +10,7 @@ use super::configuration::Configuration;
 use super::counts::Counts;
 use super::oracle::{Oracle, Violation, empty_tree};
 use super::world::World;
+use super::world::reconnects::Reconnect;
 use super::{STEPS, run};
 
 /// The command that reproduces a run.
@@ -83,6 +85,7 @@ const FAILED_ONCE: &[(u64, &str)] = &[
     (466_901_288, "a write that followed the close of a local session upgraded the session"),
     (466_901_729, "a member missed a change of the voters, and asked only the former ones"),
     (700_016_771, "a new ensemble had no leader after only a voter with weight 0 had entered an epoch"),
+    (1_349_103_985, "a follower kept an entry for each closed connection while its leader was unreachable"),
     (2_544_802_644, "a leader could not read the end of an epoch from its log, and sent the rest"),
     (2_766_600_344, "the simulator reordered requests when a pause ended early"),
 ];
@@ -190,6 +193,19 @@ fn a_client_that_moves_never_gets_the_answer_to_an_earlier_write() {
     let run = |seed| World::run_with_restless_clients(seed, 2 * STEPS).err();
     (0..2).for_each(|seed| assert_eq!(run(seed), None, "seed {seed}"));
     is_found("answer-of-an-earlier-write", 2, run);
+}
+
+/// The bug: a learner keeps an entry for each closed connection until its leader answers, or `syncLimit` has passed.
+#[test]
+fn clients_that_reconnect_while_the_leader_is_paused_leave_no_backlog() {
+    let cases = [
+        (Reattach::Password, Reconnect::ResumeSession),
+        (Reattach::Identity, Reconnect::ResumeSession),
+        (Reattach::Password, Reconnect::NewSession),
+    ];
+    let violations =
+        cases.map(|(reattach, reconnect)| World::run_with_paused_leader(reattach, reconnect).err());
+    assert_eq!(violations, [None, None, None], "{cases:?}");
 }
 
 #[test]

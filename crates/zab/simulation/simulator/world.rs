@@ -6,6 +6,8 @@ mod connections;
 mod failures;
 mod members;
 mod modes;
+#[cfg(test)]
+pub mod reconnects;
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;

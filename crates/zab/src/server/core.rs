@@ -15,6 +15,7 @@ mod deliver;
 mod member;
 pub mod pace;
 mod reading;
+mod reply_queue;
 mod resume;
 pub(in crate::server) mod sessions;
 mod writes;
@@ -677,7 +678,9 @@ impl Core {
     }
 
     fn drop_connection_state(&mut self, id: ConnectionId) {
-        self.connections.remove(&id);
+        if let Some(connection) = self.connections.remove(&id) {
+            self.pending.disconnect(id, &connection);
+        }
         self.early.remove(&id);
         self.watches.disconnect(id);
     }

@@ -14,7 +14,7 @@ use crate::simulator::oracle::Violation;
 /// After this time without faults, no session may expire.
 const SETTLED: Duration = Duration::from_secs(8);
 
-const PEER: ClientEnd =
+pub(super) const PEER: ClientEnd =
     ClientEnd { address: SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1), is_secure: false };
 
 impl World {

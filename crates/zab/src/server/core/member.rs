@@ -18,6 +18,7 @@ use zk_wire::request::{PathRequest, Request, SetDataRequest};
 use zk_wire::txn::LoggedTxn;
 
 use super::closing::{CloseRequest, Closing};
+use super::reply_queue::ReplyQueue;
 use super::writes::{Source, Write, is_write, rules};
 use super::{Core, Now, Output, millis};
 use crate::access::Identities;
@@ -27,7 +28,7 @@ use crate::quorum::event::{Done, Event};
 use crate::quorum::links::LinkId;
 use crate::restore_record;
 use crate::server::audit::Audit;
-use crate::server::connection::{Stage, Waiting};
+use crate::server::connection::{Connection, Stage, Waiting};
 use crate::server::reaper::Reaper;
 use crate::server::snapshot::{snapshot_chunk, snapshot_head};
 use crate::session::Ended;
@@ -43,9 +44,9 @@ pub(super) struct Pending {
     /// Proposals of requests for ephemeral znodes that their local session may not own.
     pub(super) unowned: HashSet<Zxid>,
     /// Connections for which a sync was forwarded.
-    syncs: VecDeque<(ConnectionId, SyncFor)>,
+    syncs: ReplyQueue<SyncFor>,
     /// Clients that resume a session, until the leader reports whether it is alive.
-    pub(super) resuming: VecDeque<(SessionId, ConnectionId)>,
+    pub(super) resuming: HashMap<SessionId, ReplyQueue<()>>,
     /// Global sessions that have just ended. A late write of one must not be mistaken for that of a local session.
     pub(super) ended: Ended,
     /// Syncs of learners: answered when this transaction is applied and this round is confirmed.
@@ -61,12 +62,31 @@ impl Pending {
     /// The number of pending requests.
     pub(super) fn len(&self) -> usize {
         let forwarded: usize = self.forwarded.values().map(VecDeque::len).sum();
+        let resuming: usize = self.resuming.values().map(|queue| queue.len().max(1)).sum();
         forwarded
             + self.unowned.len()
             + self.syncs.len()
-            + self.resuming.len()
+            + resuming
             + self.of_learners.len()
             + self.closing.queue.len()
+    }
+
+    /// Drops the state of a closed connection. Its forwarded writes stay: their proposals must be audited, and must not
+    /// be bound to requests of the session's next connection.
+    pub(super) fn disconnect(&mut self, id: ConnectionId, connection: &Connection) {
+        self.syncs.disconnect(id);
+        match (connection.stage, connection.session) {
+            (Stage::Revalidating(wanted), _) => {
+                if let Some(queue) = self.resuming.get_mut(&wanted.session) {
+                    queue.disconnect(id);
+                }
+            }
+            // No client knows this session yet, so it has no next connection.
+            (Stage::Connecting { .. }, Some(session)) => {
+                self.forwarded.remove(&session);
+            }
+            _ => {}
+        }
     }
 }
 
@@ -215,6 +235,7 @@ impl Core {
         }
         // It could contain transactions that are never committed.
         self.abandon_snapshot();
+        self.pending = Pending::default();
         let is_client = |stage: Stage| !matches!(stage, Stage::New | Stage::Word);
         let clients = self.connections.iter().filter(|(_, connection)| is_client(connection.stage));
         let mut clients: Vec<ConnectionId> = clients.map(|(id, _)| *id).collect();
@@ -223,7 +244,6 @@ impl Core {
         self.origins.clear();
         self.audits.clear();
         self.syncing.clear();
-        self.pending = Pending::default();
     }
 
     /// Adopts the tree that was rebuilt after the log was truncated or a snapshot was installed.
@@ -383,12 +403,12 @@ impl Core {
         let auth = self.connections.get(&id).map(|connection| connection.who.all().to_vec());
         let request = Forwarded { session, cxid, op: OpCode::Sync, body, auth: auth.unwrap_or_default() };
         self.quorum.forward(request, &mut self.commands);
-        self.pending.syncs.push_back((id, purpose));
+        self.pending.syncs.push(id, purpose);
     }
 
     /// Handles the leader's reply to the oldest forwarded sync.
     fn synced(&mut self, now: Now) {
-        let Some((id, purpose)) = self.pending.syncs.pop_front() else { return };
+        let Some((id, purpose)) = self.pending.syncs.pop() else { return };
         let Some(connection) = self.connections.get_mut(&id) else { return };
         match (purpose, connection.stage) {
             (SyncFor::Identities, Stage::Revalidating(wanted)) => self.check_identities(now, id, wanted),

@@ -117,15 +117,19 @@ impl Core {
             self.drop_connection(previous);
         }
         self.set_stage(id, Stage::Revalidating(wanted));
-        self.pending.resuming.push_back((wanted.session, id));
+        self.pending.resuming.entry(wanted.session).or_default().push(id, ());
         self.quorum.revalidate(wanted.session, wanted.timeout_ms, &mut self.commands);
         self.execute_commands(now);
     }
 
     /// Handles the leader's reply to `REVALIDATE`.
     pub(super) fn revalidated(&mut self, now: Now, session: SessionId, is_alive: bool) {
-        let at = self.pending.resuming.iter().position(|(resumed, _)| *resumed == session);
-        let Some((_, id)) = at.and_then(|at| self.pending.resuming.remove(at)) else { return };
+        let Some(queue) = self.pending.resuming.get_mut(&session) else { return };
+        let request = queue.pop();
+        if queue.is_answered() {
+            self.pending.resuming.remove(&session);
+        }
+        let Some((id, ())) = request else { return };
         let Some(Stage::Revalidating(wanted)) = self.stage(id) else { return };
         if !is_alive {
             return self.refuse_session(id, wanted);
@@ -147,7 +151,7 @@ impl Core {
         }
         // Its requests would reach the leader after the `REVALIDATE` of another connection. That can take the session
         // back from a member where the client has written since.
-        if self.pending.resuming.iter().any(|(resumed, _)| *resumed == session) {
+        if self.pending.resuming.contains_key(&session) {
             return self.close(id);
         }
         let Some(previous) = self.sessions.resume(now.uptime, session, millis(timeout_ms), id) else {
