@@ -54,6 +54,20 @@ pub(super) fn protocol(
     })
 }
 
+/// Decodes a parameter into the name and the value that consumers will read. A provider's URL cannot escape `=`, so the
+/// first one ends the name.
+fn decode_parameter(name: &str, value: Option<&str>) -> (String, Option<String>) {
+    let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    let name = decoded(name);
+    // `URL.valueOf` skips spaces before a name in Dubbo 2, and equals signs in Dubbo 3.
+    let name = name.trim_start_matches([' ', '=']);
+    let value = value.map(decoded);
+    match name.split_once('=') {
+        Some((name, rest)) => (name.to_owned(), value.map(|value| format!("{rest}={value}"))),
+        None => (name.to_owned(), value),
+    }
+}
+
 /// Reads `name=value&…`, which is percent-encoded. The error is a message.
 pub(super) fn own_parameters(
     query: &str,
@@ -61,11 +75,10 @@ pub(super) fn own_parameters(
     shared: Arc<Parameters>,
 ) -> Result<(Location, Arc<Parameters>), String> {
     let mut location = Location { protocol: protocol.into(), path: None, port: None };
-    let decoded = |text| percent_decode_str(text).decode_utf8_lossy();
     let all = list::parameters(query).into_iter();
-    let mut all: Vec<_> = all.map(|(name, value)| (decoded(name), value.map(decoded))).collect();
+    let mut all: Vec<_> = all.map(|(name, value)| decode_parameter(name, value)).collect();
     for methods in all.iter_mut().filter(|(name, _)| name == "methods").flat_map(|(_, value)| value) {
-        methods.to_mut().retain(|c| !is_blank(c));
+        methods.retain(|c| !is_blank(c));
     }
     let mut own = Vec::new();
     for (index, (name, value)) in all.iter().enumerate() {

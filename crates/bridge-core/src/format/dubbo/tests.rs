@@ -285,6 +285,33 @@ fn parameter_injection_is_refused() {
     }
 }
 
+/// Otherwise the first of these would pass for the timeout of a method, which needs no grant.
+#[test]
+fn an_escaped_name_is_checked_as_consumers_read_it() {
+    let read = |query: &str| {
+        let provider = Provider::new(&format!("a.B?{query}"), "orders", "")?;
+        let Parameters { own_to_be_granted, own_left_out, .. } = (*provider.shared).clone();
+        Ok::<_, DubboError>((provider.url("10.1.2.3:20880", &[]), own_to_be_granted, own_left_out))
+    };
+    for (escaped, plain) in [
+        ("filter%3Dx.timeout=1", "filter=x.timeout=1"),
+        ("weight%3D1=2", "weight=1=2"),
+        ("%3D:=a", ":=a"),
+        ("%3Dmock=true", "mock=true"),
+        ("%20mock=true", "mock=true"),
+    ] {
+        assert_eq!(read(escaped).unwrap(), read(plain).unwrap(), "{escaped}");
+    }
+    assert_eq!(read("%20dynamic=false").unwrap_err(), read("dynamic=false").unwrap_err());
+}
+
+#[test]
+fn equals_signs_do_not_hide_the_name_of_a_registered_parameter() {
+    let name = form_encode("dubbo://10.1.2.3:20880/a.B?owner=me&==mock=true");
+    let (_, export) = crate::format::Export::read(crate::format::Format::Dubbo, "a.B", &name, &[]).unwrap();
+    assert_eq!(Parameters::default().with_registered(&export).own_to_be_granted, ["mock"]);
+}
+
 #[test]
 fn unusual_but_valid_providers_are_accepted() {
     for (key, parameters) in [

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use percent_encoding::percent_decode_str;
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use proptest::prelude::*;
 
 use super::*;
@@ -101,12 +101,21 @@ proptest! {
     fn accepted_providers_round_trip_in_every_dubbo_release(
         (version, group, application) in (text(0..3), text(0..3), text(1..3)),
         generated in prop::collection::btree_map(text(1..3), text(1..4), 0..3),
+        is_of_interface: bool,
         zone in text(0..3),
         last in 1u8..,
     ) {
         let key = format!("com.acme.rapid.A$B:{version}:{group}");
-        let generated: Vec<_> = generated.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let accepted = Provider::new(&key, &application, &generated.join("&"));
+        let query = |escape: fn(&str) -> String| {
+            let all = generated.iter().map(|(name, value)| format!("{}={}", escape(name), escape(value)));
+            all.collect::<Vec<_>>().join("&")
+        };
+        let accepted = if is_of_interface {
+            let query = query(|text| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string());
+            Provider::new(&format!("{key}?{query}"), &application, "")
+        } else {
+            Provider::new(&key, &application, &query(str::to_owned))
+        };
         prop_assume!(accepted.is_ok());
         let provider = accepted.unwrap();
         let address = SocketAddr::from(([10, 1, 2, last], 20880));
