@@ -1,6 +1,6 @@
 //! Matches the leader's replies, which arrive in the order of the requests, to the connections that wait for them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::tree::watches::ConnectionId;
 
@@ -8,22 +8,17 @@ use crate::tree::watches::ConnectionId;
 /// leader is unreachable.
 #[derive(Debug)]
 pub(super) struct ReplyQueue<T> {
-    waiting: VecDeque<Request<T>>,
+    /// The requests of open connections, by their number among all requests.
+    waiting: BTreeMap<u64, (ConnectionId, T)>,
+    /// An index of `waiting`, so that closing a connection needs no scan.
+    by_connection: BTreeSet<(ConnectionId, u64)>,
     requests: u64,
     replies: u64,
 }
 
-#[derive(Debug)]
-struct Request<T> {
-    /// The position among all requests, from 1.
-    number: u64,
-    connection: ConnectionId,
-    purpose: T,
-}
-
 impl<T> Default for ReplyQueue<T> {
     fn default() -> Self {
-        ReplyQueue { waiting: VecDeque::new(), requests: 0, replies: 0 }
+        ReplyQueue { waiting: BTreeMap::new(), by_connection: BTreeSet::new(), requests: 0, replies: 0 }
     }
 }
 
@@ -31,7 +26,8 @@ impl<T> ReplyQueue<T> {
     /// Records a request.
     pub(super) fn push(&mut self, connection: ConnectionId, purpose: T) {
         self.requests += 1;
-        self.waiting.push_back(Request { number: self.requests, connection, purpose });
+        self.waiting.insert(self.requests, (connection, purpose));
+        self.by_connection.insert((connection, self.requests));
     }
 
     /// Records a reply, and returns its request unless the connection has closed.
@@ -40,13 +36,16 @@ impl<T> ReplyQueue<T> {
             return None;
         }
         self.replies += 1;
-        let request = self.waiting.pop_front_if(|request| request.number == self.replies)?;
-        Some((request.connection, request.purpose))
+        let (connection, purpose) = self.waiting.remove(&self.replies)?;
+        self.by_connection.remove(&(connection, self.replies));
+        Some((connection, purpose))
     }
 
     /// Drops the requests of a closed connection. Their replies are still expected.
     pub(super) fn disconnect(&mut self, connection: ConnectionId) {
-        self.waiting.retain(|request| request.connection != connection);
+        for (_, number) in self.by_connection.extract_if((connection, 0)..=(connection, u64::MAX), |_| true) {
+            self.waiting.remove(&number);
+        }
     }
 
     /// Whether all requests have their reply, including those of closed connections.
@@ -77,6 +76,7 @@ mod tests {
         assert!(!queue.is_answered());
         assert_eq!(queue.pop(), None);
         assert!(queue.is_answered());
+        assert!(queue.by_connection.is_empty());
     }
 
     #[test]
