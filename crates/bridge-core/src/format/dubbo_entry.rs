@@ -54,8 +54,8 @@ pub(super) fn protocol(
     })
 }
 
-/// Decodes a parameter into the name and the value that consumers will read. A provider's URL cannot escape `=`, so the
-/// first one ends the name.
+/// Decodes a parameter into the name and the value that consumers will read. A provider's URL cannot escape `=`, so a
+/// name cannot contain one.
 fn decode_parameter(name: &str, value: Option<&str>) -> (String, Option<String>) {
     let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let name = decoded(name);

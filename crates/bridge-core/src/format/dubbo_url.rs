@@ -53,9 +53,8 @@ impl<'u> Url<'u> {
         let (protocol, rest) = url.split_once("://").ok_or(Unreadable::NotUrl)?;
         let (location, query) = rest.split_once('?').unwrap_or((rest, ""));
         // Since 2.7.8, Java's parser accepts both separators. A name without a value has itself as its value.
-        // `URL.valueOf` of Dubbo 3 skips equals signs before a name.
-        let parameters = query.split(['&', ';']).map(|one| one.trim_start_matches('='));
-        let parameters = parameters.map(|one| one.split_once('=').unwrap_or((one, one))).collect();
+        let parameters =
+            query.split(['&', ';']).map(|one| one.split_once('=').unwrap_or((one, one))).collect();
         let (authority, path) = location.split_once('/').unwrap_or((location, ""));
         let authority = authority.rsplit_once('@').map_or(authority, |(_, behind)| behind);
         Ok(Url { protocol, authority, path, parameters })

@@ -249,7 +249,9 @@ impl Export {
     /// The settings of a Dubbo provider that are neither its application nor a part of its key or location.
     pub(crate) fn dubbo_parameters(&self) -> impl Iterator<Item = (&str, &str)> {
         let all = self.settings.iter().map(|(name, value)| (&**name, &**value));
-        all.filter(|(name, _)| !["application", "path", "protocol", "version"].contains(name))
+        // Dubbo 3 can read the value of a parameter without a name as another parameter, which no rule has granted.
+        let named = all.filter(|(name, _)| !name.is_empty());
+        named.filter(|(name, _)| !["application", "path", "protocol", "version"].contains(name))
     }
 
     /// A provider's newer registration with the same key replaces this one.

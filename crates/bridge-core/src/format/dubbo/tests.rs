@@ -306,10 +306,14 @@ fn an_escaped_name_is_checked_as_consumers_read_it() {
 }
 
 #[test]
-fn equals_signs_do_not_hide_the_name_of_a_registered_parameter() {
-    let name = form_encode("dubbo://10.1.2.3:20880/a.B?owner=me&==mock=true");
-    let (_, export) = crate::format::Export::read(crate::format::Format::Dubbo, "a.B", &name, &[]).unwrap();
-    assert_eq!(Parameters::default().with_registered(&export).own_to_be_granted, ["mock"]);
+fn a_registered_parameter_without_a_name_is_omitted() {
+    for parameter in ["=mock=true", "==mock=true", " =mock=true", "\t=mock=true"] {
+        let name = form_encode(&format!("dubbo://10.1.2.3:20880/a.B?owner=me&{parameter}"));
+        let (_, export) =
+            crate::format::Export::read(crate::format::Format::Dubbo, "a.B", &name, &[]).unwrap();
+        let published = Parameters::default().with_registered(&export).values;
+        assert_eq!(Vec::from_iter(published.keys()), ["owner"], "{parameter:?}");
+    }
 }
 
 #[test]
