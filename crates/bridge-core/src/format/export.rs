@@ -195,6 +195,8 @@ impl Export {
         // Some consumers trim names, so a blank must not hide one from the rules.
         let all = url.parameters().map(|(name, value)| (name.trim_matches(|c| c <= ' '), value));
         let all = all
+            // Dubbo 3 can read the value of a parameter without a name as another one, which no rule has granted.
+            .filter(|(name, _)| !name.is_empty())
             .filter(is_exported)
             .chain(protocol)
             .chain(path)
@@ -249,9 +251,7 @@ impl Export {
     /// The settings of a Dubbo provider that are neither its application nor a part of its key or location.
     pub(crate) fn dubbo_parameters(&self) -> impl Iterator<Item = (&str, &str)> {
         let all = self.settings.iter().map(|(name, value)| (&**name, &**value));
-        // Dubbo 3 can read the value of a parameter without a name as another parameter, which no rule has granted.
-        let named = all.filter(|(name, _)| !name.is_empty());
-        named.filter(|(name, _)| !["application", "path", "protocol", "version"].contains(name))
+        all.filter(|(name, _)| !["application", "path", "protocol", "version"].contains(name))
     }
 
     /// A provider's newer registration with the same key replaces this one.
