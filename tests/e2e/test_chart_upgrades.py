@@ -36,7 +36,7 @@ from framework.zookeeper import connect
 
 pytestmark = pytest.mark.long(name="chart")
 
-TAG = "0.6.0"
+TAG = "0.7.0-dev"
 SECURE = {"passwords": {"enabled": True}}
 UPGRADE = ("upgrade", RELEASE, CHART, "--reset-then-reuse-values")
 

@@ -75,7 +75,7 @@ def open_gate(name):
 
 
 def upgrade(guide, *options):
-    image = "--set=image=registry.example/zoobridge:0.6.0"
+    image = "--set=image=registry.example/zoobridge:0.7.0-dev"
     helm("upgrade", RELEASE, CHART, "--wait", "--values", guide.directory / "values.yaml", image, *options)
 
 
