@@ -11,57 +11,67 @@
 //! - Detaching the pool drops the connections but closes no session, so the next leader can resume them.
 //! - The fence rejects writes of a former leader, even if that process believes that it is still the leader.
 
+// Access to an ensemble: its address, the bridge's identity, and ACLs.
 mod acls;
-mod budget;
-mod capacity;
-mod config;
-mod credentials;
-mod data_loss;
-mod directory_index;
-mod election;
-mod election_session;
-mod end;
 mod ensemble;
-mod error;
-mod expired;
 pub mod expiry;
 mod exposure;
 mod exposure_reader;
-mod failures;
-mod handover;
-mod holds;
 mod identity;
+mod protect;
+mod rotation;
+mod survey;
+
+// Leadership: which replica has the fence, and how its sessions pass to the next one.
+mod cluster_transfer;
+mod credentials;
+mod election;
+mod election_session;
 pub mod keeper;
-mod lister;
+mod secret;
+mod take_over;
+
+// The pool: its sessions, their capacity, and the leaves that they write.
+mod budget;
+mod capacity;
+mod config;
+mod directory_index;
+mod end;
+mod error;
+mod expired;
 mod locked;
 mod metrics;
-pub mod own;
-mod pace;
-mod plain;
 mod pool;
-mod protect;
-mod read_back;
-mod reads;
 mod reconnect;
-mod restores;
-mod rotation;
-pub mod search;
-mod secret;
 mod shares;
 mod slots;
-mod state;
 mod statics;
-mod survey;
-mod take_over;
-mod tree;
 mod vacancies;
-mod watch_count;
+
+// Reads and watches, and the detection of a wipe or a restore.
+mod data_loss;
+mod lister;
+mod pace;
+mod read_back;
+mod reads;
+mod restores;
+pub mod search;
+mod tree;
 pub mod watcher;
+
+// The bridge's internal znodes, and other znodes that are not leaves.
+mod failures;
+mod holds;
+pub mod own;
+mod plain;
+mod state;
+mod watch_count;
 
 pub use acls::only_the_bridge;
 pub use acls::{AclTemplates, Acls};
 pub use budget::{OverBudget, SESSION_CAPACITY};
 pub use capacity::CapacityWarning;
+pub use cluster_transfer::Ownership;
 pub use config::PoolConfig;
 pub use credentials::{CredentialError, CredentialStore};
 pub use directory_index::created_directories;
@@ -73,7 +83,6 @@ pub use ensemble::{Ensemble, MAX_TIMER_BASE};
 pub use error::{PlaceError, PoolError, WriteError};
 pub use expired::read_last_expiry;
 pub use failures::{FailedWrite, ServerErrors, read_failures, stored_failures};
-pub use handover::Ownership;
 pub use holds::{confirm, read_holds, stored_holds};
 pub use identity::{IdentityError, IdentityFiles, TlsFiles};
 pub use metrics::SessionMetrics;

@@ -1,4 +1,4 @@
-//! Reassigns the fence of a lost cluster to another cluster. No other znode changes.
+//! `zoobridge take-over`: reassigns the fence of a lost cluster to another cluster. No other znode changes.
 
 use bytes::Bytes;
 use zk_client::{RequestError, Session};
