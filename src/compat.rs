@@ -1,6 +1,8 @@
-//! The names of releases 0.1 and 0.2 for what has moved or been renamed since.
+//! The names of earlier releases for what has moved or been renamed since.
 
 pub(crate) mod paths;
+
+use crate::config::Reload;
 
 /// The old log targets, each with its successors.
 const TARGETS: [(&str, &[&str]); 12] = [
@@ -28,6 +30,13 @@ pub(crate) fn log_filter(filter: &str) -> String {
         targets.iter().map(|target| format!("{target}{rest}")).collect()
     });
     directives.collect::<Vec<_>>().join(",")
+}
+
+impl Reload {
+    /// The former name of [`Self::apply_changes`].
+    pub fn look(&mut self) {
+        self.apply_changes();
+    }
 }
 
 pub(crate) mod config {

@@ -128,11 +128,6 @@ impl Reload {
         });
     }
 
-    /// The former name of [`Self::apply_changes`].
-    pub fn look(&mut self) {
-        self.apply_changes();
-    }
-
     fn refused(&self, reason: &str) {
         self.metrics.refused.set(1);
         self.metrics.reloads.inc(ReloadOutcome::Refused);

@@ -1,11 +1,15 @@
 //! The pure core of the bridge. It has no runtime, client, clock or random source: time and data are arguments.
 //!
 //! [`publisher`], [`import`] and [`bindings`] have the planners of the three controllers. The first builds on
-//! [`publish`], [`exports`] and [`groups`]. Programs use the crate `zoobridge`; this one promises no stable interface.
+//! [`publish`], [`exports`] and [`groups`].
+//!
+//! Programs use the crate `zoobridge`, which re-exports some of these items. Those are stable, with their fields and
+//! methods; `tests/releases/api.txt` lists them. All other items may change.
 
 pub mod adopt;
 pub mod bindings;
 pub mod compact_path;
+mod compat;
 pub mod exports;
 pub mod format;
 pub mod groups;

@@ -29,12 +29,6 @@ impl Pulse {
         self.continues_at(Instant::now())
     }
 
-    /// The former name of [`Self::is_running`].
-    #[must_use]
-    pub fn goes_on(&self) -> bool {
-        self.is_running()
-    }
-
     fn continues_at(&self, now: Instant) -> bool {
         now.saturating_duration_since(*self.0.lock().unwrap_or_else(PoisonError::into_inner)) < STALL_TIMEOUT
     }

@@ -68,6 +68,7 @@ pub mod storage;
 #[doc(hidden)]
 pub mod tree;
 
+mod compat;
 mod rescue;
 mod restore_record;
 mod start;

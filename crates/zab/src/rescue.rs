@@ -147,14 +147,6 @@ impl Survivor {
         })?;
         Ok(alone)
     }
-
-    /// The former name of [`Self::continue_alone`].
-    ///
-    /// # Errors
-    /// Those of that method.
-    pub fn go_on_alone(self, last: Zxid) -> Result<Members, RescueError> {
-        self.continue_alone(last)
-    }
 }
 
 /// The configuration of the member. If the server is already configured as standalone, the members come from its

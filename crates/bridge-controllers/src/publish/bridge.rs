@@ -115,12 +115,6 @@ impl Bridge {
         Bridge { policy, ..self }
     }
 
-    /// The former name of [`Self::with_policy`].
-    #[must_use]
-    pub fn under(self, policy: Policy) -> Self {
-        self.with_policy(policy)
-    }
-
     /// Publishes pods with the readiness gate before they are ready, and opens the gate. All bridges of a process
     /// must share `registered`.
     #[must_use]

@@ -64,12 +64,6 @@ impl DryRun {
         DryRun { planner: self.planner.with_limits(policy, Duration::ZERO), ..self }
     }
 
-    /// The former name of [`Self::with_policy`].
-    #[must_use]
-    pub fn under(self, policy: Policy) -> Self {
-        self.with_policy(policy)
-    }
-
     /// Also publishes these groups. The clock is frozen at this time, in milliseconds since 1970.
     #[must_use]
     pub fn with_groups(self, groups: Groups, now_ms: i64) -> Self {

@@ -274,11 +274,6 @@ impl Instruments {
         self.pulse.is_running()
     }
 
-    /// The former name of [`Self::is_running`].
-    pub fn goes_on(&self) -> bool {
-        self.is_running()
-    }
-
     /// Reports that the bridge has failed and will be restarted. Call it regularly until then.
     pub fn failed(&self) {
         self.report_status(Status { failed: true, ..Status::default() });
@@ -300,10 +295,5 @@ impl Instruments {
             self.apply.unselected.set(0);
         }
         self.status.send_if_modified(|before| std::mem::replace(before, status) != status);
-    }
-
-    /// The former name of [`Self::report_status`].
-    pub fn tell(&self, status: Status) {
-        self.report_status(status);
     }
 }

@@ -149,12 +149,6 @@ impl Format {
         self.definition().shared_root_format().unwrap_or(self)
     }
 
-    /// The former name of [`Self::shared_root_format`].
-    #[must_use]
-    pub fn beside(self) -> Format {
-        self.shared_root_format()
-    }
-
     /// Whether this format and `other` may have the same root. Then the leaves of both must have the same structure,
     /// since only a leaf's name says which endpoint it stands for.
     #[must_use]

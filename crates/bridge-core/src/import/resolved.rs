@@ -82,9 +82,4 @@ impl ResolvedNames {
     pub fn retain_names(&mut self, names: &BTreeSet<HostName>) {
         self.0.retain(|name, _| names.contains(name));
     }
-
-    /// The former name of [`Self::retain_names`].
-    pub fn keep(&mut self, names: &BTreeSet<HostName>) {
-        self.retain_names(names);
-    }
 }

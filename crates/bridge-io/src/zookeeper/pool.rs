@@ -42,7 +42,7 @@ use super::slots::{Lister, Shared, Slot};
 use super::state::State;
 use crate::kubernetes::lease::Leadership;
 
-/// The arguments of [`Pool::start`].
+/// What a [`Pool`] needs to start.
 #[derive(Debug, Clone)]
 pub struct PoolStart {
     /// The configuration.
@@ -148,37 +148,14 @@ const OPTIONAL_WAIT: Duration = Duration::from_millis(500);
 const OPTIONAL_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 impl Pool {
-    /// Like [`Pool::take_over`], with each inherited path in one piece.
-    ///
-    /// # Errors
-    /// See [`PoolError`].
-    pub async fn start(
-        start: PoolStart,
-        metrics: SessionMetrics,
-        stage: &watch::Sender<Stage>,
-        stop: CancellationToken,
-    ) -> Result<Started, PoolError> {
-        let Started { pool, inherited, events } = Pool::take_over(start, metrics, stage, stop).await?;
-        let inherited = inherited.into_iter().map(|(path, owned)| (path.expand(), owned)).collect();
-        Ok(Started { pool, inherited, events })
-    }
-
     /// Runs as a standby until this replica has taken over the fence. Then resumes the sessions of the previous leader,
     /// or opens a first one. Has no timeout, and reports its progress in `stage`.
     ///
+    /// Sends the pool to `resumed` before it reads the leaves. Until this function returns, that pool can only read and
+    /// delete.
+    ///
     /// # Errors
     /// See [`PoolError`].
-    pub async fn take_over(
-        start: PoolStart,
-        metrics: SessionMetrics,
-        stage: &watch::Sender<Stage>,
-        stop: CancellationToken,
-    ) -> Result<Started<InheritedLeaves>, PoolError> {
-        Pool::take_over_in_steps(start, metrics, stage, &watch::Sender::default(), stop).await
-    }
-
-    /// Like [`Pool::take_over`]. Sends the pool to `resumed` before it reads the leaves; until it returns, the pool can
-    /// only read and delete.
     #[doc(hidden)]
     pub async fn take_over_in_steps(
         PoolStart { config, store, leadership }: PoolStart,
@@ -300,11 +277,6 @@ impl Pool {
         }
     }
 
-    /// The former name of [`Self::wait_for_fence`].
-    pub async fn leads(&self) {
-        self.wait_for_fence().await;
-    }
-
     /// Whether the fence is known to belong to our own cluster. A replica that took over while the API server was
     /// unavailable only keeps the sessions alive until then.
     #[must_use]
@@ -379,11 +351,6 @@ impl Pool {
     /// Reads these paths back. Returns one result for each, in the same order.
     pub async fn read_back(&self, dirty: &[DirtyZnode]) -> Vec<ReadResult> {
         self.0.read_back(dirty).await
-    }
-
-    /// The former name of [`Self::read_back`].
-    pub async fn look(&self, dirty: &[DirtyZnode]) -> Vec<ReadResult> {
-        self.read_back(dirty).await
     }
 
     /// Lists all ephemerals of each session.

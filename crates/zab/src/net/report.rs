@@ -141,14 +141,6 @@ impl Reporter {
         };
         tokio::time::timeout(REQUEST_TIMEOUT, asking).await.ok().flatten()
     }
-
-    /// The former name of [`Self::query_core`].
-    pub async fn ask<T: Send + 'static>(
-        &self,
-        query: impl FnOnce(&mut Core) -> T + Send + 'static,
-    ) -> Option<T> {
-        self.query_core(query).await
-    }
 }
 
 impl Facts {

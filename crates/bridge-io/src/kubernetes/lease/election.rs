@@ -58,12 +58,6 @@ impl Timing {
     pub fn request_timeout(self) -> Duration {
         self.deadline() / 2
     }
-
-    /// The former name of [`Self::request_timeout`].
-    #[must_use]
-    pub fn patience(self) -> Duration {
-        self.request_timeout()
-    }
 }
 
 impl Election {
@@ -88,11 +82,6 @@ impl Election {
     /// Changes the timing from now on.
     pub fn set_timing(&mut self, timing: Timing) {
         self.timing = timing;
-    }
-
-    /// The former name of [`Self::set_timing`].
-    pub fn keep_to(&mut self, timing: Timing) {
-        self.set_timing(timing);
     }
 
     /// The next step after a read of the Lease. `now` must be a monotonic clock. The times in another holder's Lease

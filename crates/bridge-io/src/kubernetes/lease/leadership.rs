@@ -94,12 +94,6 @@ impl Leadership {
         }
     }
 
-    /// The former name of [`Self::from_channel`].
-    #[must_use]
-    pub fn told(me: &str, claim: watch::Receiver<Claim>) -> Self {
-        Self::from_channel(me, claim)
-    }
-
     /// The leadership of a candidate for this Lease, or of a single replica without one.
     pub(super) fn of(
         me: &str,
