@@ -1,7 +1,7 @@
 //! The top-level keys of `zoobridge.yaml`.
 //!
 //! Programs may build a [`Config`] with a struct literal, so it cannot gain fields. A new key is declared here, and stored
-//! in one of its parts.
+//! in [`Settings`].
 
 use serde::Deserialize;
 use zoobridge_core::bindings::Spec;
@@ -9,7 +9,7 @@ use zoobridge_core::format::CustomFormat;
 use zoobridge_core::groups::Group;
 use zoobridge_core::import::Import;
 use zoobridge_core::model::EnsembleName;
-use zoobridge_core::rules::{Policy, Rule, Rules};
+use zoobridge_core::rules::{FileBindings, Policy, Rule, Rules, Settings};
 
 use super::budgets::Budgets;
 use super::coalesce_for;
@@ -91,6 +91,16 @@ impl From<File> for Config {
         // All ensembles share the rules, so the most generous limit applies.
         let further = file.ensembles.iter().map(|further| further.sessions.limit);
         let sessions = further.fold(file.sessions.limit, usize::max);
+        let bindings = file.bindings.iter().map(|spec| spec.binding.clone()).collect();
+        let settings = Settings {
+            hold_for: file.deletion_guard.hold_for,
+            coalesce_for: file.coalesce_for,
+            budgets: file.budgets.with_sessions(sessions),
+            pod_annotations: file.pod_annotations,
+            // They depend on the paths, so `with_formats` sets them.
+            custom_formats: Vec::new(),
+            bindings: FileBindings::new(file.bindings, file.bind_by_label),
+        };
         Config {
             cluster: file.cluster,
             ensemble: EnsembleName::default(),
@@ -102,13 +112,8 @@ impl From<File> for Config {
             readiness_gates: file.readiness_gates,
             http: file.http,
             policy: file.policy,
-            bindings: file.bindings.iter().map(|spec| spec.binding.clone()).collect(),
-            rules: Rules::from(file.rules)
-                .with_bindings(file.bindings, file.bind_by_label)
-                .holding_for(file.deletion_guard.hold_for)
-                .coalescing_for(file.coalesce_for)
-                .with_budgets(file.budgets.with_sessions(sessions))
-                .with_pod_annotations(file.pod_annotations),
+            bindings,
+            rules: Rules::from(file.rules).with_settings(settings),
             groups: file.groups,
             imports: file.imports,
             ensembles: file.ensembles,

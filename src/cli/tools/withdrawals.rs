@@ -12,7 +12,7 @@ use zoobridge_core::import::Source;
 use zoobridge_core::model::{Host, ServiceKey, ZnodePath, ready_hosts};
 use zoobridge_core::publish::Roots;
 use zoobridge_core::publisher::{Applied, AppliedBindings};
-use zoobridge_core::rules::Rules;
+use zoobridge_core::rules::{FileBindings, Rules, Settings};
 
 use super::observed::ObservedState;
 use super::output::count;
@@ -137,7 +137,8 @@ async fn of_bindings(
     let mut before = applied.configured.clone();
     if let Some(grants) = &applied.by_label {
         let mut previous = config.clone();
-        previous.rules = Rules::from(grants.clone()).of(&config.ensemble).with_bindings(Vec::new(), true);
+        let settings = Settings { bindings: FileBindings::new(Vec::new(), true), ..Settings::default() };
+        previous.rules = Rules::from(grants.clone()).of(&config.ensemble).with_settings(settings);
         let specs = bindings::specs(&previous, &previous.rules, client).await?;
         before.extend(AppliedBindings::running(specs.iter().filter(|spec| spec.request.is_some())));
     }

@@ -8,40 +8,42 @@ use super::rule::Rules;
 use crate::bindings::{Binding, Spec};
 use crate::model::EnsembleName;
 
+/// The keys `bindings` and `bindByLabel`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Configured {
+pub struct FileBindings {
     specs: Arc<[Spec]>,
     /// Whether they have changed since the bridge started.
     is_reloaded: bool,
     by_label: bool,
 }
 
-impl Rules {
-    /// Sets the bindings of the file, and whether ConfigMaps may ask for bindings by their label.
-    pub fn with_bindings(mut self, specs: Vec<Spec>, by_label: bool) -> Rules {
-        self.bindings = Configured { specs: specs.into(), is_reloaded: false, by_label };
-        self
+impl FileBindings {
+    /// The bindings of the file, and whether ConfigMaps may ask for bindings by their label.
+    pub fn new(specs: Vec<Spec>, by_label: bool) -> Self {
+        FileBindings { specs: specs.into(), is_reloaded: false, by_label }
     }
+}
 
+impl Rules {
     /// These rules in place of those of a running bridge. Its bindings are replaced only if `replaces_bindings`.
     pub fn replacing(mut self, running: &Rules, replaces_bindings: bool) -> Rules {
-        let new = std::mem::replace(&mut self.bindings, running.bindings.clone());
-        if replaces_bindings && new.specs != self.bindings.specs {
-            self.bindings.specs = new.specs;
-            self.bindings.is_reloaded = true;
+        let new = std::mem::replace(&mut self.settings.bindings, running.settings.bindings.clone());
+        if replaces_bindings && new.specs != self.settings.bindings.specs {
+            self.settings.bindings.specs = new.specs;
+            self.settings.bindings.is_reloaded = true;
         }
         self
     }
 
     /// Whether ConfigMaps may ask for bindings by their label.
     pub fn binds_by_label(&self) -> bool {
-        self.bindings.by_label
+        self.settings.bindings.by_label
     }
 
     /// The file's current bindings in the ensemble of these rules.
     #[doc(hidden)]
     pub fn file_bindings(&self) -> impl Iterator<Item = &Spec> {
-        self.bindings.specs.iter().filter(|spec| spec.binding.ensemble == *self.ensemble())
+        self.settings.bindings.specs.iter().filter(|spec| spec.binding.ensemble == *self.ensemble())
     }
 
     /// The file's current bindings in an ensemble whose bridge was started with these. A program may have chosen them.
@@ -50,7 +52,7 @@ impl Rules {
         ensemble: &EnsembleName,
         started_with: impl IntoIterator<Item = &'b Binding>,
     ) -> Vec<Spec> {
-        let Configured { specs, is_reloaded, .. } = &self.bindings;
+        let FileBindings { specs, is_reloaded, .. } = &self.settings.bindings;
         if *is_reloaded {
             return specs.iter().filter(|spec| spec.binding.ensemble == *ensemble).cloned().collect();
         }

@@ -6,18 +6,15 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::bindings::BindingGrant;
-use super::configured::Configured;
-use super::limits::{Budgets, DEFAULT_WINDOW};
 use super::pattern::{NamePattern, Pattern, anything, grants_parameter, matches};
 use super::publication_key::PublicationKey;
+use super::settings::Settings;
 use super::template::Template;
 use crate::format::{Format, NameClaim};
-use crate::guard::DEFAULT_HOLD;
 use crate::model::{AddressKind, EnsembleName, Service, ServiceKey, Texts, trimmed, words};
 
 /// All rules, from the point of view of one ensemble: only the rules for this ensemble grant anything. Anything that no
@@ -28,18 +25,7 @@ pub struct Rules {
     /// The rules in the order of the configuration.
     pub list: Vec<Rule>,
     ensemble: EnsembleName,
-    /// How long the deletion guard holds a large withdrawal of what the rules publish.
-    hold_for: Duration,
-    /// How long changes of a large directory may wait.
-    coalesce_for: Duration,
-    /// How much one Service and one namespace may publish.
-    budgets: Budgets,
-    /// Whether Services may take their exports from the annotations of pods.
-    pod_annotations: bool,
-    /// The custom formats that can be published.
-    custom: Vec<Format>,
-    /// The bindings of the configuration file. They are reloaded with the rules.
-    pub(super) bindings: Configured,
+    pub(crate) settings: Settings,
 }
 
 /// One grant. An empty list of patterns, formats or addresses grants nothing.
@@ -144,16 +130,7 @@ fn the_first() -> Vec<EnsembleName> {
 impl From<Vec<Rule>> for Rules {
     /// The rules from the point of view of the first ensemble.
     fn from(list: Vec<Rule>) -> Self {
-        Rules {
-            list,
-            ensemble: EnsembleName::default(),
-            hold_for: DEFAULT_HOLD,
-            coalesce_for: DEFAULT_WINDOW,
-            budgets: Budgets::default(),
-            pod_annotations: false,
-            custom: Vec::new(),
-            bindings: Configured::default(),
-        }
+        Rules { list, ensemble: EnsembleName::default(), settings: Settings::default() }
     }
 }
 
@@ -168,46 +145,6 @@ impl Rules {
     #[must_use]
     pub fn of(&self, ensemble: &EnsembleName) -> Rules {
         Rules { ensemble: ensemble.clone(), ..self.clone() }
-    }
-
-    /// Sets how long the deletion guard holds endpoints. With zero it holds none.
-    pub fn holding_for(self, hold_for: Duration) -> Rules {
-        Rules { hold_for, ..self }
-    }
-
-    /// How long the deletion guard holds endpoints.
-    pub fn hold_for(&self) -> Duration {
-        self.hold_for
-    }
-
-    /// Sets how long changes of a large directory may wait.
-    pub fn coalescing_for(self, coalesce_for: Duration) -> Rules {
-        Rules { coalesce_for, ..self }
-    }
-
-    /// How long changes of a large directory may wait.
-    pub fn coalesce_for(&self) -> Duration {
-        self.coalesce_for
-    }
-
-    /// Sets how much one tenant may put into ZooKeeper.
-    pub fn with_budgets(self, budgets: Budgets) -> Rules {
-        Rules { budgets, ..self }
-    }
-
-    /// How much one tenant may put into ZooKeeper.
-    pub fn budgets(&self) -> Budgets {
-        self.budgets
-    }
-
-    /// Sets whether Services may take their exports from the annotations of pods.
-    pub fn with_pod_annotations(self, pod_annotations: bool) -> Rules {
-        Rules { pod_annotations, ..self }
-    }
-
-    /// Whether Services may take their exports from the annotations of pods.
-    pub fn allow_pod_annotations(&self) -> bool {
-        self.pod_annotations
     }
 
     /// The formats in which the rules for this ensemble grant something to the Service.
@@ -253,22 +190,9 @@ impl Rules {
         granting.flat_map(|rule| rule.addresses.iter().copied()).collect()
     }
 
-    /// Sets the custom formats that can be published, and gives the names in the rules these definitions.
-    pub fn with_custom_formats(mut self, custom: &[Format]) -> Rules {
-        for named in self.list.iter_mut().flat_map(|rule| &mut rule.formats) {
-            *named = *custom.iter().find(|defined| *defined == named).unwrap_or(named);
-        }
-        Rules { custom: custom.to_vec(), ..self }
-    }
-
-    /// The custom formats that can be published.
-    pub fn custom_formats(&self) -> &[Format] {
-        &self.custom
-    }
-
     /// All formats that a Service can ask for.
     pub fn formats(&self) -> impl Iterator<Item = Format> {
-        Format::ALL.into_iter().chain(self.custom.iter().copied())
+        Format::ALL.into_iter().chain(self.custom_formats().iter().copied())
     }
 
     /// The ensemble from whose point of view these rules are.
