@@ -318,7 +318,7 @@ fn the_chart_lists_every_format() {
     let policy = std::fs::read_to_string(deployed("chart/admission/policy.yaml")).unwrap();
     let checked = policy.split_once("[.])?(").unwrap().1.split_once(')').unwrap().0;
     let checks = std::fs::read_to_string(deployed("chart/templates/_checks.tpl")).unwrap();
-    for format in zoobridge_core::format::Format::ALL {
+    for format in zoobridge_core::format::Format::BUILT_IN {
         assert!(
             checks.contains(&format!("\"{format}\"")),
             "add {format} to deploy/chart/templates/_checks.tpl"

@@ -38,7 +38,7 @@ impl Config {
                 ));
             }
         }
-        let mut names = Format::ALL.map(Format::name).to_vec();
+        let mut names = Format::BUILT_IN.map(Format::name).to_vec();
         names.extend(custom.iter().map(CustomFormat::name));
         let unknown = |format: &Format| {
             (!names.contains(&format.name())).then(|| match nearest(format.name(), names.iter().copied()) {

@@ -33,14 +33,15 @@ enum PathKey {
 impl<'de> Deserialize<'de> for PathKey {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let name = String::deserialize(deserializer)?;
-        let of_format = || Format::ALL.into_iter().find(|format| format.name() == name).map(PathKey::Format);
+        let of_format =
+            || Format::BUILT_IN.into_iter().find(|format| format.name() == name).map(PathKey::Format);
         let key = match &*name {
             "own" => Some(PathKey::Own),
             "staging" => Some(PathKey::Staging),
             _ => of_format(),
         };
         key.ok_or_else(|| {
-            let formats = Format::ALL.map(Format::name).join(", ");
+            let formats = Format::BUILT_IN.map(Format::name).join(", ");
             serde::de::Error::custom(format!(
                 "unknown key {name:?}; expected one of: own, {formats}, staging"
             ))
@@ -66,7 +67,7 @@ impl From<BTreeMap<PathKey, String>> for Paths {
         };
         let own = path(PathKey::Own, "/zoobridge");
         let root = |format: Format| (format, path(PathKey::Format(format), format.default_root()));
-        Paths { own, staging, formats: Format::ALL.map(root).into(), custom: Vec::new() }
+        Paths { own, staging, formats: Format::BUILT_IN.map(root).into(), custom: Vec::new() }
     }
 }
 
@@ -81,7 +82,7 @@ impl schemars::JsonSchema for Paths {
             let description = format!("The root of the instances in the `{format}` format.");
             (format.to_string(), path(format.default_root(), &description))
         };
-        let mut properties: serde_json::Map<_, _> = Format::ALL.into_iter().map(root).collect();
+        let mut properties: serde_json::Map<_, _> = Format::BUILT_IN.into_iter().map(root).collect();
         properties
             .insert("own".to_owned(), path(&Paths::default().own, "The root of the bridge's own znodes."));
         let staging = "The root below which pods register for Services with `zoobridge.io/exports: registration`: Dubbo \

@@ -136,14 +136,14 @@ fn two_entries_for_one_ensemble_must_not_overlap() {
              {{connect: '{connect}'}}, paths: {{{paths}}}}}]{rest}}}"
         ))
     };
-    let roots = Format::ALL.map(|format| format!("{format}: /b/{}", format.structure()));
+    let roots = Format::BUILT_IN.map(|format| format!("{format}: /b/{}", format.structure()));
     let all = &format!("own: /b/own, {}", roots.join(", "));
     for connect in ["zk-2:2181/a", "zk-0:2183/a", "zk-1:2182/b", "zk-0:2181/aa"] {
         assert!(parse(connect, "", "").is_ok(), "{connect}");
     }
     assert!(parse("ZK-1:2182/a", all, "").is_ok());
     let messages = parse("zk-1:2182/a", "", "").unwrap_err().to_string();
-    assert_eq!(messages.lines().count(), 1 + Format::ALL.len(), "{messages}");
+    assert_eq!(messages.lines().count(), 1 + Format::BUILT_IN.len(), "{messages}");
     assert!(
         messages.contains(
             "ensembles[0].paths.own: \"zk-1:2182/a/zoobridge\" and paths.own: \"zk-0:2181,zk-1:2182/a/zoobridge\" \

@@ -52,7 +52,7 @@ pub(crate) fn desire(service: Option<&Service>, slices: &[&Slice], rules: &Rules
 }
 
 pub(crate) fn roots() -> Roots {
-    Roots(Format::ALL.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
+    Roots(Format::BUILT_IN.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
 }
 
 /// Invariant (publishing): Among 10,000 Services, half of them invalid, none affects another.

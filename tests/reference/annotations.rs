@@ -32,7 +32,7 @@ fn the_annotations_page_is_current() {
         let rows = annotations.into_iter().map(|one| [code(one.name), one.value, one.default, one.meaning]);
         table(["Annotation", "Value", "Default", "Description"], rows)
     };
-    let features = Format::ALL.map(|format| {
+    let features = Format::BUILT_IN.map(|format| {
         let drains = format.drains().iter().map(|drain| format!("{drain:?}").to_lowercase());
         let drains = codes(["remove".to_owned()].into_iter().chain(drains));
         let topology = if format.has_topology() { "yes" } else { "no" };

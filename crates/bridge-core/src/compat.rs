@@ -10,6 +10,17 @@ use crate::model::HostName;
 use crate::rules::{Budgets, FileBindings, Rules};
 
 impl Format {
+    /// The built-in formats of release 0.6. The length is part of the type, so a later format is not added.
+    pub const ALL: [Format; 7] = [
+        Format::Curator,
+        Format::Dubbo,
+        Format::Dubbo3,
+        Format::Spring,
+        Format::Serverset,
+        Format::Nerve,
+        Format::Hostport,
+    ];
+
     /// The former name of [`Self::shared_root_format`].
     #[must_use]
     pub fn beside(self) -> Format {
@@ -60,6 +71,11 @@ impl Rules {
 mod tests {
     use super::*;
     use crate::rules::Settings;
+
+    #[test]
+    fn the_exported_formats_are_the_first_built_in_ones() {
+        assert!(Format::BUILT_IN.starts_with(&Format::ALL));
+    }
 
     #[test]
     fn each_setter_of_the_rules_changes_its_own_setting() {

@@ -45,10 +45,10 @@ const TOKENS: &str = "% %2 %FF %00 %E4%B8 \\ \\u \\uD83D \" ' { } [ ] ${ : :// /
                       null é İ ß 订 😀 \u{feff} \u{a0}";
 
 static ROOTS: LazyLock<Roots> = LazyLock::new(|| {
-    Roots(Format::ALL.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
+    Roots(Format::BUILT_IN.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
 });
 static RULES: LazyLock<Rules> = LazyLock::new(|| {
-    let formats = Format::ALL.map(Format::name).join(",");
+    let formats = Format::BUILT_IN.map(Format::name).join(",");
     serde_saphyr::from_str(&format!("[{{formats: [{formats}], names: ['*'], parameters: ['*']}}]")).unwrap()
 });
 
@@ -172,7 +172,8 @@ fn registrations() {
             format::first_ready_by_data(data),
             format::without_query(name),
         );
-        Format::ALL.map(|format| read(format, name, data)).contains(&true) | read(Format::Dubbo, &url, data)
+        Format::BUILT_IN.map(|format| read(format, name, data)).contains(&true)
+            | read(Format::Dubbo, &url, data)
     });
 }
 

@@ -126,7 +126,7 @@ impl Pod {
         let ips = items(&status["podIPs"]).filter(|_| spec["hostNetwork"].as_bool() != Some(true));
         // With `hostNetwork`, the API server sets `hostPort` for each port.
         let ports = items(&spec["containers"]).flat_map(|container| items(&container["ports"]));
-        let applications = Format::ALL.into_iter().filter_map(|format| match format {
+        let applications = Format::BUILT_IN.into_iter().filter_map(|format| match format {
             Format::Dubbo | Format::Dubbo3 => annotation(object, &format!("{format}-application")),
             _ => annotation(object, format.name()),
         });
@@ -152,7 +152,7 @@ impl Service {
         let or_own_name = |name: &str| if name.is_empty() { object.name_any() } else { name.to_owned() };
         let mut requests = Vec::new();
         let has_own_exports = annotation("exports").is_none_or(|source| source == "service");
-        for format in Format::ALL.into_iter().filter(|_| has_own_exports) {
+        for format in Format::BUILT_IN.into_iter().filter(|_| has_own_exports) {
             let Some(value) = annotation(format.name()) else { continue };
             match format {
                 Format::Dubbo => requests.extend(interfaces(value)),

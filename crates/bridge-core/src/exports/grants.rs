@@ -75,8 +75,9 @@ impl<'a> Grants<'a> {
         if let Some(known) = granted.get(name) {
             return *known;
         }
-        let formats =
-            Format::ALL.into_iter().filter(|format| registered_as(*format) == registered_as(export.format));
+        let formats = Format::BUILT_IN
+            .into_iter()
+            .filter(|format| registered_as(*format) == registered_as(export.format));
         let all_rules = || self.previous.into_iter().chain([self.rules]);
         let mut naming = formats
             .flat_map(|format| all_rules().flat_map(move |rules| rules.naming(self.service, format, name)));

@@ -86,7 +86,8 @@ macro_rules! formats {
 
         impl Format {
             /// The built-in formats.
-            pub const ALL: [Format; [$(Format::$variant),*].len()] = [$(Format::$variant),*];
+            #[doc(hidden)]
+            pub const BUILT_IN: [Format; [$(Format::$variant),*].len()] = [$(Format::$variant),*];
 
             /// The name of this format in rules and annotations.
             #[must_use]
@@ -297,7 +298,7 @@ impl serde::Serialize for Format {
 impl<'de> serde::Deserialize<'de> for Format {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let name = String::deserialize(deserializer)?;
-        let built_in = Format::ALL.into_iter().find(|format| format.name() == name);
+        let built_in = Format::BUILT_IN.into_iter().find(|format| format.name() == name);
         Ok(built_in.unwrap_or_else(|| Format::Custom(Custom::named(&name))))
     }
 }
@@ -310,12 +311,12 @@ fn add_custom_names(schema: &mut schemars::Schema) {
 
 /// The time when the endpoint of one of the bridge's leaves was first seen ready, if the leaf's name contains it.
 pub fn first_ready_by_name(name: &str) -> Option<i64> {
-    Format::ALL.into_iter().find_map(|format| format.definition().first_ready_by_name(name))
+    Format::BUILT_IN.into_iter().find_map(|format| format.definition().first_ready_by_name(name))
 }
 
 /// Like [`first_ready_by_name`], from the leaf's data.
 pub fn first_ready_by_data(data: &[u8]) -> Option<i64> {
-    Format::ALL.into_iter().find_map(|format| format.definition().first_ready_by_data(data))
+    Format::BUILT_IN.into_iter().find_map(|format| format.definition().first_ready_by_data(data))
 }
 
 /// The path of an instance znode without the parameters of its URL, which may contain a token. For Events and logs,

@@ -53,7 +53,7 @@ proptest! {
     #[test]
     fn written_leaves_round_trip(endpoint in endpoint()) {
         prop_assume!(!is_mapped(&endpoint.host));
-        for format in Format::ALL {
+        for format in Format::BUILT_IN {
             let Ok(leaf) = target(format, value(format)).leaf(&Instance::new(&endpoint, 7)) else { continue };
             prop_assert!(zk_wire::path::validate_component(&leaf.name).is_ok());
             prop_assert_eq!(format.host(&leaf.name), Some(endpoint.host.clone()));
@@ -73,7 +73,7 @@ proptest! {
     fn topology_and_drain_marks_do_not_change_what_is_read(endpoint in endpoint(), zone in any::<String>(), draining: bool) {
         prop_assume!(!is_mapped(&endpoint.host));
         let topology = [("zone", zone), ("node", "n-1".to_owned())];
-        for format in Format::ALL {
+        for format in Format::BUILT_IN {
             let target = target(format, value(format));
             for drain in format.drains().iter().map(Some).chain([None]).map(|drain| drain.copied()) {
                 let is_draining = draining && drain.is_some();
@@ -94,7 +94,7 @@ proptest! {
     /// keys its connections by name, and Curator compares the registration time.
     #[test]
     fn names_are_injective(one in endpoint(), other in endpoint()) {
-        for format in Format::ALL {
+        for format in Format::BUILT_IN {
             let leaf = |endpoint: &Endpoint| target(format, value(format)).leaf(&Instance::new(endpoint, 7)).ok();
             prop_assert_eq!(leaf(&one), leaf(&one));
             if one != other && leaf(&one).is_some() {
@@ -135,7 +135,7 @@ proptest! {
     #[test]
     fn no_registration_panics(name in any::<String>(), data in prop::collection::vec(any::<u8>(), 0..200)) {
         let text = String::from_utf8_lossy(&data).into_owned();
-        for format in Format::ALL {
+        for format in Format::BUILT_IN {
             for name in [&name, &text, &format!("member_{text}"), &format!("base64_1_{text}_1"), &format!("{name}:1")] {
                 let _ = format.registered("orders", name, &data);
                 let _ = format.registered("orders", name, text.as_bytes());
@@ -151,7 +151,7 @@ proptest! {
         let service = service();
         let root = ZnodePath::new("/root").unwrap();
         let asking = FormatRequest { value: &value, service: &service, view: &ViewName::UNNAMED };
-        for format in Format::ALL {
+        for format in Format::BUILT_IN {
             for target in format.targets(&asking).into_iter().flatten() {
                 prop_assert!(target.directory(&root).is_ok_and(|directory| directory.is_below(&root)));
             }
@@ -161,7 +161,7 @@ proptest! {
 
 #[test]
 fn names_match_the_configuration() {
-    for format in Format::ALL {
+    for format in Format::BUILT_IN {
         assert_eq!(serde_saphyr::from_str::<Format>(format.name()).unwrap(), format);
         assert!(ZnodePath::new(format.default_root()).is_ok());
         assert!(format.options().iter().all(|option| option.starts_with(&format!("{format}-"))));
@@ -170,7 +170,7 @@ fn names_match_the_configuration() {
 
 #[test]
 fn the_default_name_is_that_of_the_service() {
-    for format in Format::ALL.into_iter().filter(|format| format.has_own_name()) {
+    for format in Format::BUILT_IN.into_iter().filter(|format| format.has_own_name()) {
         assert_eq!(target(format, "").name(), "orders");
     }
 }

@@ -221,8 +221,9 @@ mod tests {
             "[{services: [other], formats: [curator]}, {formats: [curator], names: [orders]}]",
         )
         .unwrap();
-        let roots =
-            Roots(Format::ALL.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into());
+        let roots = Roots(
+            Format::BUILT_IN.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into(),
+        );
         let slices = [
             slice(Family::Ipv4, "http", &[("10.0.0.1", true, false), ("10.0.0.2", false, false)]),
             slice(Family::Ipv4, "http", &[("10.0.0.3", false, true), ("10.0.0.1", false, true)]),

@@ -198,7 +198,7 @@ mod tests {
             families: FamilyPolicy::PreferIpv4,
             readiness: Readiness::Ready,
         };
-        for format in Format::ALL {
+        for format in Format::BUILT_IN {
             let expected =
                 PublishOptions { selection: selection.clone(), topology: Topology::default(), drain: None };
             assert_eq!(options(&[], format), Ok(expected));

@@ -28,7 +28,7 @@ impl Held for Fingerprint {
 pub(super) type Leaves = BTreeMap<ZnodePath, Fingerprint>;
 
 pub(crate) fn roots() -> Roots {
-    Roots(Format::ALL.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
+    Roots(Format::BUILT_IN.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
 }
 
 fn everything() -> Rules {

@@ -192,7 +192,7 @@ impl Rules {
 
     /// All formats that a Service can ask for.
     pub fn formats(&self) -> impl Iterator<Item = Format> {
-        Format::ALL.into_iter().chain(self.custom_formats().iter().copied())
+        Format::BUILT_IN.into_iter().chain(self.custom_formats().iter().copied())
     }
 
     /// The ensemble from whose point of view these rules are.

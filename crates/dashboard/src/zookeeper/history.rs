@@ -70,7 +70,7 @@ fn address(znode: &str) -> String {
     if Host::parse_with_port(znode).is_some() {
         return znode.to_owned();
     }
-    let host = Format::ALL.into_iter().find_map(|format| format.host(znode));
+    let host = Format::BUILT_IN.into_iter().find_map(|format| format.host(znode));
     host.map_or_else(|| shortened(without_query(znode)), |host| host.to_string())
 }
 

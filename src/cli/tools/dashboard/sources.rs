@@ -102,8 +102,8 @@ impl RegistryOptions {
 
 fn root(text: &str) -> Result<(Format, ZnodePath), String> {
     let (name, path) = text.split_once('=').ok_or("expected FORMAT=PATH, such as dubbo=/prod")?;
-    let format = Format::ALL.into_iter().find(|format| format.name() == name);
-    let format =
-        format.ok_or_else(|| format!("expected one of: {}", Format::ALL.map(Format::name).join(", ")))?;
+    let format = Format::BUILT_IN.into_iter().find(|format| format.name() == name);
+    let format = format
+        .ok_or_else(|| format!("expected one of: {}", Format::BUILT_IN.map(Format::name).join(", ")))?;
     Ok((format, ZnodePath::new(path).map_err(|error| error.to_string())?))
 }

@@ -17,7 +17,7 @@ const OURS: SessionId = SessionId(7);
 const FOREIGN: SessionId = SessionId(8);
 
 fn roots() -> Roots {
-    Roots(Format::ALL.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
+    Roots(Format::BUILT_IN.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
 }
 
 fn store(services: &[(&str, &[u8])]) -> Store {

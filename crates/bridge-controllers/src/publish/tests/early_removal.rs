@@ -37,7 +37,7 @@ struct World {
 }
 
 fn roots() -> Roots {
-    Roots(Format::ALL.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
+    Roots(Format::BUILT_IN.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
 }
 
 fn rules(annotations: &str) -> Rules {

@@ -193,7 +193,7 @@ impl CustomFormat {
         let is_valid = name.len() <= Custom::MAX_NAME_BYTES
             && name.starts_with(|c: char| c.is_ascii_lowercase())
             && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
-        let mut reserved = Format::ALL
+        let mut reserved = Format::BUILT_IN
             .map(Format::name)
             .into_iter()
             .chain(OptionName::ALL.map(OptionName::name))

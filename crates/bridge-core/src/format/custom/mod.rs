@@ -59,7 +59,7 @@ impl Custom {
             "title": "NAME",
             "description": "A custom format, by its name in the top-level `formats`.",
             "pattern": format!("^[a-z][a-z0-9]{{0,{}}}$", Self::MAX_NAME_BYTES - 1),
-            "not": {"enum": Format::ALL.map(Format::name)},
+            "not": {"enum": Format::BUILT_IN.map(Format::name)},
         })
     }
 }

@@ -13,7 +13,7 @@ use crate::publish::*;
 use crate::rules::Rules;
 
 fn rules() -> Rules {
-    let formats = Format::ALL.map(Format::name).join(", ");
+    let formats = Format::BUILT_IN.map(Format::name).join(", ");
     let addresses = "pod, load-balancer, cluster-ip, external-name";
     serde_saphyr::from_str(&format!("[{{formats: [{formats}], names: ['*'], addresses: [{addresses}]}}]"))
         .unwrap()
@@ -124,7 +124,7 @@ fn alone(service: &Service, view: &str) -> Service {
     let all = service.annotations.iter();
     let own: Texts =
         all.clone().filter_map(|(annotation, value)| Some((of_view(annotation)?, value.clone()))).collect();
-    let is_format = |annotation: &str| Format::ALL.iter().any(|format| format.name() == annotation);
+    let is_format = |annotation: &str| Format::BUILT_IN.iter().any(|format| format.name() == annotation);
     // A view's general annotation takes precedence over an annotation for one format without a view.
     let is_overridden =
         |annotation: &str| annotation.ends_with("address") && own.contains_key("address") && !view.is_empty();
@@ -382,13 +382,13 @@ fn a_service_gets_another_type_without_a_gap() {
 
 #[test]
 fn every_format_publishes_external_names_with_a_grant() {
-    let all: Vec<_> = Format::ALL.iter().map(|format| (format.name(), "a.B")).collect();
+    let all: Vec<_> = Format::BUILT_IN.iter().map(|format| (format.name(), "a.B")).collect();
     let mut annotations = annotated(&all);
     annotations.insert("spring".to_owned(), "app".to_owned());
     let orders = service(&Kind::External("a.ext.example"), &annotations);
     let desired = desire(&orders, &[], &rules());
     assert_eq!(desired.refusals, BTreeSet::new());
-    assert_eq!(desired.leaves.len(), Format::ALL.len());
+    assert_eq!(desired.leaves.len(), Format::BUILT_IN.len());
     for (path, data) in &desired.leaves {
         let registered = roots().registered(path, data).unwrap();
         assert_eq!(registered.host.with_port(registered.port), "a.ext.example:80", "{path}");

@@ -31,7 +31,7 @@ fn child(last: u8) -> ZnodePath {
 }
 
 fn roots() -> Roots {
-    Roots(Format::ALL.map(|format| (format, path(format.default_root()))).into())
+    Roots(Format::BUILT_IN.map(|format| (format, path(format.default_root()))).into())
 }
 
 fn key() -> ServiceKey {

@@ -34,7 +34,7 @@ impl Ledger {
 }
 
 fn roots() -> Roots {
-    Roots(Format::ALL.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
+    Roots(Format::BUILT_IN.map(|format| (format, ZnodePath::new(format.default_root()).unwrap())).into())
 }
 
 pub(super) fn leaf(last: u8) -> ZnodePath {
