@@ -46,10 +46,6 @@ pub(crate) use text::words;
 pub use text::{is_blank, nearest, trimmed};
 pub use view::{Said, ViewName};
 pub use znode::{Fingerprint, ZnodePath};
-#[doc(hidden)]
-pub mod companion {
-    pub use super::shared_znode::{SharedZnode as Companion, *};
-}
 
 /// A value from a cache. `Unknown` never causes a delete. A `Known` value may be empty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
