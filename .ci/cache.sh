@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Sourced by quick, run and long, so that they share one build cache.
+# Sourced by run and long, so that they share one build cache.
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/zoobridge
 export CARGO_BUILD_BUILD_DIR=$cache/cargo CARGO_TERM_PROGRESS_WHEN=never
