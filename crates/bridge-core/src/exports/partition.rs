@@ -194,14 +194,14 @@ impl Partition {
             }
             // The previous leader's record may be older than the pod's return.
             let absence = pod.absence.as_ref().filter(|_| tracker.registrations.is_complete());
-            if let Some(absence) = absence.filter(|absence| absence.is_withdrawn) {
+            if let Some(absence) = absence.filter(|absence| absence.is_withdrawn()) {
                 if absence.is_loss {
                     partition.withhold(ExportProblem::Withdrawn(member.endpoint.ip.to_string()), &own);
                     continue;
                 }
                 partition.withdrawn_pods.insert(member.id());
             }
-            if absence.is_some_and(|absence| absence.is_reported) && pod.options.is_strict() {
+            if absence.is_some_and(|absence| absence.is_reported()) && pod.options.is_strict() {
                 partition.withhold(ExportProblem::Held(member.endpoint.ip.to_string()), &own);
             }
             for export in tracker.unpublished(pod, &member) {

@@ -282,7 +282,10 @@ impl Tracker {
     /// Follows a step of the wall clock, by which the next leader reads the records.
     pub(crate) fn follow_clock(&mut self, began_ms: i64) {
         let step_ms = began_ms.saturating_sub(std::mem::replace(&mut self.began_ms, began_ms));
-        for (key, tracked) in self.services.iter_mut().take_while(|_| step_ms != 0) {
+        if step_ms == 0 {
+            return;
+        }
+        for (key, tracked) in &mut self.services {
             for absence in tracked.pods.values_mut().filter_map(|pod| pod.absence.as_mut()) {
                 absence.since_ms = absence.since_ms.saturating_add(step_ms);
                 self.due.insert(key.clone());
@@ -317,7 +320,7 @@ impl Tracker {
         for (id, absence) in tracked.pods.iter().filter_map(|(id, pod)| Some((id, pod.absence.as_ref()?))) {
             let record = index.entry(id.to_bits()).or_default();
             record.lost_ms = absence.record();
-            if absence.is_withdrawn {
+            if absence.is_withdrawn() {
                 record.set.clear();
             }
         }
@@ -388,7 +391,8 @@ impl Tracker {
             pod.bare_instances
                 .extend(addresses.iter().flat_map(|address| self.instances_at(address, grants)));
         }
-        let before: Vec<_> = pod.exports().take_while(|_| !pod.instances.is_empty()).cloned().collect();
+        // The copy only decides whether the pod keeps its instances, so most pods need none.
+        let before = if pod.instances.is_empty() { Vec::new() } else { pod.exports().cloned().collect() };
         wake.extend(pod.update(stored, serves, grants, now));
         // An instance has the revision of the exports, so it is valid for as long as they are.
         let instances = self.instances_of(pod, members, grants, pod.exports().eq(&before));

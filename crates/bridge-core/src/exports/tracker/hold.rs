@@ -71,8 +71,8 @@ impl Tracker {
         for key in &keys {
             let pods = self.services.get_mut(key).into_iter().flat_map(|tracked| tracked.pods.values_mut());
             for pod in pods.filter(|pod| pod.options.is_strict()) {
-                if let Some(absence) = pod.absence.as_mut().filter(|absence| absence.is_reported) {
-                    absence.is_withdrawn = true;
+                if let Some(absence) = pod.absence.as_mut().filter(|absence| absence.is_reported()) {
+                    absence.confirm();
                     pod.withdraw();
                 }
             }
