@@ -1,7 +1,23 @@
 //! Decides which leaves a new leader may delete before it has read all znodes and planned all Services.
 //!
-//! These are leaves that no plan would keep, whatever the rules and the registrations say. All others wait for the
-//! planner. `spec/publishing.md` lists the conditions.
+//! In a large installation a takeover lasts many seconds, in which consumers would keep calling pods that have left. So
+//! the new leader deletes the instance znodes (*leaves*) of *departed* endpoints early: those that have recently become
+//! unready or left their Service. It does not know yet what a plan would keep, so it deletes only leaves that no plan
+//! would keep, whatever the rules and the registrations say. All others wait for the planner.
+//!
+//! The numbers are those of "Removals during a takeover" in `spec/publishing.md`:
+//!
+//! | | a departed endpoint's leaf waits if | checked by | the accident that this prevents |
+//! |---|---|---|---|
+//! | 1 | Kubernetes was not listed after the fence was taken, the API server is unavailable, or `policy` forbids deletions | the caller | A stale view deletes a pod that is ready again. |
+//! | 2 | its address is up in any Service, or belongs to a Service or a node | [`EarlyRemoval::needed`] | The leaf of another pod, a node port or a load balancer is deleted, since leaves are matched by address alone. |
+//! | 3 | its pod terminates and still serves, and a Service may drain it | [`EarlyRemoval::keeps_terminating`] | A draining pod is removed too soon. |
+//! | 4 | its Service has no ready endpoint, or the directory lacks one of them | [`is_served`] | A directory is emptied that the deletion guard would hold, or a pod goes before its successor is published. |
+//! | 5 | a Service in its directory waits for its EndpointSlices | [`EarlyRemoval::needed`] | The leaf of that Service is deleted, whose addresses are unknown. |
+//! | 6 | its directory is a ServerSet for which this leader has planned a change | the caller | Finagle misses a new member, because the set changes again at once. |
+//!
+//! The caller is `publish/early_removal.rs` in `zoobridge-controllers`. It also lists the directories, and deletes only
+//! ephemerals of the bridge's own sessions.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
@@ -22,6 +38,7 @@ pub struct EarlyRemoval {
     /// The current rules, and those of the previous leader, which a hold may keep in effect.
     rules: Vec<Rules>,
     roots: Roots,
+    /// The previous leader's record of each Service: its last known good request, and its directories.
     last_good: HashMap<ServiceKey, Bytes>,
 }
 
@@ -39,6 +56,7 @@ pub struct ListedService {
 /// What some Service may still need.
 #[derive(Default)]
 struct Needed {
+    /// The departed addresses that a plan may still publish.
     addresses: HashSet<IpAddr>,
     /// The directories of Services whose slices are missing, so that their addresses are unknown.
     directories: HashSet<ZnodePath>,
@@ -68,48 +86,77 @@ impl EarlyRemoval {
     ) -> Vec<(ServiceKey, BTreeSet<ZnodePath>)> {
         let departed = services.iter().flat_map(|service| &service.departed).copied().collect();
         let needed = self.needed(store, &departed);
-        let address = |path: &ZnodePath| self.roots.endpoint_of(path)?.1.ip();
+        // Services can share a directory and a pod. A second deletion of the same leaf would fail.
         let mut taken = HashSet::new();
         let mut removable = Vec::new();
         for ListedService { key, departed, directories } in services {
             let mut paths = BTreeSet::new();
             for (directory, children) in directories {
-                let published = children.iter().filter_map(address).collect();
-                if needed.directories.contains(&directory) || !is_served(store, &key, &published) {
+                // Condition 4.
+                let published = children.iter().filter_map(|path| self.address_of(path)).collect();
+                if !is_served(store, &key, &published) {
                     continue;
                 }
-                let is_dead = |ip| departed.contains(&ip) && !needed.addresses.contains(&ip);
-                let dead = children.into_iter().filter(|path| address(path).is_some_and(is_dead));
-                paths.extend(dead.filter(|path| taken.insert(path.clone())));
+                // Condition 5.
+                if needed.directories.contains(&directory) {
+                    continue;
+                }
+                for path in children {
+                    let Some(address) = self.address_of(&path) else { continue };
+                    // Conditions 2 and 3.
+                    let is_dead = departed.contains(&address) && !needed.addresses.contains(&address);
+                    if is_dead && taken.insert(path.clone()) {
+                        paths.insert(path);
+                    }
+                }
             }
-            removable.extend((!paths.is_empty()).then_some((key, paths)));
+            if !paths.is_empty() {
+                removable.push((key, paths));
+            }
         }
         removable
     }
 
-    /// Searches all Services for the `departed` addresses.
+    /// The IP address in the name of a leaf. One with a hostname has none, and so waits for the planner.
+    fn address_of(&self, leaf: &ZnodePath) -> Option<IpAddr> {
+        let (_, host) = self.roots.endpoint_of(leaf)?;
+        host.ip()
+    }
+
+    /// Searches the whole cluster for the `departed` addresses, since any Service may publish in any directory.
     fn needed(&self, store: &impl StoreView, departed: &BTreeSet<IpAddr>) -> Needed {
         let mut needed = Needed::default();
-        // A pod with `hostNetwork` shares its address with node ports, and may share it with a load balancer.
+
+        // Condition 2, for nodes. A pod with `hostNetwork` shares its address with node ports.
         let nodes = store.nodes().into_iter().flat_map(|nodes| nodes.values());
         needed.addresses.extend(nodes.flat_map(|node| &node.addresses).filter(|ip| departed.contains(ip)));
+
         for service in store.services() {
+            // Condition 2, for the addresses of a Service. Such a pod may also share its address with a load balancer.
             let own = service.points.values().flatten().filter_map(|point| point.host.as_ref().ok()?.ip());
             needed.addresses.extend(own.filter(|ip| departed.contains(ip)));
-            if awaits_slices(service, &Vec::from_iter(store.slices_of(&service.key).map(|(slice, _)| slice)))
-            {
+
+            // Condition 5.
+            let slices: Vec<_> = store.slices_of(&service.key).map(|(slice, _)| slice).collect();
+            if awaits_slices(service, &slices) {
                 needed.directories.extend(self.directories(&service.key));
             }
         }
+
+        // The keys also include those of slices whose Service is not in the store.
         for key in store.keys() {
-            let pods = store.pods_of(&key).flatten();
-            for (endpoint, pod) in
-                endpoints(store, &key).zip(pods).filter(|(endpoint, _)| departed.contains(&endpoint.ip))
-            {
+            for (endpoint, pod) in endpoints(store, &key).zip(store.pods_of(&key).flatten()) {
+                if !departed.contains(&endpoint.ip) {
+                    continue;
+                }
+                // Condition 2, for pods: one that is ready, or waits only for its readiness gate.
+                if endpoint.conditions.is_up() {
+                    needed.addresses.insert(endpoint.ip);
+                    continue;
+                }
+                // Condition 3.
                 let Conditions { serving, terminating, .. } = endpoint.conditions;
-                if endpoint.conditions.is_up()
-                    || serving && terminating && self.keeps_terminating(store, &key, *pod)
-                {
+                if serving && terminating && self.keeps_terminating(store, &key, *pod) {
                     needed.addresses.insert(endpoint.ip);
                 }
             }
@@ -117,13 +164,19 @@ impl EarlyRemoval {
         needed
     }
 
-    /// Whether a plan of this Service may publish a pod that terminates and still serves.
+    /// Whether a plan of this Service may publish a pod that terminates and still serves, because of `drain` or
+    /// `readiness: proxy`. Only a plan knows which annotations apply, so all that could apply count.
     fn keeps_terminating(&self, store: &impl StoreView, key: &ServiceKey, pod: Option<PodId>) -> bool {
-        let keeps = |(name, value): (&String, &String)| {
-            PublishOptions::keep_terminating(name, value) && !failpoints::is_active("removes-draining-early")
+        let Some(service) = store.service(key) else {
+            // Its annotations are unknown.
+            return true;
         };
-        let Some(service) = store.service(key) else { return true };
+        if failpoints::is_active("removes-draining-early") {
+            return false;
+        }
+        let keeps = |(name, value): (&String, &String)| PublishOptions::keep_terminating(name, value);
         let of_pod = pod.and_then(|pod| store.pod_annotations(pod)).unwrap_or_default();
+        // The Service's annotations, with those that rules add; the pod's; and those that apply if an edit is refused.
         self.rules.iter().any(|rules| rules.complete(service).annotations.iter().any(keeps))
             || of_pod.iter().any(keeps)
             || self.last_good(key).annotations().any(keeps)
@@ -141,17 +194,37 @@ fn endpoints<'s, S: StoreView>(
     store.slices_of(key).flat_map(|(slice, _)| &slice.endpoints)
 }
 
-/// Whether a directory with these addresses has a ready endpoint of the Service, so that no hold applies, and lacks
-/// none, so that no create has to precede a deletion. Only the address families in the directory count.
+/// Condition 4: whether consumers find the Service in a directory with these addresses, also without its departed
+/// endpoints.
 fn is_served(store: &impl StoreView, key: &ServiceKey, published: &HashSet<IpAddr>) -> bool {
-    let families = [IpAddr::is_ipv4, IpAddr::is_ipv6];
-    families.into_iter().filter(|is_of_family| published.iter().any(is_of_family)).all(|is_of_family| {
-        let ready = || {
-            endpoints(store, key).filter(|endpoint| endpoint.conditions.ready && is_of_family(&endpoint.ip))
-        };
-        let has_one = ready().any(|endpoint| endpoint.conditions.serving && !endpoint.conditions.terminating);
-        let has_all = ready().all(|endpoint| published.contains(&endpoint.ip));
-        (has_one || failpoints::is_active("removes-last-early"))
-            && (has_all || failpoints::is_active("removes-replaced-early"))
-    })
+    for is_of_family in [IpAddr::is_ipv4, IpAddr::is_ipv6] {
+        // A dual-stack Service may publish only one family.
+        if !published.iter().any(is_of_family) {
+            continue;
+        }
+        let ready: Vec<_> = endpoints(store, key)
+            .filter(|endpoint| endpoint.conditions.ready && is_of_family(&endpoint.ip))
+            .collect();
+        if !has_serving_endpoint(&ready) || !are_all_published(&ready, published) {
+            return false;
+        }
+    }
+    true
+}
+
+/// Whether one of these ready endpoints takes calls, so that no hold applies. With `publishNotReadyAddresses`, every
+/// endpoint is ready.
+fn has_serving_endpoint(ready: &[&SliceEndpoint]) -> bool {
+    if failpoints::is_active("removes-last-early") {
+        return true;
+    }
+    ready.iter().any(|endpoint| endpoint.conditions.serving && !endpoint.conditions.terminating)
+}
+
+/// Whether no create has to precede a deletion.
+fn are_all_published(ready: &[&SliceEndpoint], published: &HashSet<IpAddr>) -> bool {
+    if failpoints::is_active("removes-replaced-early") {
+        return true;
+    }
+    ready.iter().all(|endpoint| published.contains(&endpoint.ip))
 }

@@ -1,5 +1,23 @@
 //! Lists the running endpoints of a Service as providers, and looks for each where it asks to be found. The plan only
 //! explains why one is missing.
+//!
+//! The result is the input of the Service's verdict, which raises Events and an alert, and changes no znode. A *leaf* is
+//! an instance znode of the bridge. A *staged* pod registers below the staging root, from where the bridge publishes it.
+//!
+//! | a ready pod | is | the accident that this prevents |
+//! |---|---|---|
+//! | has a leaf in each directory that it asks for | found | |
+//! | is registered there by another client, usually itself | self-registered | An alert for an application that has not moved to the bridge yet. |
+//! | is missing from one of several directories | missing | A published interface hides one that callers cannot find. |
+//! | has a leaf that stays while its request is unknown or invalid | found | An alert although callers are served. |
+//! | has a request that the bridge refuses | missing, which is only a warning | An alert for a name that the rules withhold on purpose. |
+//! | is strict, and has an invalid request | missing | A typo goes unnoticed, although only the bridge publishes the pod. |
+//! | has staged only disabled or optional names, or is meant for another ensemble | no provider | An alert for a pod that does not want these calls. |
+//! | should be staged, has never been, and has no registration of its own | missing | A wrong registry address goes unnoticed, since the plan is empty too. |
+//! | has lost its staged registration, or the evidence has not been read | unknown | An alert for a pod that was taken `offline`, or for each takeover. |
+//!
+//! [`ServiceEvidence::of_pod`] collects one finding for each directory and one for the staging root, and returns the
+//! worst.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
@@ -21,7 +39,8 @@ pub struct VerdictContext<'a> {
     pub opens_gates: bool,
     /// The leaves that exist only in a dry run, by directory and host.
     pub unwritten: &'a BTreeSet<(ZnodePath, Host)>,
-    /// Whether to judge successors of the pods, which inherit no znode, record or open gate.
+    /// Whether to judge successors of the pods, which inherit no znode, record or open gate. `preview` does so, because
+    /// a change of the configuration may do its harm only at the next rollout.
     pub replaces_pods: bool,
 }
 
@@ -30,22 +49,52 @@ pub struct VerdictContext<'a> {
 struct Listing {
     /// Those for which the Service should have a leaf.
     planned: HashSet<Host>,
+    /// Those that have a leaf.
     published: HashSet<Host>,
+    /// Those that another client has registered.
     foreign: HashSet<Host>,
+}
+
+/// How much a finding about a pod matters, from least to most.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    SelfRegistered,
+    /// A pod that needs the bridge in one directory does not count as self-registered.
+    Found,
+    Unknown,
+    /// A refusal is only a warning, so it must not hide another cause.
+    Refused,
+    Missing,
+}
+
+impl Rank {
+    fn of(visibility: &Visibility) -> Rank {
+        match visibility {
+            Visibility::SelfRegistered => Rank::SelfRegistered,
+            Visibility::Found => Rank::Found,
+            Visibility::Unknown(_) => Rank::Unknown,
+            Visibility::Missing(cause) if cause.is_refusal() => Rank::Refused,
+            Visibility::Missing(_) => Rank::Missing,
+        }
+    }
 }
 
 /// The evidence about one Service.
 struct ServiceEvidence<'a> {
     planner: &'a Planner,
     grants: Grants<'a>,
+    /// Where the names to publish come from: the Service, its pods' annotations, or their staged registrations.
     source: ExportSource,
+    /// The directories that each endpoint asks for and is granted, and the refusals of the rest.
     requests: Requests<'a>,
+    /// The Service's plan.
     desired: Desired,
     listings: BTreeMap<ZnodePath, Listing>,
     /// The hosts whose leaves stay while their request is unknown or invalid.
     kept: HashSet<Host>,
     /// Whether one of them is no endpoint, and so leads to all pods.
     keeps_shared_address: bool,
+    /// See [`VerdictContext::replaces_pods`].
     replaces_pods: bool,
 }
 
@@ -101,10 +150,8 @@ impl Planner {
         let resolution = self.resolve(store, service, &slices, now);
         let requests = resolution.requests(&self.roots);
         let desired = self.desired(store, &Owner::Service(key.clone()), now);
-        let keeps_any = !context.replaces_pods && !desired.undetermined.is_empty();
-        let kept =
-            self.leaves_of(key).take_while(|_| keeps_any).filter(|path| !desired.leaves.contains_key(path));
-        let kept: HashSet<_> = kept.filter_map(|path| Some(self.roots.endpoint_of(&path)?.1)).collect();
+        // A successor inherits no kept leaf.
+        let kept = if context.replaces_pods { HashSet::new() } else { self.kept_hosts(key, &desired) };
         let of_pods = slices.iter().flat_map(|slice| &slice.endpoints).map(|endpoint| Host::Ip(endpoint.ip));
         let evidence = ServiceEvidence {
             planner: self,
@@ -138,6 +185,16 @@ impl Planner {
         Some(providers.collect())
     }
 
+    /// The hosts whose leaves stay although the plan lacks them, because their correct leaves are undetermined.
+    fn kept_hosts(&self, key: &ServiceKey, desired: &Desired) -> HashSet<Host> {
+        if desired.undetermined.is_empty() {
+            // A leaf that the plan lacks is about to be deleted.
+            return HashSet::new();
+        }
+        let undesired = self.leaves_of(key).filter(|path| !desired.leaves.contains_key(path));
+        undesired.filter_map(|path| Some(self.roots.endpoint_of(&path)?.1)).collect()
+    }
+
     /// A Service that no rule selects may be meant for another bridge, so nothing about it is worse than a refusal.
     pub(super) fn unless_ungranted(&self, service: &Service, cause: Cause) -> Cause {
         if cause.is_refusal() || !self.rules.formats_of(service).is_empty() {
@@ -146,6 +203,7 @@ impl Planner {
         Cause::Refused("no rule grants anything to the Service".to_owned())
     }
 
+    /// The hosts in each directory that the Service asks for, or has leaves for in its plan.
     fn listings(
         &self,
         service: &Service,
@@ -160,8 +218,12 @@ impl Planner {
                 continue;
             };
             let listing = all.entry(directory).or_default();
-            listing.published.extend(self.ledger.has(path).then(|| host.clone()));
-            listing.foreign.extend(desired.theirs.contains_key(path).then(|| host.clone()));
+            if self.ledger.has(path) {
+                listing.published.insert(host.clone());
+            }
+            if desired.theirs.contains_key(path) {
+                listing.foreign.insert(host.clone());
+            }
             listing.planned.insert(host);
         }
         for (directory, listing) in &mut all {
@@ -170,8 +232,11 @@ impl Planner {
                 let others = self.directories.directory_state(&service.key, directory, false).others;
                 let foreign = others.into_iter().flat_map(|others| others.instances.values().flatten());
                 listing.foreign.extend(foreign.map(|instance| instance.host.clone()));
-                let ours = self.ledger.hosts_in(directory).take_while(|_| !context.replaces_pods);
-                listing.published.extend(ours.map(|(_, host, _)| host));
+                // Callers also find a host through a leaf outside the plan, such as one with earlier parameters. A
+                // successor would get no such leaf.
+                if !context.replaces_pods {
+                    listing.published.extend(self.ledger.hosts_in(directory).map(|(_, host, _)| host));
+                }
             }
             if !context.unwritten.is_empty() {
                 listing
@@ -184,48 +249,58 @@ impl Planner {
 }
 
 impl Listing {
+    /// How callers find this host; `None` if they do not.
     fn find(&self, host: &Host) -> Option<Visibility> {
         if self.published.contains(host) {
             Some(Visibility::Found)
+        } else if self.foreign.contains(host) {
+            Some(Visibility::SelfRegistered)
         } else {
-            self.foreign.contains(host).then_some(Visibility::SelfRegistered)
+            None
         }
     }
 }
 
 impl ServiceEvidence<'_> {
-    /// Judges the pod with these endpoints. `None` if it does not ask to be found.
+    /// Judges the pod with these endpoints; it has several in a dual-stack Service. `None` if it does not ask to be
+    /// found.
     fn of_pod(&self, members: &[Member<'_>], options: &PodOptions) -> Option<Visibility> {
         if self.planner.exports.registers_itself(&self.grants.service.key, members[0].id()) {
             return Some(Visibility::SelfRegistered);
         }
-        let is_optional = options.optional_names();
+
+        // What the pod asks for: the granted directories, each with the pod's hosts there, and the refusals of the rest.
         let mut wanted = BTreeMap::<_, Vec<Host>>::new();
         let mut refusals = Vec::new();
         for (request, ip) in members.iter().flat_map(|member| self.requests.of(member)) {
-            request.directories.iter().for_each(|place| wanted.entry(place).or_default().push(Host::Ip(ip)));
+            for place in &request.directories {
+                wanted.entry(place).or_default().push(Host::Ip(ip));
+            }
             refusals.extend(request.refusals.iter().copied());
         }
-        let required = refusals.iter().find(|(_, name)| !name.is_some_and(&is_optional));
-        let mut all = Vec::from_iter(required.map(|(refusal, _)| refused(refusal, options)));
+
+        let mut findings = Vec::new();
+        // Callers miss a refused name, unless the pod has declared it optional.
+        let is_optional = options.optional_names();
+        if let Some((refusal, _)) = refusals.iter().find(|(_, name)| !name.is_some_and(&is_optional)) {
+            findings.push(refused(refusal, options));
+        }
         let is_routed = members.iter().any(|member| member.endpoint.conditions.ready);
         for ((directory, kind), hosts) in &wanted {
-            all.extend(self.in_directory(directory, *kind, hosts, is_routed, options));
+            findings.extend(self.in_directory(directory, *kind, hosts, is_routed, options));
         }
         if self.source == ExportSource::Registration {
-            all.extend(self.of_registration(members, wanted.is_empty(), options));
+            findings.extend(self.of_registration(members, !wanted.is_empty(), options));
         } else if wanted.is_empty() && refusals.is_empty() {
-            all.extend(self.without_request(members, options));
+            findings.extend(self.without_request(members, options));
         }
-        all.into_iter().max_by_key(|visibility| match visibility {
-            Visibility::SelfRegistered => 0,
-            Visibility::Found => 1,
-            Visibility::Unknown(_) => 2,
-            Visibility::Missing(cause) => 4 - u8::from(cause.is_refusal()),
-        })
+        findings.into_iter().max_by_key(Rank::of)
     }
 
-    /// `hosts` are the pod's own. `is_routed` is whether the Service's other addresses lead to it.
+    /// Looks for a pod in one directory, where it asks for an address of this `kind`. `None` if it need not be there.
+    ///
+    /// `hosts` are the pod's own, and not empty. `is_routed` is whether the Service's other addresses lead to it, which
+    /// they do only once its readiness gate has opened.
     fn in_directory(
         &self,
         directory: &ZnodePath,
@@ -235,76 +310,166 @@ impl ServiceEvidence<'_> {
         options: &PodOptions,
     ) -> Option<Visibility> {
         let listing = self.listings.get(directory)?;
+        // A shared address, such as a cluster IP or a node port, leads to all pods of the Service.
         let is_shared = kind != AddressKind::Pod;
-        let shared = listing.planned.iter().chain(&self.kept).take_while(|_| is_shared);
-        if let Some(found) = hosts.iter().chain(shared).find_map(|host| listing.find(host)) {
+
+        // Callers find the pod at its own address, or at any shared one.
+        if let Some(found) = hosts.iter().find_map(|host| listing.find(host)) {
             return Some(found);
         }
-        let is_planned =
-            |host: &Host| listing.planned.contains(host) || is_shared && !listing.planned.is_empty();
-        if hosts.iter().any(is_planned) {
+        if is_shared
+            && let Some(found) = listing.planned.iter().chain(&self.kept).find_map(|host| listing.find(host))
+        {
+            return Some(found);
+        }
+
+        // They do not find it. The rest looks for the cause.
+        let is_planned = if is_shared {
+            !listing.planned.is_empty()
+        } else {
+            hosts.iter().any(|host| listing.planned.contains(host))
+        };
+        if is_planned {
             return Some(Visibility::Missing(Cause::NotWritten));
         }
-        let is_pending = kind == AddressKind::LoadBalancer && self.grants.service.awaits_load_balancer();
-        let refusal = self.refusals().find(|refusal| match refusal.reason() {
+        if let Some(refusal) = self.refusal_for(directory) {
+            return Some(refused(refusal, options));
+        }
+        if kind == AddressKind::LoadBalancer && self.grants.service.awaits_load_balancer() {
+            return Some(Visibility::Missing(Cause::LoadBalancerPending));
+        }
+        if is_shared && !is_routed {
+            // Its gate is about to open.
+            return None;
+        }
+        if !listing.planned.is_empty() {
+            // Other pods are planned, so this one lacks the port or the family that the Service has chosen.
+            return None;
+        }
+        Some(Visibility::Missing(Cause::NoAddress))
+    }
+
+    /// The first refusal that can explain why the plan lacks a pod in this granted directory.
+    fn refusal_for(&self, directory: &ZnodePath) -> Option<&Refusal> {
+        self.refusals().find(|refusal| match refusal.reason() {
+            // The request for this directory is understood and granted, so these are about another one.
             Reason::UnknownAnnotation | Reason::NotGranted | Reason::ParameterNotGranted => false,
             Reason::NameTaken => refusal.path() == Some(directory),
             _ => true,
-        });
-        match refusal {
-            Some(refusal) => Some(refused(refusal, options)),
-            None if is_pending => Some(Visibility::Missing(Cause::LoadBalancerPending)),
-            // Its gate is about to open, or it lacks the port or the family that the Service has chosen.
-            None if is_shared && !is_routed || !listing.planned.is_empty() => None,
-            None => Some(Visibility::Missing(Cause::NoAddress)),
-        }
+        })
     }
 
-    /// What the staging root adds to the pod's directories.
+    /// Judges a pod by what it has staged. `has_directory` is whether it asks for any granted directory. `None` if the
+    /// staging root adds nothing to the findings in those directories.
     fn of_registration(
         &self,
         members: &[Member<'_>],
-        has_no_directory: bool,
+        has_directory: bool,
         options: &PodOptions,
     ) -> Option<Visibility> {
-        let exports = &self.planner.exports;
-        let is_unknown = members.iter().any(|member| self.requests.is_unknown(member));
-        let unregistered = || {
-            Visibility::Missing(match &exports.sources.staging {
-                None => Cause::Disabled("paths.staging"),
-                Some(staging) => Cause::Unregistered {
-                    staging: staging.to_string(),
-                    may_be_stale: self.planner.comparison.may_be_stale(),
-                },
-            })
-        };
-        let mut each = members.iter().map(|member| exports.tracker.staged(&self.grants, member));
-        match each.find(|staged| !matches!(staged, Staged::Nothing)).unwrap_or(Staged::Nothing) {
+        // A dual-stack pod may have staged only one of its addresses.
+        let mut each = members.iter().map(|member| self.planner.exports.tracker.staged(&self.grants, member));
+        let staged = each.find(|staged| !matches!(staged, Staged::Nothing)).unwrap_or(Staged::Nothing);
+        match staged {
+            // All its registrations are disabled or optional.
             Staged::Unwanted => None,
+            // No Service publishes one of them, for example for lack of a grant or a port.
             Staged::Unpublished(problem) => Some(refused(&Refusal::Exports(problem), options)),
-            Staged::Lost | Staged::Nothing if self.replaces_pods => Some(unregistered()),
-            _ if is_unknown && self.is_kept(members) => Some(Visibility::Found),
-            Staged::Nothing
-                if exports.sources.staging.is_some() && !exports.tracker.registrations.is_complete() =>
-            {
-                Some(Visibility::Unknown("may be registered below the staging root, which was not read"))
-            }
-            _ if !has_no_directory => None,
-            Staged::Nothing if !self.planner.comparison.is_searched(members[0].endpoint.ip) => {
-                Some(Visibility::Unknown("may register itself, which was not checked yet"))
-            }
-            Staged::Nothing if self.planner.comparison.has_any_at(members[0].endpoint.ip) => Some(
-                Visibility::Unknown("seems to register itself, with a name or a port that its Service lacks"),
-            ),
-            Staged::Lost if exports.sources.staging.is_some() => Some(Visibility::Unknown(
-                "has lost its registration: it is offline, hangs, or cannot reach ZooKeeper",
-            )),
-            Staged::Lost | Staged::Nothing => Some(unregistered()),
-            Staged::Exports if is_unknown => Some(Visibility::Missing(Cause::Refused(
-                "the Service does not request the format of its registration".to_owned(),
-            ))),
-            Staged::Exports => self.without_request(members, options),
+            // A successor inherits neither the exports nor the leaves that this pod may still have.
+            Staged::Lost | Staged::Nothing if self.replaces_pods => Some(self.unregistered()),
+            Staged::Nothing => self.of_unstaged_pod(members, has_directory),
+            Staged::Lost => self.of_lost_registration(members, has_directory),
+            Staged::Exports => self.of_staged_pod(members, has_directory, options),
         }
+    }
+
+    /// Judges a pod of which no staged registration is known. It is missing only when each other explanation is ruled
+    /// out.
+    fn of_unstaged_pod(&self, members: &[Member<'_>], has_directory: bool) -> Option<Visibility> {
+        let exports = &self.planner.exports;
+        if self.keeps_earlier_leaf(members) {
+            return Some(Visibility::Found);
+        }
+        if exports.sources.staging.is_some() && !exports.tracker.registrations.is_complete() {
+            return Some(Visibility::Unknown("may be registered below the staging root, which was not read"));
+        }
+        if has_directory {
+            // It is published without a staged registration, for example in a format that none can fill.
+            return None;
+        }
+        // It may not have moved to the staging root yet. `of_pod` has found no registration of its own that fits the
+        // Service, but the search for one may be pending, or may have found another.
+        let address = members[0].endpoint.ip;
+        if !self.planner.comparison.is_searched(address) {
+            return Some(Visibility::Unknown("may register itself, which was not checked yet"));
+        }
+        if self.planner.comparison.has_any_at(address) {
+            return Some(Visibility::Unknown(
+                "seems to register itself, with a name or a port that its Service lacks",
+            ));
+        }
+        Some(self.unregistered())
+    }
+
+    /// Judges a pod whose registrations are gone.
+    fn of_lost_registration(&self, members: &[Member<'_>], has_directory: bool) -> Option<Visibility> {
+        if self.keeps_earlier_leaf(members) {
+            return Some(Visibility::Found);
+        }
+        if has_directory {
+            // Its exports are not withdrawn yet, or it is also published in another format.
+            return None;
+        }
+        if self.planner.exports.sources.staging.is_none() {
+            // The cause is the bridge's configuration.
+            return Some(self.unregistered());
+        }
+        // `offline` is intended, and leaves the same evidence as a failure.
+        Some(Visibility::Unknown(
+            "has lost its registration: it is offline, hangs, or cannot reach ZooKeeper",
+        ))
+    }
+
+    /// Judges a pod whose staged registrations count as its exports.
+    fn of_staged_pod(
+        &self,
+        members: &[Member<'_>],
+        has_directory: bool,
+        options: &PodOptions,
+    ) -> Option<Visibility> {
+        if self.keeps_earlier_leaf(members) {
+            return Some(Visibility::Found);
+        }
+        if has_directory {
+            return None;
+        }
+        if self.has_unknown_exports(members) {
+            // It has exports, but none that this Service can publish.
+            let reason = "the Service does not request the format of its registration";
+            return Some(Visibility::Missing(Cause::Refused(reason.to_owned())));
+        }
+        self.without_request(members, options)
+    }
+
+    /// The finding for a pod that lacks a staged registration.
+    fn unregistered(&self) -> Visibility {
+        Visibility::Missing(match &self.planner.exports.sources.staging {
+            None => Cause::Disabled("paths.staging"),
+            Some(staging) => Cause::Unregistered {
+                staging: staging.to_string(),
+                may_be_stale: self.planner.comparison.may_be_stale(),
+            },
+        })
+    }
+
+    /// Whether the plan knows no export of the pod in a format that the Service requests.
+    fn has_unknown_exports(&self, members: &[Member<'_>]) -> bool {
+        members.iter().any(|member| self.requests.is_unknown(member))
+    }
+
+    /// Whether callers still find the pod through a leaf that stays while its exports are unknown.
+    fn keeps_earlier_leaf(&self, members: &[Member<'_>]) -> bool {
+        self.has_unknown_exports(members) && self.is_kept(members)
     }
 
     /// Judges a pod that has no valid request.
@@ -318,6 +483,7 @@ impl ServiceEvidence<'_> {
         } else if has_pod_exports && self.requests.is_unknown(&members[0]) {
             Some(Visibility::Unknown("belongs to a pod that is not known"))
         } else if rules.of_others().any(|others| !others.formats_of(service).is_empty()) {
+            // The rules of another ensemble select the Service, so it may be meant only for that one.
             None
         } else if let Some(refusal) = self.refusals().next() {
             Some(refused(refusal, options))
@@ -325,8 +491,10 @@ impl ServiceEvidence<'_> {
             Some(Visibility::Missing(Cause::Refused(format!("a rule change has revoked the name {name:?}"))))
         } else if has_pod_exports && options.strictness() == Strictness::On {
             Some(Visibility::Missing(Cause::NoExports))
+        } else if has_pod_exports {
+            Some(Visibility::Unknown("has no name to publish, and may register itself"))
         } else {
-            has_pod_exports.then_some(Visibility::Unknown("has no name to publish, and may register itself"))
+            None
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Planner;
-use super::unready::serving_directories;
+use super::unready::{SilentLeaves, serving_directories};
 use crate::exports::Resolution;
 use crate::format::Format;
 use crate::model::{Host, Nodes, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
@@ -60,15 +60,15 @@ impl Planner {
         }
         let serving = serving_directories(&desired, host_of);
         let outage = self.next_outage(store, &service.key, &desired, &serving, now);
-        let (silent, size_with_silent) = outage
-            .as_ref()
-            .map(|next| self.keep_silent(store, service, &next.outage, &mut desired, now))
-            .unwrap_or_default();
-        let silent_hosts = silent.keys().filter_map(host_of).collect::<BTreeSet<_>>().len();
-        kept.extend(silent);
+        let silent = match &outage {
+            Some(next) => self.keep_silent(store, service, &next.outage, &mut desired, now),
+            None => SilentLeaves::default(),
+        };
+        let silent_hosts = silent.kept.keys().filter_map(host_of).collect::<BTreeSet<_>>().len();
+        kept.extend(silent.kept);
 
         let without_slices = self.endpoints_without_slices(store, service, slices, &desired);
-        let size = size_with_silent.unwrap_or(size);
+        let size = silent.size.unwrap_or(size);
         ServicePlan { desired, kept, size, serving, outage, silent_hosts, without_slices }
     }
 

@@ -1,5 +1,22 @@
 //! The part of a Service's plan that keeps endpoints which Kubernetes does not report as ready: those of silent kubelets,
 //! and those whose slices are missing.
+//!
+//! A kubelet is *silent* if it has lost the API server. The node controller then marks its pods unready, although they
+//! may still serve. An *outage* is a period in which directories of a Service have no ready endpoint. This file finds
+//! those directories, and builds the instance znodes (*leaves*) that stay there. `publish/silent_kubelets.rs` lists the
+//! pods to learn who has marked them, and ends the hold after `deletionGuard.holdFor`.
+//!
+//! | a pod is unready and not terminating, and | its leaf | the accident that this prevents |
+//! |---|---|---|
+//! | its directory has a ready endpoint of any Service, or a foreign instance | is deleted | Consumers call a dead pod although they have a live one. |
+//! | its directory would be empty, and it is not known yet who has marked it | stays, if its host was published when the directory emptied | The directory is empty until the list of pods arrives; or a pod that failed long ago returns. |
+//! | its directory would be empty, and only the node controller has marked it | stays, or is published again | Nodes are marked one by one, so the pods of the last one would get all calls. |
+//! | its kubelet has marked it | is deleted | Consumers call a pod that fails its probe. |
+//! | another pod has its address | is deleted | Consumers call another application. |
+//! | its Service is being deleted | is deleted | The hold delays a deletion that a user has asked for. |
+//!
+//! If the slices of a Service are missing, its pods are unknown. All its leaves then stay for a limited time, so that
+//! deleting the slices, or renaming a port, does not unpublish the Service; see [`Planner::await_slices`].
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
@@ -22,8 +39,17 @@ use crate::publisher::store::StoreView;
 /// How often all endpoints are searched for reused addresses, while any unready one is kept.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
 
+/// What a plan keeps for silent kubelets.
+#[derive(Default)]
+pub(super) struct SilentLeaves {
+    pub(super) kept: KeptZnodes,
+    /// What the Service takes of the budgets with these leaves; `None` if there are none.
+    pub(super) size: Option<Size>,
+}
+
 impl Planner {
-    /// The outage of a Service after this plan, given the directories in which it has ready endpoints.
+    /// The outage that this plan begins or continues, if any. `desired` has only what Kubernetes asks for so far, and
+    /// `serving` the directories in which the Service has ready endpoints.
     pub(super) fn next_outage(
         &self,
         store: &impl StoreView,
@@ -32,29 +58,44 @@ impl Planner {
         serving: &BTreeSet<ZnodePath>,
         now: Duration,
     ) -> Option<NextOutage> {
-        let unready: Vec<_> = unready_pods(store, key)
-            .chain(ready_on_silent_nodes(store, key))
-            .filter(|_| !store.is_being_deleted(key))
-            .collect();
-        let is_empty = |directory: &&ZnodePath| {
-            !serving.contains(*directory) && !self.directories.is_served_by_others(key, directory)
-                || failpoints::is_active("holds-unready-majority") && unready.len() > desired.leaves.len()
-                || failpoints::is_active("holds-all-tenants") && self.guard.kubelets.is_active(now)
-        };
+        if store.is_being_deleted(key) {
+            return None;
+        }
+        let mut unready: Vec<_> = unready_pods(store, key).collect();
+        if store.service(key).is_some_and(has_node_ports) {
+            unready.extend(ready_on_silent_nodes(store, key));
+        }
+        if unready.is_empty() {
+            // There is no pod to keep, as after a scale to zero.
+            return None;
+        }
+
         let mut emptied = BTreeMap::new();
-        for directory in directories(desired).take_while(|_| !unready.is_empty()).filter(is_empty) {
-            let hosts: BTreeSet<_> = self.ledger.hosts_in(directory).map(|(_, host, _)| host).collect();
-            // An undetermined leaf is that of a ready endpoint.
-            if desired.undetermined.values().all(|undetermined| undetermined.hosts.is_disjoint(&hosts)) {
-                emptied.insert(directory.clone(), hosts);
+        for directory in directories(desired) {
+            let mut is_served =
+                serving.contains(directory) || self.directories.is_served_by_others(key, directory);
+            if failpoints::is_active("holds-unready-majority") && unready.len() > desired.leaves.len() {
+                is_served = false;
             }
+            if failpoints::is_active("holds-all-tenants") && self.guard.kubelets.is_active(now) {
+                is_served = false;
+            }
+            if is_served {
+                continue;
+            }
+            let published: BTreeSet<_> = self.ledger.hosts_in(directory).map(|(_, host, _)| host).collect();
+            // An undetermined host is ready, and only its correct leaf is unknown. It keeps the leaf that it has, so the
+            // directory does not become empty.
+            if desired.undetermined.values().any(|undetermined| !undetermined.hosts.is_disjoint(&published)) {
+                continue;
+            }
+            emptied.insert(directory.clone(), published);
         }
         let inherited = self.guard.inherited_expiry(key, NOT_READY, now);
         self.guard.kubelets.next_outage(key, Emptied { directories: emptied, unready }, inherited, now)
     }
 
-    /// Adds the leaves of the unready endpoints that stay or return. Returns them, and if there are any, the size
-    /// of the Service with them.
+    /// Adds to `desired` the leaves of the unready pods that this outage keeps.
     pub(super) fn keep_silent(
         &self,
         store: &impl StoreView,
@@ -62,41 +103,75 @@ impl Planner {
         outage: &Outage,
         desired: &mut Desired,
         now: Duration,
-    ) -> (KeptZnodes, Option<Size>) {
-        let mut kept = KeptZnodes::new();
-        let mut size = None;
-        let returning: HashSet<_> = outage.returning(now).collect();
-        let staying = outage.staying(now).filter(|pod| !returning.contains(pod)).collect();
-        for (pods, hosts) in [(returning, None), (staying, Some(&outage.last_hosts))] {
-            if pods.is_empty() {
+    ) -> SilentLeaves {
+        let mut silent = SilentLeaves::default();
+
+        // A list of pods has shown that only the node controller has marked these. They are published even if they were
+        // removed before the directory emptied.
+        let confirmed: HashSet<_> = outage.returning(now).collect();
+        if !confirmed.is_empty() {
+            let as_ready = self.plan_as_ready(store, service, &confirmed, outage, now);
+            self.keep_leaves(as_ready, |_| true, outage, desired, &mut silent);
+        }
+
+        // No list has shown yet why these are unready, or the bridge may not list pods. They may have failed long ago, so
+        // they stay only at the hosts that were still published when the directory emptied.
+        let unconfirmed: HashSet<_> = outage.staying(now).filter(|pod| !confirmed.contains(pod)).collect();
+        if !unconfirmed.is_empty() {
+            let as_ready = self.plan_as_ready(store, service, &unconfirmed, outage, now);
+            self.keep_leaves(as_ready, |host| outage.last_hosts.contains(host), outage, desired, &mut silent);
+        }
+        silent
+    }
+
+    /// The znodes that the Service would have if these pods were ready, and their size. A kept leaf comes from such a
+    /// plan, so the rules and budgets apply to it as to any other.
+    fn plan_as_ready(
+        &self,
+        store: &impl StoreView,
+        service: &Service,
+        pods: &HashSet<PodId>,
+        outage: &Outage,
+        now: Duration,
+    ) -> (Desired, Size) {
+        let slices = with_ready(store, &service.key, pods);
+        let slices: Vec<_> = slices.iter().collect();
+        let resolution = self.resolve(store, service, &slices, now);
+        let nodes = with_silent_nodes(store, service, pods, &outage.last_hosts);
+        self.desired_for(nodes.as_ref().or(store.nodes()), service, &slices, resolution, now)
+    }
+
+    /// Copies leaves from the result of [`Planner::plan_as_ready`] to `desired`, and records them in `silent`: those in
+    /// the directories of the outage, at the hosts that `may_keep` accepts.
+    fn keep_leaves(
+        &self,
+        (as_ready, size): (Desired, Size),
+        may_keep: impl Fn(&Host) -> bool,
+        outage: &Outage,
+        desired: &mut Desired,
+        silent: &mut SilentLeaves,
+    ) {
+        for (path, data) in as_ready.leaves {
+            let Some((_, host)) = self.roots.endpoint_of(&path) else { continue };
+            let is_in_outage = path.parent().is_some_and(|directory| outage.directories.contains(&directory));
+            if !is_in_outage || !may_keep(&host) || desired.leaves.contains_key(&path) {
                 continue;
             }
-            let slices = with_ready(store, &service.key, &pods);
-            let slices: Vec<_> = slices.iter().collect();
-            let resolution = self.resolve(store, service, &slices, now);
-            let nodes = with_silent_nodes(store, service, &pods, &outage.last_hosts);
-            let (ready, ready_size) =
-                self.desired_for(nodes.as_ref().or(store.nodes()), service, &slices, resolution, now);
-            for (path, data) in ready.leaves {
-                let Some((_, host)) = self.roots.endpoint_of(&path) else { continue };
-                let is_kept = path.parent().is_some_and(|directory| outage.directories.contains(&directory))
-                    && hosts.is_none_or(|hosts| hosts.contains(&host))
-                    && !desired.leaves.contains_key(&path);
-                if is_kept {
-                    desired.statics.extend(ready.statics.get(&path).cloned());
-                    desired
-                        .first_ready
-                        .extend(ready.first_ready.get(&host).map(|first| (host.clone(), *first)));
-                    desired.leaves.insert(path.clone(), data);
-                    kept.insert(path, KeepReason::SilentKubelet);
-                }
+            // The leaf stays as it was: persistent if a rule says so, and without a new warm-up.
+            if as_ready.statics.contains(&path) {
+                desired.statics.insert(path.clone());
             }
-            if !kept.is_empty() {
-                desired.companions.extend(ready.companions);
-                size.get_or_insert(ready_size);
+            if let Some(first_ready) = as_ready.first_ready.get(&host) {
+                desired.first_ready.insert(host, *first_ready);
             }
+            desired.leaves.insert(path.clone(), data);
+            silent.kept.insert(path, KeepReason::SilentKubelet);
         }
-        (kept, size)
+        if !silent.kept.is_empty() {
+            // Consumers also need the shared znodes of these leaves, such as the metadata of an application.
+            desired.companions.extend(as_ready.companions);
+            silent.size.get_or_insert(size);
+        }
     }
 
     /// The slices of a Service in which the pods that are kept, or are about to be, count as ready. `None` if there are
@@ -136,9 +211,11 @@ impl Planner {
         }
         let is_its = |holder: Option<&Owner>| holder.is_none_or(|holder| holder.service() == Some(key));
         // Without slices no pod is known, and neither are the names that pods export.
-        let has_pod_exports = self.export_source(service) != ExportSource::Service;
-        let recorded = self.guard.last_good(key).directories().into_iter().filter(|_| has_pod_exports);
-        let recorded: Vec<_> = recorded.filter_map(|path| ZnodePath::new(&path).ok()).collect();
+        let mut recorded = Vec::new();
+        if self.export_source(service) != ExportSource::Service {
+            let paths = self.guard.last_good(key).directories();
+            recorded.extend(paths.iter().filter_map(|path| ZnodePath::new(path).ok()));
+        }
         let leaves =
             directories(desired).chain(&recorded).flat_map(|directory| self.ledger.hosts_in(directory));
         leaves.filter(|(.., holder)| is_its(*holder)).map(|(format, host, _)| (format, host)).collect()
@@ -202,6 +279,7 @@ pub(super) fn serving_directories(
     serving
 }
 
+/// The directories that a plan asks for, also those in which it has no leaf.
 fn directories(desired: &Desired) -> impl Iterator<Item = &ZnodePath> {
     desired
         .companions
@@ -238,12 +316,12 @@ fn has_node_ports(service: &Service) -> bool {
 }
 
 /// The pods that the node controller is about to mark. It marks their node first, which already withdraws a node port.
+/// For other addresses, they are still ready.
 fn ready_on_silent_nodes<'s, S: StoreView>(
     store: &'s S,
     key: &ServiceKey,
 ) -> impl Iterator<Item = (PodId, &'s SliceEndpoint)> + use<'s, S> {
-    let is_needed = store.service(key).is_some_and(has_node_ports);
-    endpoints(store, key).take_while(move |_| is_needed).filter_map(move |(slice, endpoint, pod)| {
+    endpoints(store, key).filter_map(move |(slice, endpoint, pod)| {
         let conditions = endpoint.conditions;
         let is_ready = conditions.ready && conditions.serving && !conditions.terminating;
         let is_silent = store.silent_node(endpoint.placement.node.as_ref()?).is_some();
@@ -259,7 +337,10 @@ fn with_silent_nodes(
     pods: &HashSet<PodId>,
     last_hosts: &BTreeSet<Host>,
 ) -> Option<Nodes> {
-    let mut nodes = store.nodes().filter(|_| has_node_ports(service))?.clone();
+    if !has_node_ports(service) {
+        return None;
+    }
+    let mut nodes = store.nodes()?.clone();
     let kept = endpoints(store, &service.key).filter(|(.., pod)| pod.is_some_and(|pod| pods.contains(&pod)));
     let of_pods: HashSet<_> = kept.filter_map(|(_, endpoint, _)| endpoint.placement.node.as_ref()).collect();
     for (name, node) in
@@ -296,7 +377,7 @@ fn displaced_pods(store: &impl StoreView) -> HashSet<PodId> {
     for (_, endpoint, pod) in store.services().flat_map(|service| endpoints(store, &service.key)) {
         // A pod on a lost node stays terminating after its address has been reused.
         let has_address = endpoint.conditions.serving || !endpoint.conditions.terminating;
-        if let Some(pod) = pod.filter(|_| has_address) {
+        if has_address && let Some(pod) = pod {
             displaced.extend(unready.get(&endpoint.ip).into_iter().flatten().filter(|other| **other != pod));
         }
     }
