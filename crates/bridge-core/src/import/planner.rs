@@ -427,7 +427,7 @@ impl ImportPlanner {
 
     fn plan_everything(&mut self) {
         if self.is_ours.is_some() {
-            self.guard_state.uncounted.extend(self.cluster.ours());
+            self.guard_state.instances_changed(self.cluster.ours());
             self.push_all(self.keys());
             self.push_all(Vec::from_iter(self.pods.omitted.keys().cloned()));
         }
@@ -485,9 +485,8 @@ impl ImportPlanner {
         event_time: Option<Duration>,
     ) {
         let Some(is_ours) = &self.is_ours else { return };
-        let is_ignored = |path: &ZnodePath, session| {
-            is_ours(path, session) || self.guard_state.revived.get(path) == Some(&session)
-        };
+        let is_ignored =
+            |path: &ZnodePath, session| is_ours(path, session) || self.guard_state.is_revived(path, session);
         let registry = &self.registries[index];
         let mut changed = BTreeSet::new();
         for directory in directories {
@@ -506,7 +505,7 @@ impl ImportPlanner {
             changed.extend(self.record_refusals(index, directory));
         }
         self.refusals.log(self.registries[index].import());
-        self.guard_state.uncounted.extend(changed.iter().cloned());
+        self.guard_state.instances_changed(changed.iter().cloned());
         self.push_all(changed);
     }
 
