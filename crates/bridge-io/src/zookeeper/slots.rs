@@ -1,4 +1,28 @@
 //! State that the pool's tasks share: the sessions, each in its slot.
+//!
+//! # The order of locks
+//!
+//! A task that holds one of these locks takes only later ones, so that no two tasks wait for each other:
+//!
+//! | | lock | held together with later ones to |
+//! |---|---|---|
+//! | 1 | [`Shared::opening`] | open one session at a time. It is held across `.await` |
+//! | 2 | [`Shared::vacancies`] | move capacity between a session and the reservations in one step |
+//! | 3 | [`Shared::slots`] | find or choose a slot by its tenant |
+//! | 4 | [`Slot::tenant`], of one slot at a time | read a session's budget together with whether it is attached |
+//! | 5 | a borrow of [`Slot::session`] | |
+//!
+//! [`Slot::id`] and [`Slot::room`] lock the tenant, and [`Shared::slot`] locks the slots and each tenant. So none of them
+//! may be called while a tenant is locked.
+//!
+//! The remaining locks:
+//!
+//! - `not_opened`, `watched`, `statics`, `ever` and the lock in `history` are held alone, or under 1.
+//! - The locks in `index` and `failures` come before the one in `state`, where they store their records.
+//! - A list takes a permit of [`Shared::listing`], then [`Lister::alone`], then [`Lister::session`]. These are held across
+//!   `.await`, and come before all others.
+//!
+//! No lock of `std::sync` is held across `.await`.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -31,6 +55,7 @@ use super::state::State;
 use super::vacancies::Vacancies;
 use crate::kubernetes::lease::Leadership;
 
+/// The state of one pool. The other files of this directory add its methods, by subject.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) config: PoolConfig,
@@ -52,8 +77,9 @@ pub(super) struct Shared {
     pub(super) state: State,
     pub(super) holds: watch::Sender<ActiveHolds>,
     pub(super) failures: FailureList,
+    /// Slots are only added, so each keeps its position.
     pub(super) slots: Mutex<Vec<Arc<Slot>>>,
-    /// Locked before the slots.
+    /// The capacity that deletions have freed, and that is kept for their directories.
     pub(super) vacancies: Mutex<Vacancies>,
     /// The position of the slot that got the last leaf.
     pub(super) filling: AtomicUsize,
@@ -63,6 +89,7 @@ pub(super) struct Shared {
     pub(super) not_opened: Mutex<Option<Instant>>,
     /// Signals that the Secret must be written.
     pub(super) credentials_changed: Notify,
+    /// The paths that the first session watches, also after a reconnect.
     pub(super) watched: Mutex<BTreeSet<ZnodePath>>,
     pub(super) lister: Lister,
     /// A permit for each existing directory that a writer reads.
