@@ -95,12 +95,16 @@ impl Evidence {
                 Some((service.key.clone(), planner.providers(store, service, context, Duration::ZERO)?))
             })
             .collect();
-        // A pod that has nothing but options may register itself.
-        let moved = pods.iter().filter(|(_, pod)| !pod.has_only_options);
-        // The later copy of a pod counts, and the listed ones have all labels.
-        let running = store.running_pods().chain(moved.map(|(id, pod)| pod.running(*id)));
-        // With a single Service in the store, the pods of all others would seem unselected.
-        let strict = unselected(running.take_while(|_| !observed.is_partial), store, planner);
+        let strict = if observed.is_partial {
+            // With a single Service in the store, the pods of all others would seem unselected.
+            Vec::new()
+        } else {
+            // A pod that has nothing but options may register itself.
+            let moved = pods.iter().filter(|(_, pod)| !pod.has_only_options);
+            // The later copy of a pod counts, and the listed ones have all labels.
+            let running = store.running_pods().chain(moved.map(|(id, pod)| pod.running(*id)));
+            unselected(running, store, planner)
+        };
         for (key, more) in planner.unpublished_pods(store, &strict, &staged, context) {
             if is_selected(&key) {
                 providers.entry(key).or_default().extend(more);

@@ -45,8 +45,11 @@ pub(super) fn copy_instances(
     roots: &Roots,
     desired: &mut Desired,
 ) {
+    if instances.is_empty() {
+        return;
+    }
     let mut built = BTreeMap::<_, Vec<ZnodePath>>::new();
-    for path in desired.leaves.keys().take_while(|_| !instances.is_empty()) {
+    for path in desired.leaves.keys() {
         if let Some(directory) = path.parent().and_then(|parent| directories.get(&parent))
             && let Some(Host::Ip(ip)) = Format::Dubbo3.host(path.name())
         {

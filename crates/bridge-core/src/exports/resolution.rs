@@ -201,8 +201,11 @@ impl Resolution {
 
     /// The publications that the current request and rules alone would not yield.
     pub fn kept(&self, roots: &Roots) -> KeptPublications {
+        if self.kept.is_empty() {
+            return KeptPublications::default();
+        }
         let mut places = HashMap::new();
-        for Publication { viewed, target, .. } in self.wanted().take_while(|_| !self.kept.is_empty()) {
+        for Publication { viewed, target, .. } in self.wanted() {
             let reason = self.kept.get(&(viewed.clone(), target.identity().into_owned()));
             let directory = roots.0.get(&viewed.format).and_then(|root| target.directory(root).ok());
             if let Some((reason, directory)) = reason.zip(directory) {

@@ -106,8 +106,10 @@ impl KeepReason {
 impl KeptPublications {
     /// The desired leaves that belong to them.
     pub fn leaves(&self, desired: &Desired, roots: &Roots) -> KeptZnodes {
-        let leaves = desired.leaves.iter().take_while(|_| !self.0.is_empty());
-        let kept = leaves.filter_map(|(path, data)| {
+        if self.0.is_empty() {
+            return KeptZnodes::new();
+        }
+        let kept = desired.leaves.iter().filter_map(|(path, data)| {
             let place = (path.parent()?, roots.registered(path, data)?.service);
             Some((path.clone(), *self.0.get(&place)?))
         });

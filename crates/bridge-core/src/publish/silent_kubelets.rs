@@ -13,7 +13,7 @@
 //!
 //! Apart from the last row, each Service is decided on its own.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet, btree_map};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -364,7 +364,8 @@ impl Outage {
         now: Duration,
         is_wanted: impl Fn(OutageEvidence) -> bool,
     ) -> impl Iterator<Item = PodId> {
-        let pods = self.pods.iter().take_while(move |_| now < self.expires);
+        // An outage that has expired keeps no pod.
+        let pods = if now < self.expires { self.pods.iter() } else { btree_map::Iter::default() };
         pods.filter(move |(_, pod)| is_wanted(pod.evidence)).map(|(id, _)| *id)
     }
 

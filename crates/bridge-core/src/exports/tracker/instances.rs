@@ -39,8 +39,11 @@ impl Tracker {
         grants: &Grants<'_>,
         keeps_absent: bool,
     ) -> Vec<OwnInstance> {
+        if !grants.copies_any() {
+            return Vec::new();
+        }
         let mut applications = BTreeMap::<_, BTreeSet<_>>::new();
-        for export in pod.exports().take_while(|_| grants.copies_any()) {
+        for export in pod.exports() {
             if let Some(application) = export.setting("application") {
                 applications.entry(application).or_default().insert(export.port);
             }
