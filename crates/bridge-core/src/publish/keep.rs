@@ -29,7 +29,8 @@ pub enum KeepReason {
     Unverified,
     /// The deletion waits for other changes of a large directory or a ServerSet.
     Coalesced,
-    /// The deletion waits for a create in the same directory.
+    /// The deletion waits until a new leader has planned all Services, or for a create in the same directory. Both have
+    /// one value, because the tools of earlier releases must be able to read the stored reason.
     PendingCreate,
 }
 
@@ -71,7 +72,9 @@ impl KeepReason {
             KeepReason::Policy => "the policy forbids deletions",
             KeepReason::Unverified => "the API server is unavailable",
             KeepReason::Coalesced => "changes of a large directory or a ServerSet are coalesced",
-            KeepReason::PendingCreate => "a new znode in the directory is not created yet",
+            KeepReason::PendingCreate => {
+                "the deletion waits for a takeover, or for a new znode in the directory"
+            }
         }
     }
 
@@ -87,7 +90,9 @@ impl KeepReason {
             KeepReason::Policy => "the policy is sync",
             KeepReason::Unverified => "the API server responds",
             KeepReason::Coalesced => "coalesceFor has passed",
-            KeepReason::PendingCreate => "that znode is created or refused",
+            KeepReason::PendingCreate => {
+                "the new leader has planned all Services, or that znode is created or refused"
+            }
         }
     }
 
