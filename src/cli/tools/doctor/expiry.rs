@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use zoobridge_io::zookeeper::expiry::Certificates;
 
 use super::chart_pods::{ChartPods, fetch};
-use super::judge::{Check, Verdict};
+use super::judge::{Check, Severity};
 use crate::config::Config;
 use crate::telemetry::KEY_STORES;
 
@@ -26,7 +26,7 @@ pub(super) async fn of_ensemble(config: &Config) -> Vec<Check> {
         Err(why) => why
             .to_lowercase()
             .contains("expired")
-            .then(|| Check::new(CHECK, Verdict::Problem, format!("server {server}: {why}")).remedy(REMEDY)),
+            .then(|| Check::new(CHECK, Severity::Problem, format!("server {server}: {why}")).remedy(REMEDY)),
     });
     of_servers.chain(client.map(|expiry| judge("zookeeper.tls", &expiry, Timestamp::now()))).collect()
 }
@@ -34,7 +34,7 @@ pub(super) async fn of_ensemble(config: &Config) -> Vec<Check> {
 /// The certificates of the chart's servers that are due. No client sees those between members.
 pub(super) async fn of_server_pods(pods: &ChartPods) -> impl Iterator<Item = Check> {
     let checks = join_all(pods.of("server").map(of_pod)).await;
-    checks.into_iter().flatten().filter(|check| check.verdict != Verdict::Ok)
+    checks.into_iter().flatten().filter(|check| check.severity != Severity::Ok)
 }
 
 async fn of_pod(pod: &Pod) -> Vec<Check> {
@@ -62,9 +62,9 @@ fn judge(place: &str, expiry: &Expiry, now: Timestamp) -> Check {
     let end = Timestamp::from_second(expiry.not_after).unwrap_or(Timestamp::MAX);
     let found = |verb| format!("{place}: {} {verb} at {end}", expiry.subject);
     if now > end {
-        Check::new(CHECK, Verdict::Problem, found("expired")).remedy(REMEDY)
+        Check::new(CHECK, Severity::Problem, found("expired")).remedy(REMEDY)
     } else if now.as_second() > expiry.warn_from() {
-        Check::new(CHECK, Verdict::Warning, found("expires")).remedy(REMEDY)
+        Check::new(CHECK, Severity::Warning, found("expires")).remedy(REMEDY)
     } else {
         Check::ok(CHECK, found("expires"))
     }

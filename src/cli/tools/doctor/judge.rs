@@ -1,4 +1,4 @@
-//! Evaluates the facts: a verdict for each check, and a remedy where one is needed. Pure.
+//! Evaluates the facts: a severity for each check, and a remedy where one is needed. Pure.
 
 mod capacity;
 mod connections;
@@ -27,7 +27,7 @@ use super::facts::{
 /// The outcome of a check, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Verdict {
+pub(super) enum Severity {
     Ok,
     /// A fact could not be determined, which does not imply a problem.
     CannotTell,
@@ -44,7 +44,8 @@ pub(super) struct Check {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) ensemble: Option<String>,
     pub(super) check: String,
-    pub(super) verdict: Verdict,
+    #[serde(rename = "verdict")]
+    pub(super) severity: Severity,
     pub(super) found: String,
     /// What to do, in one or more lines.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,12 +60,12 @@ const MAX_SKEW_MS: i64 = 5_000;
 const EXAMPLES: usize = 3;
 
 impl Check {
-    pub(super) fn new(check: impl Into<String>, verdict: Verdict, found: impl Into<String>) -> Check {
-        Check { ensemble: None, check: check.into(), verdict, found: found.into(), remedy: None }
+    pub(super) fn new(check: impl Into<String>, severity: Severity, found: impl Into<String>) -> Check {
+        Check { ensemble: None, check: check.into(), severity, found: found.into(), remedy: None }
     }
 
     pub(super) fn ok(check: impl Into<String>, found: impl Into<String>) -> Check {
-        Check::new(check, Verdict::Ok, found)
+        Check::new(check, Severity::Ok, found)
     }
 
     pub(super) fn remedy(self, remedy: impl Into<String>) -> Check {
@@ -75,12 +76,12 @@ impl Check {
 pub(super) fn file(FileFacts { path, diagnostics, is_usable }: &FileFacts) -> Check {
     let check = "configuration";
     if !is_usable {
-        Check::new(check, Verdict::Problem, diagnostics)
+        Check::new(check, Severity::Problem, diagnostics)
             .remedy("fix it. A running bridge keeps the last valid configuration, but would fail to restart")
     } else if diagnostics.is_empty() {
         Check::ok(check, path.display().to_string())
     } else {
-        Check::new(check, Verdict::Warning, diagnostics).remedy("fix it: this part has no effect")
+        Check::new(check, Severity::Warning, diagnostics).remedy("fix it: this part has no effect")
     }
 }
 
@@ -90,7 +91,7 @@ pub(super) fn cluster(cluster: &Known<ClusterFacts>) -> Vec<Check> {
         Ok(cluster) => cluster,
         Err(why) => {
             let check =
-                Check::new("Kubernetes", Verdict::Problem, format!("the API server is unavailable: {why}"));
+                Check::new("Kubernetes", Severity::Problem, format!("the API server is unavailable: {why}"));
             return vec![check.remedy(
                 "until it responds, the bridge deletes nothing, and consumers keep all endpoints. Check the API server \
                  (kubectl get --raw /readyz) and the network between it and the bridge",
@@ -102,7 +103,7 @@ pub(super) fn cluster(cluster: &Known<ClusterFacts>) -> Vec<Check> {
     let found = (number(parts.next()), number(parts.next()));
     let is_old = matches!(found, (Some(major), Some(minor)) if (major, minor) < OLDEST);
     let check = if is_old {
-        Check::new("Kubernetes", Verdict::Problem, format!("{release}, and zoobridge needs 1.23 or newer"))
+        Check::new("Kubernetes", Severity::Problem, format!("{release}, and zoobridge needs 1.23 or newer"))
             .remedy("upgrade the cluster")
     } else {
         Check::ok("Kubernetes", release)
@@ -112,12 +113,12 @@ pub(super) fn cluster(cluster: &Known<ClusterFacts>) -> Vec<Check> {
 
 fn clock(check: &str, whose: &str, ahead_ms: Option<i64>) -> Check {
     match ahead_ms {
-        None => Check::new(check, Verdict::CannotTell, "its response has no Date header"),
+        None => Check::new(check, Severity::CannotTell, "its response has no Date header"),
         Some(ahead) if ahead.abs() <= MAX_SKEW_MS => Check::ok(check, "in sync, within seconds"),
         Some(ahead) => {
             let direction = if ahead > 0 { "ahead of" } else { "behind" };
             let found = format!("this machine's clock is {} s {direction} {whose}", ahead.abs() / 1000);
-            Check::new(check, Verdict::Warning, found).remedy(
+            Check::new(check, Severity::Warning, found).remedy(
                 "synchronize both clocks with the same source (chrony, systemd-timesyncd). Until then, the times in \
                  `zoobridge history` are wrong, and Dubbo consumers send new endpoints too much or too little traffic",
             )
@@ -129,7 +130,7 @@ fn clock(check: &str, whose: &str, ahead_ms: Option<i64>) -> Check {
 pub(super) fn permissions(permissions: &Known<Vec<Granted>>) -> Vec<Check> {
     let permissions = match permissions {
         Ok(permissions) => permissions,
-        Err(why) => return vec![Check::new("rights", Verdict::CannotTell, why)],
+        Err(why) => return vec![Check::new("rights", Severity::CannotTell, why)],
     };
     let judged = permissions.iter().map(|Granted { right, missing }| {
         let name = format!("right to {right}");
@@ -146,9 +147,9 @@ pub(super) fn permissions(permissions: &Known<Vec<Granted>>) -> Vec<Check> {
             format!("add this rule to a {kind} of the bridge's ServiceAccount {place}:\n{}", right.rule());
         match right.fallback() {
             Some(fallback) => {
-                Check::new(name, Verdict::Warning, format!("{found}, so {fallback}")).remedy(remedy)
+                Check::new(name, Severity::Warning, format!("{found}, so {fallback}")).remedy(remedy)
             }
-            None => Check::new(name, Verdict::Problem, found).remedy(remedy),
+            None => Check::new(name, Severity::Problem, found).remedy(remedy),
         }
     });
     judged.collect()
@@ -180,11 +181,11 @@ pub(super) fn ensemble(ensemble: &EnsembleFacts) -> Vec<Check> {
             checks.extend(failing_writes(&session.failures));
         }
         Err(why) if servers.iter().all(|server| server.srvr.as_ref().is_err_and(|error| is_dns_error(error))) => {
-            checks.push(Check::new("session", Verdict::Problem, why).remedy(
+            checks.push(Check::new("session", Severity::Problem, why).remedy(
                 "no change is published until the name of a server resolves",
             ));
         }
-        Err(why) => checks.push(Check::new("session", Verdict::Problem, why).remedy(
+        Err(why) => checks.push(Check::new("session", Severity::Problem, why).remedy(
             "while ZooKeeper is unreachable, no change is published. If its servers are running, they delete the \
              endpoints after the session timeout: check for a network policy or a connection limit (maxClientCnxns) \
              between them and the bridge. Restarting the bridge does not help",
@@ -218,7 +219,7 @@ fn server(Server { address, srvr, .. }: &Server, is_unavailable: bool) -> Check 
         Ok(answer) => answer,
         Err(why) => {
             // The other servers are enough for the bridge.
-            let verdict = if is_unavailable { Verdict::Problem } else { Verdict::Warning };
+            let severity = if is_unavailable { Severity::Problem } else { Severity::Warning };
             let remedy = if is_dns_error(why) {
                 "check the name in zookeeper.connect, and the cluster's DNS. If only machines outside the cluster know \
                  the name, add it to the chart's hostAliases. If it is the name of a pod, start that pod"
@@ -226,15 +227,15 @@ fn server(Server { address, srvr, .. }: &Server, is_unavailable: bool) -> Check 
                 "start it, or remove it from zookeeper.connect if it is decommissioned. If it exits, its log ends with \
                  the cause"
             };
-            return Check::new(check, verdict, format!("does not respond: {why}")).remedy(remedy);
+            return Check::new(check, severity, format!("does not respond: {why}")).remedy(remedy);
         }
     };
     let Some(release) = value(answer, "Zookeeper version:") else {
         return if answer.contains("not currently serving") {
-            Check::new(check, Verdict::Problem, "running, but not serving: it has no quorum")
+            Check::new(check, Severity::Problem, "running, but not serving: it has no quorum")
                 .remedy("start the other members; its log shows which of them it needs, and what to do if they are lost")
         } else {
-            Check::new(check, Verdict::CannotTell, "responds, but does not report its version")
+            Check::new(check, Severity::CannotTell, "responds, but does not report its version")
                 .remedy("add srvr to 4lw.commands.whitelist")
         };
     };
@@ -246,7 +247,7 @@ fn server(Server { address, srvr, .. }: &Server, is_unavailable: bool) -> Check 
     let found = format!("{}{ours}, {}", printable(number), printable(mode));
     match (parts.next(), parts.next(), parts.next()) {
         (Some(Ok(major)), Some(Ok(minor)), Some(Ok(patch))) if (major, minor, patch) < (3, 4, 6) => {
-            Check::new(check, Verdict::Problem, format!("{found}: zoobridge needs 3.4.6 or newer"))
+            Check::new(check, Severity::Problem, format!("{found}: zoobridge needs 3.4.6 or newer"))
                 .remedy("upgrade it")
         }
         _ => Check::ok(check, found),
@@ -257,7 +258,7 @@ fn voters(voters: &Known<Voters>) -> Vec<Check> {
     let check = "voters";
     let Voters { all, missing, leaders, other_pods } = match voters {
         Ok(voters) => voters,
-        Err(why) => return vec![Check::new(check, Verdict::CannotTell, why)],
+        Err(why) => return vec![Check::new(check, Severity::CannotTell, why)],
     };
     let serving = all - missing.len();
     let quorum = all / 2 + 1;
@@ -268,23 +269,24 @@ fn voters(voters: &Known<Voters>) -> Vec<Check> {
         Check::ok(check, format!("{serving} of {all} are serving"))
     } else if serving < quorum {
         // A server is serving, so a quorum exists.
-        Check::new(check, Verdict::CannotTell, format!("they cannot be reached from here: {named}"))
+        Check::new(check, Severity::CannotTell, format!("they cannot be reached from here: {named}"))
     } else if serving == quorum {
         let found = format!("{serving} of {all} are serving, so one more failure is an outage: {named}");
-        Check::new(check, Verdict::Problem, found).remedy(remedy)
+        Check::new(check, Severity::Problem, found).remedy(remedy)
     } else {
-        Check::new(check, Verdict::Warning, format!("{serving} of {all} are serving: {named}")).remedy(remedy)
+        Check::new(check, Severity::Warning, format!("{serving} of {all} are serving: {named}"))
+            .remedy(remedy)
     }];
     if leaders.len() > 1 {
         let found = format!("{} each lead, so clients see different data", leaders.join(" and "));
-        checks.push(Check::new("ensemble leaders", Verdict::Problem, found).remedy(
+        checks.push(Check::new("ensemble leaders", Severity::Problem, found).remedy(
             "back up each of them, since the writes of one will be lost. Then give all members the same server.N lines",
         ));
     }
     if !other_pods.is_empty() {
         let pods = other_pods.join(",");
         let remedy = format!("run `zoobridge server members --add {pods}` in a server's pod, or scale down");
-        checks.push(Check::new("pods without a vote", Verdict::Warning, pods).remedy(remedy));
+        checks.push(Check::new("pods without a vote", Severity::Warning, pods).remedy(remedy));
     }
     checks
 }
@@ -303,7 +305,7 @@ fn member_lists(servers: &[Server]) -> Option<Check> {
     let found: Vec<_> =
         lists.iter().map(|(ids, address)| format!("{address} has the voters {ids}")).collect();
     (found.len() > 1).then(|| {
-        Check::new("member lists", Verdict::Warning, found.join("; ")).remedy(
+        Check::new("member lists", Severity::Warning, found.join("; ")).remedy(
             "complete the change: give all members the same server.N lines, and restart them one at a time",
         )
     })
@@ -312,7 +314,7 @@ fn member_lists(servers: &[Server]) -> Option<Check> {
 fn foreign_pods(ForeignPods { service, pods }: &ForeignPods) -> Check {
     let pods = examples(pods.iter().take(EXAMPLES).cloned().collect(), pods.len());
     let found = format!("the Service {service} also selects {pods}, so clients may reach another ZooKeeper");
-    Check::new("foreign pods", Verdict::Problem, found).remedy(
+    Check::new("foreign pods", Severity::Problem, found).remedy(
         "narrow the Service's selector. With Helm, run `helm upgrade` again with your values. For rendered manifests, \
          set `strictSelectors: true`; with kustomize, add the component strict-selectors",
     )
@@ -324,11 +326,11 @@ fn shared_node(SharedNode { workload, node, namespace, pods }: &SharedNode) -> C
     let delete = format!("`kubectl -n {namespace} delete pod {pod}`");
     match workload {
         Workload::Bridge => {
-            Check::new("placement of the bridge", Verdict::Warning, format!("{found}, so its loss stops every replica"))
+            Check::new("placement of the bridge", Severity::Warning, format!("{found}, so its loss stops every replica"))
                 .remedy(format!("make sure that another node can run the pod, and run {delete}"))
         }
         Workload::Voters => {
-            Check::new("placement of the voters", Verdict::Warning, format!("{found}, so its loss stops ZooKeeper"))
+            Check::new("placement of the voters", Severity::Warning, format!("{found}, so its loss stops ZooKeeper"))
                 .remedy(format!(
                     "make sure that another node can run the pod and that all voters are serving, and run {delete}. If its \
                      volume ties it to this node, follow \"Replace a lost volume\" in docs/server/kubernetes.md"
@@ -340,12 +342,12 @@ fn shared_node(SharedNode { workload, node, namespace, pods }: &SharedNode) -> C
 /// The checks of the voters and of the session decide whether this is a problem.
 fn unready_pod(UnreadyPod { namespace, name, cause }: &UnreadyPod) -> Check {
     let found = cause.as_ref().map_or("not ready".to_owned(), |cause| format!("not ready: {cause}"));
-    Check::new(format!("pod {name}"), Verdict::Warning, found)
+    Check::new(format!("pod {name}"), Severity::Warning, found)
         .remedy(format!("see `kubectl -n {namespace} describe pod {name}`, and its log"))
 }
 
 fn leader(SessionFacts { leads, .. }: &SessionFacts, ensemble: &EnsembleFacts) -> Check {
-    let problem = |found: &str| Check::new("leader", Verdict::Problem, found);
+    let problem = |found: &str| Check::new("leader", Severity::Problem, found);
     match leads {
         Some(leads) if ensemble.is_in_other_cluster => {
             problem(&format!("{} leads from another cluster, so this one publishes nothing", printable(leads))).remedy(
@@ -370,7 +372,7 @@ fn leader(SessionFacts { leads, .. }: &SessionFacts, ensemble: &EnsembleFacts) -
 
 fn unverified() -> Check {
     let found = "the leader is waiting for the API server, and removes no endpoint meanwhile";
-    Check::new("deletions", Verdict::Warning, found)
+    Check::new("deletions", Severity::Warning, found)
         .remedy("if this lasts, the leader's log shows whether its requests fail or are throttled (429)")
 }
 
@@ -381,7 +383,7 @@ fn misplaced_watches(paths: &[String]) -> Option<Check> {
         examples(named, paths.len())
     );
     (!paths.is_empty()).then(|| {
-        Check::new("Dubbo 3 consumers", Verdict::Warning, found).remedy(
+        Check::new("Dubbo 3 consumers", Severity::Warning, found).remedy(
             "remove `group` from the registry address that the consumer subscribes to, as in the Dubbo tutorial. Then \
              delete these empty znodes",
         )
@@ -400,7 +402,7 @@ fn refusals(check: &str, Refusals { objects, examples: by_reason }: &Refusals) -
     let _ = write!(remedy, "`zoobridge explain {first}` shows what is refused, and why");
     let named = reasons.iter().map(|(object, reasons)| format!("{object} ({})", reasons.join(", ")));
     let found = examples(named.collect(), reasons.len().max(*objects));
-    Some(Check::new(check, Verdict::Warning, found).remedy(remedy))
+    Some(Check::new(check, Severity::Warning, found).remedy(remedy))
 }
 
 fn timeout(SessionFacts { granted, .. }: &SessionFacts, needs: &Needs) -> Check {
@@ -423,7 +425,7 @@ fn timeout(SessionFacts { granted, .. }: &SessionFacts, needs: &Needs) -> Check 
             seconds(lease)
         );
     }
-    Check::new("session timeout", if is_too_short { Verdict::Problem } else { Verdict::Warning }, found)
+    Check::new("session timeout", if is_too_short { Severity::Problem } else { Severity::Warning }, found)
         .remedy(remedy)
 }
 
@@ -438,7 +440,7 @@ fn expiry(SessionFacts { expired, .. }: &SessionFacts) -> Check {
             let ago = ago.as_secs();
             let found =
                 format!("ZooKeeper expired a session {ago} s ago, and its endpoints were written again");
-            Check::new(check, Verdict::Warning, found).remedy(
+            Check::new(check, Severity::Warning, found).remedy(
                 "this is expected after a restore of ZooKeeper or a stop of the bridge. If all replicas had failed, enable \
                  the keeper. Otherwise check the bridge and the servers for CPU limits, node pauses, or a full disk. A \
                  longer zookeeper.sessionTimeout tolerates longer pauses",
@@ -450,7 +452,7 @@ fn expiry(SessionFacts { expired, .. }: &SessionFacts) -> Check {
 fn hold(hold: &Hold) -> Check {
     Check::new(
         "deletion guard",
-        if hold.needs_attention() { Verdict::Problem } else { Verdict::Warning },
+        if hold.needs_attention() { Severity::Problem } else { Severity::Warning },
         printable(&format!("deletions are held because {}", hold.cause)),
     )
     .remedy(printable(&hold.remedy()))
@@ -459,7 +461,7 @@ fn hold(hold: &Hold) -> Check {
 fn failing_writes(answers: &[String]) -> Option<Check> {
     let named: Vec<_> = answers.iter().take(EXAMPLES).map(|answer| printable(answer)).collect();
     (!named.is_empty()).then(|| {
-        Check::new("failing writes", Verdict::Problem, examples(named, answers.len())).remedy(
+        Check::new("failing writes", Severity::Problem, examples(named, answers.len())).remedy(
             "fix the ACL, RBAC rule, quota or webhook that refuses the write; the bridge retries automatically. With the \
              chart, list the namespace of a removed import in importNamespaces",
         )
@@ -482,9 +484,9 @@ fn access(directories: &[Directory]) -> Check {
     };
     let closed: Vec<_> = directories.iter().filter(|directory| short(directory, perhaps)).collect();
     let unclear: Vec<_> = directories.iter().filter(|directory| short(directory, sure)).collect();
-    let (verdict, which) = match (closed.is_empty(), unclear.is_empty()) {
-        (false, _) => (Verdict::Problem, closed),
-        (true, false) => (Verdict::CannotTell, unclear),
+    let (severity, which) = match (closed.is_empty(), unclear.is_empty()) {
+        (false, _) => (Severity::Problem, closed),
+        (true, false) => (Severity::CannotTell, unclear),
         (true, true) => {
             let found = format!(
                 "the bridge may write in the {} that it needs",
@@ -505,10 +507,10 @@ fn access(directories: &[Directory]) -> Check {
         }
     });
     let found = examples(named.collect(), which.len());
-    if verdict == Verdict::Problem && which.iter().any(|directory| directory.is_own) {
-        return Check::new("ACLs", verdict, found).remedy(OTHER_IDENTITY);
+    if severity == Severity::Problem && which.iter().any(|directory| directory.is_own) {
+        return Check::new("ACLs", severity, found).remedy(OTHER_IDENTITY);
     }
-    Check::new("ACLs", verdict, found).remedy(
+    Check::new("ACLs", severity, found).remedy(
         "add the bridge's identity to the ACL (zkCli: setAcl), or give the bridge an identity that is in the ACL \
          (zookeeper.digestFile, saslFile or tls). This check uses the identity in the file that doctor has read: if \
          the bridge has another one, first run doctor in the bridge's pod",
@@ -523,7 +525,7 @@ fn records(readers: &RecordReaders, directories: &[Directory]) -> Check {
         RecordReaders::Hidden => {
             return Check::new(
                 check,
-                Verdict::CannotTell,
+                Severity::CannotTell,
                 "this identity may not read them, so holds are unknown",
             )
             .remedy("use the bridge's identity, or add this one to zookeeper.acls.own");
@@ -548,7 +550,7 @@ fn records(readers: &RecordReaders, directories: &[Directory]) -> Check {
         None => Check::ok(check, found),
         Some(Directory { path, .. }) => {
             let found = format!("{found}, although {} is restricted", printable(path.as_str()));
-            Check::new(check, Verdict::Warning, found)
+            Check::new(check, Severity::Warning, found)
                 .remedy("set zookeeper.digestFile or saslFile; the next leader then restricts the records")
         }
     }
@@ -573,12 +575,12 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
         ..
     } = match published {
         Ok(published) => published,
-        Err(why) => return vec![Check::new(endpoints, Verdict::CannotTell, why)],
+        Err(why) => return vec![Check::new(endpoints, Severity::CannotTell, why)],
     };
     let mut checks = vec![if *source == Source::Unread {
         let found = "this large installation has no leader that reports them; to read them all, add --full outside \
                      the bridge's pod";
-        Check::new(endpoints, Verdict::CannotTell, found)
+        Check::new(endpoints, Severity::CannotTell, found)
     } else if waiting.is_empty() {
         let services = count(*services, "Service is", "Services are");
         let source = if *source == Source::Leader { ", according to the leader" } else { "" };
@@ -590,7 +592,7 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
             Some(service) => format!("see `zoobridge explain {service}` and the bridge's log"),
             None => "see the bridge's log".to_owned(),
         };
-        Check::new(endpoints, Verdict::Problem, found).remedy(remedy)
+        Check::new(endpoints, Severity::Problem, found).remedy(remedy)
     }];
     checks.extend(published.iter().flat_map(providers::checks));
     checks.extend(refusals("refused Services", refused));
@@ -598,12 +600,12 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
     checks.extend(refusals("refused bindings", refused_bindings));
     checks.extend(direct_urls(dubbo_imports));
     checks.extend(empty_groups.iter().map(|(path, found)| {
-        Check::new(format!("group {path}"), Verdict::Warning, found)
+        Check::new(format!("group {path}"), Severity::Warning, found)
             .remedy("check `lease` in the configuration, and that the application runs")
     }));
     checks.extend(rootless_imports.iter().map(|import| {
         let found = "its root does not exist or is not readable, so its endpoints are not updated";
-        Check::new(format!("import {import}"), Verdict::Warning, found).remedy(
+        Check::new(format!("import {import}"), Severity::Warning, found).remedy(
             "check `root` and the ACL of that znode; after a wipe of ZooKeeper, restart the providers",
         )
     }));

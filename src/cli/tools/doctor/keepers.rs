@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
 use super::chart_pods::{ChartPods, fetch};
-use super::judge::{Check, Verdict};
+use super::judge::{Check, Severity};
 use crate::cli::remote::keepers::end_of_hold;
 
 /// Names the Lease of a keeper's bridge, since a namespace may have several releases.
@@ -17,7 +17,7 @@ pub(super) async fn checks(pods: &ChartPods, lease: &str) -> Vec<Check> {
     if checks.is_empty() && pods.of("bridge").next().is_some() {
         let found = "none runs, so ephemeral endpoints expire if no replica runs for a session timeout";
         let remedy = "set keeper.enabled in the chart; see docs/concepts/keeper.md";
-        checks.push(Check::new("keeper", Verdict::Warning, found).remedy(remedy));
+        checks.push(Check::new("keeper", Severity::Warning, found).remedy(remedy));
     }
     checks
 }
@@ -31,19 +31,19 @@ async fn check(pod: &Pod) -> Check {
             None => Check::ok("keeper", format!("{name} is ready")),
             Some(end) => {
                 let found = format!("{name} holds the endpoints, including dead ones, until {end:.0}");
-                Check::new("keeper", Verdict::Warning, found)
+                Check::new("keeper", Severity::Warning, found)
                     .remedy("repair the bridge before then; see docs/runbook.md#zoobridgekeeperactive")
             }
         },
-        Ok(problem) => Check::new("keeper", Verdict::Warning, format!("{name}: {problem}")).remedy(
+        Ok(problem) => Check::new("keeper", Severity::Warning, format!("{name}: {problem}")).remedy(
             "until that is fixed, this keeper protects no endpoints. It needs the same access to ZooKeeper and to \
              the API server as the bridge",
         ),
         Err(_) if !is_ready => {
             let namespace = pod.namespace().unwrap_or_default();
-            Check::new("keeper", Verdict::Warning, format!("{name} is not ready"))
+            Check::new("keeper", Severity::Warning, format!("{name} is not ready"))
                 .remedy(format!("see why: kubectl -n {namespace} describe pod {name}"))
         }
-        Err(why) => Check::new("keeper", Verdict::CannotTell, format!("{name} cannot be reached from here: {why}")),
+        Err(why) => Check::new("keeper", Severity::CannotTell, format!("{name} cannot be reached from here: {why}")),
     }
 }

@@ -29,7 +29,7 @@ use crate::cli::kubernetes;
 use crate::config::Config;
 use chart_pods::ChartPods;
 use facts::FileFacts;
-use judge::{Check, Verdict};
+use judge::{Check, Severity};
 
 #[derive(Serialize)]
 struct DoctorReport {
@@ -91,7 +91,7 @@ pub(in crate::cli) async fn run(Args { common: args, full }: Args) -> anyhow::Re
             }
         }
     }
-    let has_problem = checks.iter().any(|check| check.verdict == Verdict::Problem);
+    let has_problem = checks.iter().any(|check| check.severity == Severity::Problem);
     match args.output {
         Output::Json => json(&DoctorReport { checks })?,
         Output::Human => human(checks)?,
@@ -102,7 +102,7 @@ pub(in crate::cli) async fn run(Args { common: args, full }: Args) -> anyhow::Re
 /// Prints the results from worst to best, the remedies, and a summary. RBAC rules are not indented, so that they can be
 /// pasted.
 fn human(mut checks: Vec<Check>) -> io::Result<()> {
-    checks.sort_by_key(|check| Reverse(check.verdict));
+    checks.sort_by_key(|check| Reverse(check.severity));
     let name = |check: &Check| match &check.ensemble {
         Some(ensemble) => format!("{ensemble}: {}", check.check),
         None => check.check.clone(),
@@ -110,11 +110,11 @@ fn human(mut checks: Vec<Check>) -> io::Result<()> {
     let rows: Vec<_> = checks
         .iter()
         .map(|check| {
-            let result = match check.verdict {
-                Verdict::Ok => "ok",
-                Verdict::CannotTell => "cannot tell",
-                Verdict::Warning => "warning",
-                Verdict::Problem => "PROBLEM",
+            let result = match check.severity {
+                Severity::Ok => "ok",
+                Severity::CannotTell => "cannot tell",
+                Severity::Warning => "warning",
+                Severity::Problem => "PROBLEM",
             };
             [result.to_owned(), name(check), check.found.trim().to_owned()]
         })
@@ -132,14 +132,14 @@ fn human(mut checks: Vec<Check>) -> io::Result<()> {
             remedy.lines().try_for_each(|line| terminal::line(&printable(line)))?;
         }
     }
-    let with = |verdict| checks.iter().filter(|check| check.verdict == verdict).count();
-    if with(Verdict::Ok) == checks.len() {
+    let with = |severity| checks.iter().filter(|check| check.severity == severity).count();
+    if with(Severity::Ok) == checks.len() {
         return writeln!(out, "\nall {} checks passed", checks.len());
     }
-    let problems = count(with(Verdict::Problem), "problem", "problems");
-    let warnings = count(with(Verdict::Warning), "warning", "warnings");
+    let problems = count(with(Severity::Problem), "problem", "problems");
+    let warnings = count(with(Severity::Warning), "warning", "warnings");
     let unchecked: Vec<_> =
-        checks.iter().filter(|check| check.verdict == Verdict::CannotTell).map(name).collect();
+        checks.iter().filter(|check| check.severity == Severity::CannotTell).map(name).collect();
     writeln!(out)?;
     if !unchecked.is_empty() {
         terminal::line(&format!("not checked: {}", printable(&unchecked.join(", "))))?;
@@ -147,7 +147,7 @@ fn human(mut checks: Vec<Check>) -> io::Result<()> {
     writeln!(
         out,
         "{problems}, {warnings}, {} undetermined, {} ok",
-        with(Verdict::CannotTell),
-        with(Verdict::Ok)
+        with(Severity::CannotTell),
+        with(Severity::Ok)
     )
 }

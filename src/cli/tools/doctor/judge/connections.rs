@@ -1,6 +1,6 @@
 //! Compares the installation's connections with the servers' limit for one address.
 
-use super::{Check, Needs, Server, Verdict, value};
+use super::{Check, Needs, Server, Severity, value};
 
 const CHECK: &str = "maxClientCnxns";
 
@@ -17,7 +17,7 @@ pub(super) fn check(servers: &[Server], sessions: Option<usize>, needs: &Needs) 
     };
     let Some(limit) = limits.map(|limit| if limit == 0 { usize::MAX } else { limit }).min() else {
         let found = format!("no server reports its limit; the bridge may need {maximum}{others}");
-        return Check::new(CHECK, Verdict::CannotTell, found).remedy(
+        return Check::new(CHECK, Severity::CannotTell, found).remedy(
             "compare it with zoo.cfg, where it is 60 by default, or add conf to 4lw.commands.whitelist",
         );
     };
@@ -28,10 +28,10 @@ pub(super) fn check(servers: &[Server], sessions: Option<usize>, needs: &Needs) 
     if limit == usize::MAX {
         Check::ok(CHECK, "the servers have no limit")
     } else if limit < now {
-        Check::new(CHECK, Verdict::Problem, format!("{limit}, and the bridge needs {now}{others}"))
+        Check::new(CHECK, Severity::Problem, format!("{limit}, and the bridge needs {now}{others}"))
             .remedy(remedy)
     } else if limit < maximum.max(now + needs.other_pods) {
-        Check::new(CHECK, Verdict::Warning, format!("{found} with more endpoints{others}")).remedy(remedy)
+        Check::new(CHECK, Severity::Warning, format!("{found} with more endpoints{others}")).remedy(remedy)
     } else {
         Check::ok(CHECK, format!("{found}{others}"))
     }

@@ -5,7 +5,7 @@ use zoobridge_core::exports::UnselectedPods;
 use zoobridge_core::format::printable;
 
 use super::super::facts::Published;
-use super::{Check, Verdict, count, examples};
+use super::{Check, Severity, count, examples};
 use crate::cli::tools::verdicts::VerdictCounts;
 
 const CHECK: &str = "providers";
@@ -17,7 +17,7 @@ pub(super) fn checks(Published { verdicts, unselected, refused, .. }: &Published
         Some(counts) => worst(counts, refused.objects > 0),
         None => Check::new(
             CHECK,
-            Verdict::CannotTell,
+            Severity::CannotTell,
             "no leader reports them; add --full outside the bridge's pod",
         ),
     }];
@@ -25,10 +25,10 @@ pub(super) fn checks(Published { verdicts, unselected, refused, .. }: &Published
         let named: Vec<_> = unselected.examples.iter().map(|example| printable(example)).collect();
         let all = unselected.services.max(named.len());
         checks.push(
-            Check::new(UNSELECTED, Verdict::Problem, examples(named, all)).remedy(UnselectedPods::REMEDY),
+            Check::new(UNSELECTED, Severity::Problem, examples(named, all)).remedy(UnselectedPods::REMEDY),
         );
     } else if let Some(why) = verdicts.as_ref().and_then(|counts| counts.unlisted_pods.as_ref()) {
-        checks.push(Check::new(UNSELECTED, Verdict::CannotTell, why));
+        checks.push(Check::new(UNSELECTED, Severity::CannotTell, why));
     }
     checks
 }
@@ -38,9 +38,9 @@ fn worst(
     has_refusals: bool,
 ) -> Check {
     let all = [
-        (Verdict::Problem, Some(not_served)),
-        (Verdict::Warning, refused.as_ref()),
-        (Verdict::CannotTell, unknown.as_ref()),
+        (Severity::Problem, Some(not_served)),
+        (Severity::Warning, refused.as_ref()),
+        (Severity::CannotTell, unknown.as_ref()),
     ];
     let Some((result, Unserved { services, examples: first })) = all
         .into_iter()

@@ -3,7 +3,7 @@
 use zoobridge_core::format::printable;
 use zoobridge_core::publisher::Revocations;
 
-use super::{Check, EXAMPLES, Verdict, examples};
+use super::{Check, EXAMPLES, Severity, examples};
 
 pub(super) fn check(Revocations { services, .. }: &Revocations) -> Option<Check> {
     let first = printable(services.keys().next()?);
@@ -13,7 +13,7 @@ pub(super) fn check(Revocations { services, .. }: &Revocations) -> Option<Check>
         "a rule change has unpublished ready endpoints: {}",
         examples(named.collect(), services.len())
     );
-    Some(Check::new("revoked Services", Verdict::Warning, found).remedy(format!(
+    Some(Check::new("revoked Services", Severity::Warning, found).remedy(format!(
         "if that was a mistake, revert the rules; see `zoobridge explain {first}`. Otherwise this warning ends an hour \
          after the change"
     )))

@@ -61,18 +61,18 @@ fn directory(path: &str, acl: &[&str]) -> Directory {
     }
 }
 
-/// All checks that are not `ok`, each as `verdict: check: found`.
+/// All checks that are not `ok`, each as `severity: check: found`.
 fn failed(checks: &[Check]) -> Vec<String> {
-    let failed = checks.iter().filter(|check| check.verdict != Verdict::Ok);
+    let failed = checks.iter().filter(|check| check.severity != Severity::Ok);
     failed
         .inspect(|check| {
             assert!(
-                check.remedy.is_some() || check.verdict == Verdict::CannotTell,
+                check.remedy.is_some() || check.severity == Severity::CannotTell,
                 "{} has no remedy",
                 check.check
             )
         })
-        .map(|check| format!("{:?}: {}: {}", check.verdict, check.check, check.found))
+        .map(|check| format!("{:?}: {}: {}", check.severity, check.check, check.found))
         .collect()
 }
 
@@ -246,7 +246,7 @@ fn missing_rbac_permission_is_reported_with_its_rule() {
     };
     let pods = Permission { namespace: None, group: "", resource: "pods", name: None, verbs: &["list"] };
     let optional = permissions(&Ok(vec![Granted { right: pods, missing: vec!["list"] }]));
-    assert_eq!(optional[0].verdict, Verdict::Warning);
+    assert_eq!(optional[0].severity, Severity::Warning);
     assert!(optional[0].found.ends_with("directories that empty together"), "{optional:?}");
     let checks = permissions(&Ok(vec![Granted { right, missing: vec!["update"] }]));
     assert_eq!(
@@ -299,14 +299,14 @@ fn open_records_are_a_warning_only_beside_a_restricted_registry() {
     let acl = |entry: &str| RecordReaders::Acl(vec![entry.parse().unwrap()]);
     let open = [directory("/services", &["world:anyone:cdrwa"])];
     let closed = [directory("/services", &["ip:10.0.0.0/8:cdrwa"])];
-    for (readers, directories, verdict, found) in [
-        (acl("world:anyone:cdrwa"), &open, Verdict::Ok, "any ZooKeeper client can read them"),
-        (acl("world:anyone:cdrwa"), &closed, Verdict::Warning, "although /services is restricted"),
-        (acl("sasl:bridge:cdrwa"), &closed, Verdict::Ok, "readable by sasl:bridge"),
-        (RecordReaders::Hidden, &open, Verdict::CannotTell, "holds are unknown"),
+    for (readers, directories, severity, found) in [
+        (acl("world:anyone:cdrwa"), &open, Severity::Ok, "any ZooKeeper client can read them"),
+        (acl("world:anyone:cdrwa"), &closed, Severity::Warning, "although /services is restricted"),
+        (acl("sasl:bridge:cdrwa"), &closed, Severity::Ok, "readable by sasl:bridge"),
+        (RecordReaders::Hidden, &open, Severity::CannotTell, "holds are unknown"),
     ] {
         let check = records(&readers, directories);
-        assert!(check.verdict == verdict && check.found.contains(found), "{check:?}");
+        assert!(check.severity == severity && check.found.contains(found), "{check:?}");
     }
 }
 
