@@ -9,6 +9,7 @@ use zk_wire::ids::Zxid;
 use crate::config::{PasswordKind, ServerConfig};
 use crate::net::peers::gate::Gate;
 use crate::net::tls::Tls;
+use crate::quorum::record::UNFINISHED_SNAPSHOT;
 use crate::start::{admit, directories, require_directories, storage_options};
 use crate::start_error::StartError;
 use crate::storage::{Operation, StorageError};
@@ -54,6 +55,12 @@ fn check_data(config: &ServerConfig) -> Result<CheckedData, StorageError> {
     }
     let mut restoring = Restoring::default();
     let last = directories(config).dry_run(&storage_options(config), &mut restoring)?;
+    if directories(config).has_unfinished_snapshot()? {
+        tracing::warn!("{UNFINISHED_SNAPSHOT}: only a leader can complete them");
+        if config.ensemble.is_some() {
+            restoring.accept_incomplete_log();
+        }
+    }
     let (tree, mismatches) = restoring.finish();
     Ok(CheckedData { last, znodes: tree.len(), mismatches })
 }

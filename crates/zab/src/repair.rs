@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use crate::config::{EnsembleConfig, ServerConfig};
+use crate::quorum::record::UNFINISHED_SNAPSHOT;
 use crate::start::directories;
 use crate::storage::StorageError;
 
@@ -56,6 +57,9 @@ pub fn fork(config: &ServerConfig) -> Result<(), RepairError> {
             || stored.members().is_some_and(|last| last.shares_an_address(members)))
     {
         return Err(RepairError::NotACopy);
+    }
+    if directories.has_unfinished_snapshot()? {
+        tracing::warn!("{UNFINISHED_SNAPSHOT}: start it only together with a copy of another member");
     }
     Ok(directories.fork()?)
 }

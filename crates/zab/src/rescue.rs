@@ -13,7 +13,7 @@ use crate::config::{EnsembleConfig, ServerConfig};
 use crate::quorum::Epochs;
 use crate::quorum::identity::{Identity, Replaces};
 use crate::quorum::members::{Member, MemberKind, Members, Sid};
-use crate::quorum::record::Record;
+use crate::quorum::record::{Record, UNFINISHED_SNAPSHOT};
 use crate::quorum::voters::Voters;
 use crate::start::{Recovered, admit, directories, open, unused_id};
 use crate::start_error::StartError;
@@ -72,11 +72,8 @@ impl Survivor {
         let (Some(quorum), Some(ensemble)) = (quorum, &config.ensemble) else {
             return Err(RescueError::Standalone);
         };
-        if storage.stored()?.is_fuzzy() {
-            tracing::warn!(
-                "this member stopped during a synchronization, so its data may have parts of transactions: rescue \
-                 another member if one has data"
-            );
+        if storage.has_unfinished_snapshot()? {
+            tracing::warn!("{UNFINISHED_SNAPSHOT}: rescue another member if one has data");
         }
         let others = quorum.tally().all().without(ensemble.me);
         let own = quorum.tally().member(ensemble.me).or(ensemble.members.get(ensemble.me));
@@ -139,7 +136,9 @@ impl Survivor {
         let mut replaces = before.as_ref().map(|record| record.replaces.clone()).unwrap_or_default();
         replaces.extend(before.and_then(|record| record.ensemble.id()).map(Replaces));
         let is_static = self.configured.is_none();
+        let is_fuzzy = self.storage.has_unfinished_snapshot()?;
         self.storage.record(&Record {
+            is_fuzzy,
             ensemble: Identity::Established(unused_id()),
             replaces,
             voters: is_static.then(|| Voters::of_epoch(alone.clone(), self.epochs.accepted + 1)),

@@ -26,6 +26,7 @@ use crate::quorum::entry::Entry;
 use crate::quorum::history::{History, KEPT};
 use crate::quorum::identity::EnsembleId;
 use crate::quorum::members::Members;
+use crate::quorum::record::UNFINISHED_SNAPSHOT;
 use crate::quorum::tally::Tally;
 use crate::quorum::{Quorum, Timing};
 use crate::restore_record;
@@ -331,8 +332,12 @@ pub(crate) fn open(
     let had_snapshot = restoring.had_snapshot();
     let replayed = restoring.replayed();
     let recent: Vec<_> = restoring.take_recent().map(|txn| Arc::new(Entry::new(txn))).collect();
-    if config.ensemble.is_some() && storage.stored().map_err(failed)?.is_fuzzy() {
+    let is_unfinished = storage.has_unfinished_snapshot().map_err(failed)?;
+    if is_unfinished && config.ensemble.is_some() {
         restoring.accept_incomplete_log();
+    } else if is_unfinished {
+        tracing::warn!("{UNFINISHED_SNAPSHOT}. It runs standalone, so it serves them as they are");
+        storage.accept_unfinished_snapshot().map_err(failed)?;
     }
     let (tree, mismatches) = restoring.finish();
     tally.recovery.add(began.elapsed());
@@ -395,6 +400,7 @@ pub(crate) fn open(
             Some(
                 quorum
                     .with_record(record, ensemble.members.clone(), unused_id())
+                    .with_unfinished_snapshot(is_unfinished)
                     .with_origin(recovery.and_then(|recovery| recovery.origin(epochs.current)))
                     .with_sessions_ended_after(restore_record::pending(&tree))
                     .with_mismatches(mismatches > 0)

@@ -59,6 +59,8 @@ pub struct Member {
     pub is_foreign: bool,
     /// Whether connections to its quorum port fail.
     pub is_unreachable: bool,
+    /// Whether its data were replaced or truncated, and it has not been backed up while serving since.
+    pub is_rebuilding: bool,
     pub setup: Setup,
     /// `reconfigEnabled` at its next start.
     pub is_dynamic: bool,
@@ -104,6 +106,7 @@ impl Member {
             is_hung: false,
             is_foreign: false,
             is_unreachable: false,
+            is_rebuilding: false,
             setup: Setup::Usual,
             is_dynamic,
             unused_id: EnsembleId(number),
@@ -220,7 +223,8 @@ impl Member {
         let replayed = restoring.replayed();
         let recent = restoring.take_recent().map(|txn| Arc::new(Entry::new(txn))).collect();
         let stored = storage.stored()?;
-        if stored.is_fuzzy() {
+        let is_unfinished = storage.has_unfinished_snapshot()?;
+        if is_unfinished {
             restoring.accept_incomplete_log();
         }
         let (tree, mismatches) = restoring.finish();
@@ -249,7 +253,8 @@ impl Member {
         let record = if self.is_dynamic { stored.record } else { stored.static_record(logged.as_ref()) };
         let quorum =
             Quorum::new(me, tally, configuration.timing(), epochs, History::recovered(last, KEPT, recent))
-                .with_record(record, members.clone(), self.unused_id);
+                .with_record(record, members.clone(), self.unused_id)
+                .with_unfinished_snapshot(is_unfinished);
         let is_eager = failpoints::is_active("empty-member-votes");
         let quorum = quorum.with_empty_vote(if is_eager { EmptyVote::Always } else { EmptyVote::WithAll });
         config.ensemble.take_if(|_| matches!(self.setup, Setup::Alone));

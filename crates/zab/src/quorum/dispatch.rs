@@ -140,6 +140,10 @@ impl Quorum {
                     member.repair = Repair::Done;
                 }
                 member.save(commands);
+                // The leader was lost during the installation, and read-only mode may have begun on the old tree.
+                if matches!(self.role, Role::Looking(_)) {
+                    commands.push(Command::Local(Local::Retire));
+                }
             }
             Done::Logged(zxid) => member.history.logged(zxid),
             Done::Recorded(identity, voters) => {

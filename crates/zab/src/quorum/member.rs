@@ -13,7 +13,7 @@ use super::history::History;
 use super::identity::{self, EnsembleId, Identity, Origin, Restored};
 use super::members::{MemberKind, Members, Sid};
 use super::progress::Progress;
-use super::record::Record;
+use super::record::{Record, is_continued_elsewhere};
 use super::tally::Tally;
 use super::voters::Voters;
 use super::{Epochs, Left, MAX_BACKLOG, RESET, Timing};
@@ -106,7 +106,7 @@ impl LocalMember {
             self.record.terms = stored.terms;
         }
         // Such a server has continued in a later epoch. The members may have changed, and have created another id.
-        if stored.epoch > 0 && last.epoch() > stored.epoch {
+        if is_continued_elsewhere(stored.epoch, last) {
             let proposed = stored.ensemble.id().map(|id| Identity::Proposed(stored.epoch, id));
             self.record.ensemble = proposed.unwrap_or_default();
             return;

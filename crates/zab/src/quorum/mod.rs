@@ -206,6 +206,13 @@ impl Quorum {
         self
     }
 
+    /// Sets whether the data are an unfinished snapshot. A directory without a record can have one, too.
+    #[must_use]
+    pub fn with_unfinished_snapshot(mut self, is_unfinished: bool) -> Self {
+        self.member.record.is_fuzzy = is_unfinished;
+        self
+    }
+
     /// Sets where the data are from, if they were restored or forked, and no ensemble has used them since.
     #[must_use]
     pub fn with_origin(mut self, origin: Option<Origin>) -> Self {

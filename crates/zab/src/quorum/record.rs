@@ -69,6 +69,16 @@ impl Record {
     }
 }
 
+/// Whether a server that keeps no record, such as Apache's, has continued data that end at `last` in a later epoch than
+/// the recorded one ([`Record::epoch`]).
+pub(crate) fn is_continued_elsewhere(recorded_epoch: u32, last: Zxid) -> bool {
+    recorded_epoch > 0 && last.epoch() > recorded_epoch
+}
+
+/// How each warning begins about data that are used although [`Record::is_fuzzy`] is set.
+pub const UNFINISHED_SNAPSHOT: &str =
+    "this member stopped during a synchronization, so its data may have parts of transactions";
+
 impl fmt::Display for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Record { member, ensemble, committed, terms, epoch, is_diverged, is_static, configured, .. } =
@@ -186,12 +196,6 @@ pub enum StartRefusal {
 }
 
 impl Stored {
-    /// Whether the member stopped after it had installed a snapshot, and before it was in sync.
-    #[must_use]
-    pub fn is_fuzzy(&self) -> bool {
-        self.record.as_ref().is_some_and(|record| record.is_fuzzy)
-    }
-
     /// The last active configuration.
     #[must_use]
     pub fn members(&self) -> Option<&Members> {

@@ -20,7 +20,7 @@ use super::log_file::{Torn, read_log, unknown_txn};
 use super::os_disk::OsDisk;
 use super::recovery::replay;
 use super::snapshot::{check_snapshot, reader};
-use super::{Restore, StorageOptions, members};
+use super::{Restore, StorageOptions, members, unfinished};
 
 /// The snapshots and logs of a directory.
 #[derive(Debug, Clone)]
@@ -136,6 +136,15 @@ impl Archive {
     /// The directory cannot be listed.
     pub fn members(&self) -> Result<Option<PathBuf>, StorageError> {
         Ok(members::newest(&self.files, &self.directories)?.map(|(_, path)| path))
+    }
+
+    /// Whether the data are a leader's snapshot without the transactions that complete it. They can be read, but may
+    /// have parts of transactions.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn has_unfinished_snapshot(&self) -> Result<bool, StorageError> {
+        Ok(unfinished::find(&self.files, &self.directories)?.is_some())
     }
 
     /// Logs, oldest first.
@@ -345,4 +354,4 @@ impl From<ZxidFile> for ArchiveFile {
 }
 
 /// The limit for records in files. The tools do not know the server's `jute.maxbuffer`.
-const LARGE: usize = 64 << 20;
+pub(super) const LARGE: usize = 64 << 20;

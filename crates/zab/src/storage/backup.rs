@@ -125,8 +125,13 @@ pub enum BackupError {
         .0.display()
     )]
     NoLogs(PathBuf),
-    /// A snapshot from the leader is replacing the files.
-    #[error("this member is replacing its data ({} exists): try again when it serves", .0.display())]
+    /// A snapshot from the leader is replacing the files, or still lacks the transactions that complete it.
+    #[error(
+        "this member is replacing its data with a leader's snapshot (see {}), so they may have parts of transactions: \
+         try again when it serves, or use another member. If it has no leader any more, see \
+         docs/server/recovery.md#copy-a-member-with-an-unfinished-snapshot",
+        .0.display()
+    )]
     Synchronizing(PathBuf),
     /// The backup does not have the transaction to restore.
     #[error("the backup ends with {last}, before {wanted}: restore a later backup")]
@@ -266,7 +271,9 @@ impl Archive {
         let oldest = if depth == Depth::History { self.oldest()? } else { None };
         let oldest = oldest.filter(|oldest| newest.as_ref().is_some_and(|newest| oldest.zxid < newest.zxid));
         let snapshots: Vec<_> = oldest.iter().chain(&newest).collect();
-        // List the logs after checking the snapshot, so that they cover it.
+        // List the logs after checking the snapshot, so that they cover it. A leader's snapshot does not say how far
+        // they must go, so its synchronization must have ended by now.
+        self.refuse_unfinished_snapshot()?;
         let logs = self.directories.logs(&self.files)?;
         let logs = from_base(&logs, snapshots.first().map(|snapshot| snapshot.zxid));
         // The server keeps appending, so the backup ends where this replay does.
@@ -275,6 +282,8 @@ impl Archive {
         for log in logs {
             parts.extend(self.log_until(&log.path, last)?);
         }
+        // Another synchronization may have set logs aside meanwhile. If it has ended, the snapshots are gone too.
+        self.refuse_unfinished_snapshot()?;
         for snapshot in snapshots {
             self.refuse_incomplete(snapshot, last)?;
             parts.push(Part::whole(&self.files, &snapshot.path)?);
@@ -284,10 +293,6 @@ impl Archive {
         }
         if let Some(unusable) = found.first().filter(|snapshot| snapshot.zxid > last) {
             return Err(StorageError::NotCovered { path: unusable.path.clone(), reached: last }.into());
-        }
-        // A synchronization may have started since the first check.
-        if let Some((_, path)) = self.directories.find_installed(&self.files)? {
-            return Err(BackupError::Synchronizing(path));
         }
         Ok((parts, last))
     }

@@ -6,6 +6,7 @@ use super::archive::Archive;
 use super::backup::{BackupError, BackupFile, Part};
 use super::notes::Notes;
 use super::stopped::refuse_half_a_reset;
+use super::unfinished;
 
 impl Archive {
     /// Rejects a backup that differs from its manifest, and a server's directory whose logs are elsewhere or whose files
@@ -17,9 +18,7 @@ impl Archive {
             return self.unaltered_files().map(drop);
         }
         refuse_half_a_reset(&self.files, &self.directories)?;
-        if let Some((_, path)) = self.directories.find_installed(&self.files)? {
-            return Err(BackupError::Synchronizing(path));
-        }
+        self.refuse_unfinished_snapshot()?;
         let notes = Notes::read(&self.files, &self.directories.notes())?;
         if let Some(log) = self.directories.missing_log(&self.files, notes.as_ref())? {
             return Err(BackupError::LogsElsewhere(log));
@@ -30,6 +29,15 @@ impl Archive {
             Err(BackupError::NoLogs(self.directories.logs.clone()))
         } else {
             Ok(())
+        }
+    }
+
+    pub(super) fn refuse_unfinished_snapshot(&self) -> Result<(), BackupError> {
+        match unfinished::find(&self.files, &self.directories)? {
+            Some(path) if !failpoints::is_active("backup-of-an-unfinished-snapshot") => {
+                Err(BackupError::Synchronizing(path))
+            }
+            _ => Ok(()),
         }
     }
 

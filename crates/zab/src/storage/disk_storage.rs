@@ -26,6 +26,7 @@ use super::recovery::recover;
 use super::snapshot::FileSnapshotSink;
 use super::stopped::refuse_half_a_reset;
 use super::truncate::truncate;
+use super::unfinished;
 use super::{Restore, SnapshotSink, Storage, StorageOptions};
 use crate::quorum::Epochs;
 use crate::quorum::command::OldData;
@@ -42,6 +43,8 @@ pub struct DiskStorage {
     log: LogWriter,
     /// Whether release 0.1 has purged the directories.
     purges: bool,
+    /// Whether a snapshot was installed, and `currentEpoch` has not been written since.
+    is_synchronizing: bool,
     _locks: Vec<Box<dyn Send>>,
 }
 
@@ -105,6 +108,7 @@ impl DiskStorage {
         }
         let storage = DiskStorage {
             purges: notes.purges,
+            is_synchronizing: false,
             log: LogWriter::new(files.clone(), directories.clone(), options, notes),
             files,
             directories,
@@ -136,6 +140,19 @@ impl DiskStorage {
     /// A file cannot be read, or is invalid.
     pub fn stored(&self) -> Result<Stored, StorageError> {
         record::stored(&self.files, &self.directories)
+    }
+
+    /// Whether the data are a leader's snapshot without the transactions that complete it.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn has_unfinished_snapshot(&self) -> Result<bool, StorageError> {
+        Ok(unfinished::find(&self.files, &self.directories)?.is_some())
+    }
+
+    /// Declares such data complete, for a server that has no leader to complete them.
+    pub(crate) fn accept_unfinished_snapshot(&mut self) -> Result<(), StorageError> {
+        unfinished::clear(&self.files, &self.directories)
     }
 
     /// The mark that a restore or a fork has left, if any.
@@ -243,7 +260,8 @@ impl Storage for DiskStorage {
             OldData::Unverified => AsideReason::Unverified,
             OldData::Diverged => AsideReason::Diverged,
         };
-        record::mark_fuzzy(&self.files, &self.directories)?;
+        unfinished::mark(&self.files, &self.directories)?;
+        self.is_synchronizing = true;
         adopt(&self.files, &self.directories, zxid, kind)
     }
 
@@ -253,6 +271,7 @@ impl Storage for DiskStorage {
 
     fn set_current_epoch(&mut self, epoch: u32) -> Result<(), StorageError> {
         epochs::write_current(&self.files, &self.directories, epoch)?;
+        self.is_synchronizing = false;
         record::consume_initialize(&self.files, &self.directories)
     }
 
@@ -261,6 +280,9 @@ impl Storage for DiskStorage {
     }
 
     fn record(&mut self, record: &Record) -> Result<(), StorageError> {
-        record::write(&self.files, &self.directories, record)
+        // A record that was queued during the installation does not know of the snapshot yet.
+        let record = Record { is_fuzzy: record.is_fuzzy || self.is_synchronizing, ..record.clone() };
+        record::write(&self.files, &self.directories, &record)?;
+        unfinished::remove_file(&self.files, &self.directories)
     }
 }

@@ -50,6 +50,7 @@ mod snapshot;
 mod stopped;
 mod tar;
 mod truncate;
+mod unfinished;
 mod verify;
 
 #[cfg(test)]

@@ -36,12 +36,6 @@ pub(super) fn write(files: &Files, directories: &Directories, record: &Record) -
     files.replace(&directories.snapshots, NAME, &record.to_string())
 }
 
-/// Sets [`Record::is_fuzzy`], which must be durable before a leader's snapshot takes effect.
-pub(super) fn mark_fuzzy(files: &Files, directories: &Directories) -> Result<(), StorageError> {
-    let Some(record) = read(files, directories)? else { return Ok(()) };
-    write(files, directories, &Record { is_fuzzy: true, ..record })
-}
-
 /// The file `initialize`, if it exists.
 pub(super) fn initialize(files: &Files, directories: &Directories) -> Option<PathBuf> {
     Some(directories.snapshots.parent()?.join("initialize")).filter(|path| files.exists(path))

@@ -13,7 +13,7 @@ use super::error::StorageError;
 use super::notes::Notes;
 use super::origin::Recovery;
 use super::os_disk::OsDisk;
-use super::{Restore, StorageOptions, epochs, install, members, origin, record, recovery};
+use super::{Restore, StorageOptions, epochs, install, members, origin, record, recovery, unfinished};
 use crate::quorum::record::Stored;
 
 /// While this file exists, a reset has moved only some files, and no server starts.
@@ -45,6 +45,11 @@ impl Stopped {
     /// A file cannot be read, or is invalid.
     pub fn stored(&self) -> Result<Stored, StorageError> {
         record::stored(&self.files, &self.directories)
+    }
+
+    /// Whether the data are a leader's snapshot without the transactions that complete it. Read-only.
+    pub(crate) fn has_unfinished_snapshot(&self) -> Result<bool, StorageError> {
+        Ok(unfinished::find(&self.files, &self.directories)?.is_some())
     }
 
     /// Recovers as a server would, but without a lock or a change, so a server may be running. Returns the last zxid.
@@ -83,7 +88,8 @@ impl Stopped {
         };
         files.replace(&directories.snapshots, RESETTING, "")?;
         set.take_data(files, directories)?;
-        let others = epochs::NAMES.iter().chain([&origin::NAME]).map(|name| directories.snapshots.join(name));
+        let others = epochs::NAMES.iter().chain(&[origin::NAME, unfinished::NAME]);
+        let others = others.map(|name| directories.snapshots.join(name));
         for path in self.membership()?.into_iter().chain(others).filter(|path| files.exists(path)) {
             set.take(files, &path)?;
         }
@@ -111,6 +117,12 @@ impl Stopped {
         if id.is_some() || !is_marked {
             let source = format!("fork {}", id.map_or(0, |id| id.0));
             Recovery::from_source(&source, epoch).write(files, directories)?;
+        }
+        // The flag must outlast the record.
+        if self.has_unfinished_snapshot()? {
+            unfinished::write_file(files, directories)?;
+        } else {
+            unfinished::remove_file(files, directories)?;
         }
         // Remove the newest configuration last: the server refuses to start until it is gone.
         for path in self.membership()? {

@@ -11,7 +11,7 @@ use super::line::{Line, Lines};
 
 /// Prints each setting without which it would refuse the directory or delete data from it, and then a summary.
 pub(super) fn run(dirs: &Dirs, lines: &mut Lines) -> anyhow::Result<()> {
-    let archive = dirs.archive()?;
+    let archive = dirs.archive_to_inspect()?;
     let mut longest = 0;
     for file in archive.snapshots()? {
         archive.read_snapshot(&file.path, &mut |item| {

@@ -25,8 +25,8 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args, lines: &mut Lines) -> anyhow::Result<()> {
-    let own_files = args.dirs.archive()?;
-    let other_files = Dirs { dir: args.with.clone(), log_dir: None }.archive()?;
+    let own_files = args.dirs.archive_to_inspect()?;
+    let other_files = Dirs { dir: args.with.clone(), log_dir: None }.archive_to_inspect()?;
     let mut own = tree_at(&own_files, Moment::Now)?;
     let mut other = tree_at(&other_files, Moment::Now)?;
     rewind(&mut own, &own_files, &other)?;

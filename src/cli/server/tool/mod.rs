@@ -20,6 +20,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use jiff::Timestamp;
 use zab::ServerConfig;
+use zab::quorum::record::UNFINISHED_SNAPSHOT;
 use zab::storage::{Archive, Moment};
 use zk_wire::ids::Zxid;
 
@@ -154,6 +155,15 @@ impl Dirs {
         let archive = Archive::open(&self.dir, self.log_dir());
         let files = archive.snapshots()?.len() + archive.logs()?.len();
         anyhow::ensure!(files > 0, "there are neither snapshots nor logs in {}", self.dir.display());
+        Ok(archive)
+    }
+
+    /// For the tools that show a state. They read an unfinished snapshot too, since it may be all that is left.
+    fn archive_to_inspect(&self) -> anyhow::Result<Archive> {
+        let archive = self.archive()?;
+        if archive.has_unfinished_snapshot().unwrap_or(false) {
+            tracing::warn!(dir = %self.dir.display(), "{UNFINISHED_SNAPSHOT}");
+        }
         Ok(archive)
     }
 }

@@ -65,7 +65,7 @@ pub(super) struct HistoryArgs {
 
 /// Lists the znodes of a moment.
 pub(super) fn tree(args: &TreeArgs, lines: &mut Lines) -> anyhow::Result<()> {
-    let tree = tree_at(&args.dirs.archive()?, args.at)?;
+    let tree = tree_at(&args.dirs.archive_to_inspect()?, args.at)?;
     lines.print(&Line::of("state").with("zxid", tree.last_zxid().to_string()).with("znodes", tree.len()))?;
     tree.walk(|path, node| {
         let path = if path.is_empty() { "/" } else { path };
@@ -79,7 +79,7 @@ pub(super) fn tree(args: &TreeArgs, lines: &mut Lines) -> anyhow::Result<()> {
 
 /// Lists the znodes that differ.
 pub(super) fn diff(args: &DiffArgs, lines: &mut Lines) -> anyhow::Result<()> {
-    let archive = args.dirs.archive()?;
+    let archive = args.dirs.archive_to_inspect()?;
     let earlier = tree_at(&archive, args.from)?;
     let later = tree_at(&archive, args.to)?;
     let from = earlier.last_zxid();
@@ -111,7 +111,7 @@ pub(super) fn diff(args: &DiffArgs, lines: &mut Lines) -> anyhow::Result<()> {
 
 /// Lists the changes with their sessions.
 pub(super) fn history(args: &HistoryArgs, lines: &mut Lines) -> anyhow::Result<()> {
-    let archive = args.dirs.archive()?;
+    let archive = args.dirs.archive_to_inspect()?;
     let since = match args.since {
         Some(moment) => archive.resolve(moment)?,
         None => Zxid::ZERO,

@@ -32,6 +32,7 @@ use super::identity::{Identity, noted, packet_with};
 use super::learning::LEADER_CONNECT_TIMEOUT;
 use super::links::LinkId;
 use super::progress::Progress;
+use super::record::UNFINISHED_SNAPSHOT;
 use super::terms::{Term, Terms};
 use super::voters::StoredVersion;
 use super::{Learners, Left, LocalMember, Sid};
@@ -619,7 +620,12 @@ impl Leading {
         tracing::info!(epoch, last = %member.history.last(), "leading");
         self.phase = LeaderPhase::Serving(epoch);
         member.record.terms = self.terms.clone();
-        member.record.is_fuzzy = false;
+        if std::mem::take(&mut member.record.is_fuzzy) {
+            tracing::warn!(
+                "{UNFINISHED_SNAPSHOT}. It leads, so these are now the data of the ensemble: if other members have lost \
+                 theirs, see docs/server/recovery.md#copy-a-member-with-an-unfinished-snapshot"
+            );
+        }
         for (link, learner) in &mut self.learners {
             if learner.stage == JoinStage::Ready {
                 learner.serve(member.history.last());

@@ -251,3 +251,16 @@ fn a_member_that_restarts_with_a_fuzzy_tree_serves_no_reads_until_it_is_in_sync(
     restart(&mut world);
     assert_eq!(world.members[&1].serves, Some(Serving::ReadOnly));
 }
+
+#[test]
+fn read_only_mode_ends_when_a_slow_disk_completes_an_installation() {
+    let mut world = World::default();
+    let saved = Saved { epochs: Epochs { accepted: 1, current: 1 }, last: Zxid::new(1, 3), record: None };
+    let timing = Timing { read_only_after: Duration::from_secs(1), ..TIMING };
+    world.start_with(1, Tally::new(members(3, 0)), saved, timing);
+    world.run(3);
+    assert_eq!(world.members[&1].serves, Some(Serving::ReadOnly));
+    world.events.push_back((1, Event::Done(Done::Installed(Zxid::new(1, 9)))));
+    world.run(3);
+    assert_eq!(world.members[&1].serves, None);
+}

@@ -6,8 +6,6 @@ use zk_wire::ids::Zxid;
 
 use super::place::{Found, log, snapshot};
 use crate::quorum::command::OldData::{self, Behind, Diverged, Unverified};
-use crate::quorum::members::Sid;
-use crate::quorum::record::Record;
 use crate::server::snapshot::{snapshot_chunk, snapshot_head};
 use crate::storage::{
     Archive, DiskStorage, MemoryDisk, Retention, Stopped, Storage, StorageError, StorageOptions, Strike,
@@ -15,20 +13,20 @@ use crate::storage::{
 use crate::tree::restore::Restoring;
 use crate::tree::walk::Walk;
 
-const DATA: &str = "/data";
-const LOGS: &str = "/logs";
+pub(super) const DATA: &str = "/data";
+pub(super) const LOGS: &str = "/logs";
 
-fn open(disk: &MemoryDisk) -> Result<(DiskStorage, Zxid), StorageError> {
+pub(super) fn open(disk: &MemoryDisk) -> Result<(DiskStorage, Zxid), StorageError> {
     let options = StorageOptions { pre_alloc_bytes: 0, ..StorageOptions::default() };
     DiskStorage::open_on(disk.mount(), DATA.as_ref(), LOGS.as_ref(), options, &mut Found::default())
 }
 
-fn stopped(disk: &MemoryDisk) -> Stopped {
+pub(super) fn stopped(disk: &MemoryDisk) -> Stopped {
     Stopped::on(disk.mount(), DATA.as_ref(), LOGS.as_ref())
 }
 
 /// Ten transactions in two logs, with two snapshots.
-fn ten() -> MemoryDisk {
+pub(super) fn ten() -> MemoryDisk {
     let disk = MemoryDisk::new();
     let (mut storage, _) = open(&disk).unwrap();
     snapshot(&mut storage, 0).unwrap();
@@ -39,7 +37,7 @@ fn ten() -> MemoryDisk {
     disk
 }
 
-fn install(storage: &mut DiskStorage, zxid: i64, old: OldData) -> Result<(), StorageError> {
+pub(super) fn install(storage: &mut DiskStorage, zxid: i64, old: OldData) -> Result<(), StorageError> {
     let tree = Restoring::default().finish().0;
     let image =
         [snapshot_head(&tree), snapshot_chunk(&mut Walk::default(), &tree, usize::MAX >> 48).0].concat();
@@ -171,23 +169,6 @@ fn a_crash_during_an_install_leaves_the_old_data_in_use_or_aside() {
         }
     }
     assert!(installed > 10, "{installed}");
-}
-
-#[test]
-fn an_installed_snapshot_is_recorded_as_fuzzy_after_any_crash() {
-    let record = Record::new(Sid(1), true, "server.1=127.0.0.1:2888:3888".parse().unwrap());
-    for at in 0.. {
-        let disk = ten();
-        let (mut storage, _) = open(&disk).unwrap();
-        storage.record(&record).unwrap();
-        disk.strike(at, Strike::Crash(at));
-        if install(&mut storage, 0x20, Behind).is_ok() {
-            assert!(at > 10, "{at}");
-            break;
-        }
-        let (storage, last) = open(&disk).unwrap();
-        assert!(last == Zxid(10) || storage.stored().unwrap().is_fuzzy(), "{at}");
-    }
 }
 
 #[test]

@@ -15,3 +15,4 @@ mod refusals;
 mod repeats;
 mod snapshots;
 mod truncation;
+mod unfinished;
