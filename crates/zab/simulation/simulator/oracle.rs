@@ -341,6 +341,36 @@ impl Oracle {
         if found == expected { Ok(()) } else { Err(differs(format!("{found:?} instead of {expected:?}"))) }
     }
 
+    /// A restored tree is the result of the whole transactions that lead to its last one, committed or not.
+    pub fn whole_transactions(&self, member: usize, tree: &Tree) -> Result<(), Violation> {
+        let zxid = tree.last_zxid();
+        match self.digest(zxid).or_else(|| self.uncommitted_digest(zxid)) {
+            Some(digest) if digest == tree.digest() => Ok(()),
+            Some(_) => Err(format!("Backup: that of member {member} is not the tree after {zxid}")),
+            None => {
+                Err(format!("Backup: that of member {member} ends with {zxid}, which was never proposed"))
+            }
+        }
+    }
+
+    /// The digest after a proposal and all before it in its leader's log. Unlike the checks, this replays the whole run.
+    fn uncommitted_digest(&self, zxid: Zxid) -> Option<Digest> {
+        let mut history = Vec::new();
+        let mut at = zxid;
+        while let Some(proposal) = self.proposals.get(&at) {
+            history.push(&proposal.entry);
+            at = proposal.after;
+        }
+        if at != Zxid::ZERO && at != self.sequence[0].0 {
+            return None;
+        }
+        let mut tree = empty_tree(at);
+        for entry in history.into_iter().rev() {
+            tree.apply(entry);
+        }
+        Some(tree.digest())
+    }
+
     fn digest(&self, zxid: Zxid) -> Option<Digest> {
         let at = self.sequence.binary_search_by_key(&zxid, |(zxid, _)| *zxid).ok()?;
         Some(self.sequence[at].1)

@@ -52,6 +52,9 @@ const MET: &[&str] = &[
     "sessions that expire",
     "disks that fail at runtime",
     "startups aborted by a fault",
+    "backups",
+    "backups with uncommitted writes",
+    "backups refused during a synchronization",
 ];
 
 /// Invariant (server): Under any fault, members agree on one order of writes, no acknowledged write is lost, and a
@@ -166,6 +169,15 @@ fn old_bugs_of_this_server_are_found() {
     ] {
         is_found(bug, first, |seed| run(seed, STEPS).err());
     }
+}
+
+/// The bug: a member is backed up between a leader's snapshot and the transactions that complete it.
+///
+/// Invariant (server): A backup that succeeds restores to the result of whole transactions of its member's history.
+#[test]
+fn a_backup_with_parts_of_transactions_is_found() {
+    let torn = |seed| run(seed, STEPS).err().filter(|violation| violation.contains("is not the tree after"));
+    is_found("backup-of-an-unfinished-snapshot", 8, torn);
 }
 
 /// The bug: a static follower is made a voter and does not notice, so a restarted member finds no quorum to join.

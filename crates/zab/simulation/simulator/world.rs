@@ -2,6 +2,7 @@
 
 mod accidents;
 mod audience;
+mod backups;
 mod connections;
 mod failures;
 mod members;

@@ -29,10 +29,12 @@ impl World {
     }
 
     pub(super) fn start(&mut self, member: usize) -> Result<(), Violation> {
-        let place = &mut self.members[member];
-        if place.life.is_some() || place.is_retired {
+        if self.members[member].life.is_some() || self.members[member].is_retired {
             return Ok(());
         }
+        // The disk is as the last process, or a crash, has left it.
+        self.back_up(member)?;
+        let place = &mut self.members[member];
         let durable = place.durable();
         if self.faults.has(Fault::TornWrite) && self.chance.below(4) == 0 {
             place.is_faulty = true;
@@ -183,6 +185,8 @@ impl World {
 
     fn disk(&mut self, member: usize, job: Job) {
         let lives = self.members[member].lives;
+        self.members[member].is_rebuilding |=
+            matches!(job, Job::Disk(DiskRequest::Install(..) | DiskRequest::TruncateLog(_)));
         let Some(life) = &mut self.members[member].life else { return };
         life.drive.push(job);
         if !std::mem::replace(&mut life.is_writing, true) {
@@ -221,6 +225,7 @@ impl World {
             self.counts.add("snapshots");
             self.after(time, Action::Snapshot(member, lives));
         }
+        self.back_up_after_write(member)?;
         for done in early {
             self.input(member, Input::Quorum(Event::Done(done)))?;
         }
