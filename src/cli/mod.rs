@@ -3,6 +3,7 @@
 mod chart;
 mod complete;
 mod config;
+mod digests;
 pub(crate) mod help;
 mod keeper;
 pub(crate) mod kubernetes;

@@ -11,6 +11,7 @@ use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publisher::Revocations;
 use zoobridge_io::zookeeper::{Access, CapacityWarning};
 
+use crate::cli::digests::DigestLog;
 use crate::cli::tools::verdicts::VerdictCounts;
 use crate::config::Permission;
 
@@ -136,6 +137,8 @@ pub(super) struct Voters {
     pub(super) leaders: Vec<String>,
     /// The pods of their headless Service that are not members.
     pub(super) other_pods: Vec<String>,
+    /// The address and the digests of each one that serves and answers `hash`.
+    pub(super) digest_logs: Vec<(String, DigestLog)>,
 }
 
 /// The facts read through a session with the bridge's identity.

@@ -2,6 +2,7 @@
 
 mod capacity;
 mod connections;
+mod digests;
 mod providers;
 mod revocations;
 mod watches;
@@ -256,7 +257,7 @@ fn server(Server { address, srvr, .. }: &Server, is_unavailable: bool) -> Check 
 
 fn voters(voters: &Known<Voters>) -> Vec<Check> {
     let check = "voters";
-    let Voters { all, missing, leaders, other_pods } = match voters {
+    let Voters { all, missing, leaders, other_pods, digest_logs } = match voters {
         Ok(voters) => voters,
         Err(why) => return vec![Check::new(check, Severity::CannotTell, why)],
     };
@@ -283,6 +284,7 @@ fn voters(voters: &Known<Voters>) -> Vec<Check> {
             "back up each of them, since the writes of one will be lost. Then give all members the same server.N lines",
         ));
     }
+    checks.extend(digests::check(digest_logs, *all));
     if !other_pods.is_empty() {
         let pods = other_pods.join(",");
         let remedy = format!("run `zoobridge server members --add {pods}` in a server's pod, or scale down");

@@ -12,6 +12,7 @@ use zoobridge_io::zookeeper::{Acls, Ensemble, IdentityFiles};
 
 use super::facts::{Known, Server, Voters};
 use super::gather::{Kubernetes, within};
+use crate::cli::digests::DigestLog;
 use crate::config::Config;
 
 /// The port of a member whose line has none, if `zookeeper.connect` does not have it either.
@@ -34,21 +35,26 @@ pub(super) async fn voters(
         ));
     };
     let voters = members.iter().filter(|member| member.kind == MemberKind::Participant);
-    let by_name = join_all(voters.map(async |voter| (&voter.host, srvr(config, servers, voter).await)));
+    let by_name = join_all(voters.map(async |voter| (voter, query_voter(config, servers, voter).await)));
     // After a pod is replaced, DNS caches have its old address for some time.
     let by_address = async {
         let pods = pods(kubernetes, &members).await.unwrap_or_default();
         let queries = pods
             .members
             .iter()
-            .map(async |(host, member)| (host.clone(), srvr(config, servers, member).await));
+            .map(async |(host, member)| (host.clone(), query_voter(config, servers, member).await));
         let answers = BTreeMap::from_iter(join_all(queries).await);
         (answers, pods.others)
     };
     let (by_name, (mut by_address, other_pods)) = tokio::join!(by_name, by_address);
     let mut voters = Voters { all: by_name.len(), other_pods, ..Voters::default() };
-    for (host, answer) in by_name {
-        match by_address.remove(host).filter(|answer| answer.as_deref().is_ok_and(votes)).unwrap_or(answer) {
+    for (voter, answers) in by_name {
+        let host = &voter.host;
+        let of_pod = by_address.remove(host).filter(|answers| answers.srvr.as_deref().is_ok_and(votes));
+        let Answers { srvr, digest_log } = of_pod.unwrap_or(answers);
+        let address = client_address(servers, voter, voter.client.as_ref());
+        voters.digest_logs.extend(digest_log.map(|log| (address.to_string(), log)));
+        match srvr {
             Ok(answer) if answer.contains("Mode: leader") => voters.leaders.push(host.clone()),
             Ok(answer) if votes(&answer) => {}
             Ok(_) => voters.missing.push(format!("{host} is not serving")),
@@ -68,35 +74,65 @@ pub(super) fn members(text: &str) -> Vec<Member> {
     text.lines().filter_map(|line| line.strip_prefix("server.")?.split_once('=')?.1.parse().ok()).collect()
 }
 
-/// Asks a voter on its plain port, and in the way that the bridge connects, which may be TLS on another port.
-async fn srvr(config: &Config, servers: &[Server], voter: &Member) -> Known<String> {
-    let known = servers.iter().filter_map(|server| server.address.rsplit_once(':'));
-    let connect_port =
-        known.max_by_key(|(host, _)| *host == voter.host).and_then(|(_, port)| port.parse().ok());
-    let connect_port = connect_port.unwrap_or(CLIENT_PORT);
+/// What a voter has responded.
+struct Answers {
+    srvr: Known<String>,
+    /// `None` if it does not serve, or does not allow `hash`.
+    digest_log: Option<DigestLog>,
+}
+
+async fn query_voter(config: &Config, servers: &[Server], voter: &Member) -> Answers {
+    let srvr = send_word(config, servers, voter, "srvr", votes).await;
+    if !srvr.as_deref().is_ok_and(votes) {
+        return Answers { srvr, digest_log: None };
+    }
+    // A port that expects TLS closes the connection, which looks like a server without digests.
+    let has_digests = |answer: &str| DigestLog::parse(answer).is_some_and(|log| !log.is_empty());
+    let hash = send_word(config, servers, voter, "hash", has_digests).await;
+    Answers { srvr, digest_log: hash.ok().and_then(|answer| DigestLog::parse(&answer)) }
+}
+
+/// Asks a voter on its plain port. Unless that answer `is_useful`, also asks in the way that the bridge connects, which
+/// may be TLS on another port.
+async fn send_word(
+    config: &Config,
+    servers: &[Server],
+    voter: &Member,
+    word: &str,
+    is_useful: fn(&str) -> bool,
+) -> Known<String> {
     let address = |client: &Option<HostPort>| -> Known<ConnectString> {
-        let named = client
-            .as_ref()
-            .map(|address| &address.host)
-            .filter(|host| !["0.0.0.0", "::"].contains(&host.as_str()));
-        let host = named.unwrap_or(&voter.host).clone();
-        let port = client.as_ref().map_or(connect_port, |address| address.port);
-        HostPort { host, port }.to_string().parse().map_err(|error| format!("{error}"))
+        client_address(servers, voter, client.as_ref())
+            .to_string()
+            .parse()
+            .map_err(|error| format!("{error}"))
     };
     within(async {
         let server = address(&voter.client)?;
         let timeout = config.zookeeper.session_timeout;
         let plain = Ensemble::new(server.clone(), timeout, IdentityFiles::default(), Acls::defaults(false));
-        match plain.word(&server, "srvr").await {
-            Ok(answer) if votes(&answer) => Ok(answer),
+        match plain.word(&server, word).await {
+            Ok(answer) if is_useful(&answer) => Ok(answer),
             answer if config.zookeeper.tls.is_none() => answer,
             answer => {
                 let bridge = config.zookeeper.ensemble().map_err(|error| error.to_string())?;
-                bridge.word(&address(&voter.secure_client)?, "srvr").await.or(answer)
+                bridge.word(&address(&voter.secure_client)?, word).await.or(answer)
             }
         }
     })
     .await
+}
+
+/// Where to reach a voter whose line has this client address. Without one, the port is that of `zookeeper.connect`.
+fn client_address(servers: &[Server], voter: &Member, client: Option<&HostPort>) -> HostPort {
+    let known = servers.iter().filter_map(|server| server.address.rsplit_once(':'));
+    let connect_port =
+        known.max_by_key(|(host, _)| *host == voter.host).and_then(|(_, port)| port.parse().ok());
+    let named =
+        client.map(|address| &address.host).filter(|host| !["0.0.0.0", "::"].contains(&host.as_str()));
+    let host = named.unwrap_or(&voter.host).clone();
+    let port = client.map_or(connect_port.unwrap_or(CLIENT_PORT), |address| address.port);
+    HostPort { host, port }
 }
 
 /// The pods behind the members' headless Service.

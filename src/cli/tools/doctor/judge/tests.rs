@@ -5,6 +5,7 @@ use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::Access;
 
 use super::*;
+use crate::cli::digests::DigestLog;
 use crate::config::Permission;
 
 const SRVR: &str = "Zookeeper version: 3.8.4-9316c2a7a97e, built on 2024-02-12\nLatency min/avg/max: 0/0/0\nMode: follower\n";
@@ -282,7 +283,7 @@ fn missing_voters_are_judged_by_the_failures_that_remain_tolerable() {
             all,
             missing: owned(missing),
             other_pods: owned(other_pods),
-            leaders: Vec::new(),
+            ..Voters::default()
         })))
     };
     assert_eq!(judged(5, &["a"], &[]), ["Warning: voters: 4 of 5 are serving: a"]);
@@ -292,6 +293,30 @@ fn missing_voters_are_judged_by_the_failures_that_remain_tolerable() {
     );
     assert_eq!(judged(3, &["a", "b"], &[]), ["CannotTell: voters: they cannot be reached from here: a; b"]);
     assert_eq!(judged(3, &[], &["zk-3", "zk-4"]), ["Warning: pods without a vote: zk-3,zk-4"]);
+}
+
+#[test]
+fn only_different_digests_of_one_zxid_are_a_problem() {
+    let judged = |responses: &[&str]| {
+        let logs = responses.iter().map(|response| DigestLog::parse(response).unwrap());
+        let digest_logs = ["a", "b", "c"].map(String::from).into_iter().zip(logs).collect();
+        let checks = voters(&Ok(Voters { all: 3, digest_logs, ..Voters::default() }));
+        let check = checks.into_iter().find(|check| check.check == "digests");
+        check.map(|check| format!("{:?}: {}", check.severity, check.found))
+    };
+    let current = "80: 1\n100: 2\n";
+    for (responses, expected) in [
+        (&[current, current, "80: 1\n"][..], Some("Ok: equal on 3 of 3 voters at zxid 0x80")),
+        (&[current, current, ""], Some("Ok: equal on 2 of 3 voters at zxid 0x100")),
+        (&[current, "", ""], None),
+        (&[], None),
+        (
+            &[current, current, "100: 9\n"],
+            Some("Problem: the voters' data differ at zxid 0x100: a has 2, b has 2, c has 9"),
+        ),
+    ] {
+        assert_eq!(judged(responses).as_deref(), expected, "{responses:?}");
+    }
 }
 
 #[test]
