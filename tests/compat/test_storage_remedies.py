@@ -11,10 +11,11 @@ from pathlib import Path
 
 import pytest
 
+from e2e import pages
 from framework import doctor
 from framework.membership import THREE, Members, follow, last_option, started
 from framework.process import TIMEOUT, attempt, eventually, run
-from framework.programs import zoobridge
+from framework.programs import ROOT, zoobridge
 from framework.zookeeper import Server, connect, disconnect
 
 LOG_HEADER = 16
@@ -22,6 +23,8 @@ LOG_HEADER = 16
 RECORD = struct.Struct(">QI")
 # The offset of the operation in an entry.
 OPERATION = 28
+# Sessions must outlast the elections of a test.
+LONG_SESSIONS = "maxSessionTimeout=60000"
 
 
 def files(directory, kind):
@@ -85,7 +88,7 @@ def lose_znode(server):
 
 def with_wrong_member(processes, wrong, *followers):
     """Member 3 leads. One member lacks `/data`, and has another znode instead."""
-    members = started(processes)
+    members = started(processes, LONG_SESSIONS)
     create(members[1], "/data", b"right")
     members.serve(*THREE)
     members.stop(*THREE)
@@ -109,8 +112,13 @@ def write_many(server, count):
 
 def compare(members):
     """The result of `verify --server` for all members that run."""
+    members.serve(*members.running())
     write_many(members[3], 128)
     members.serve(*members.running())
+    return verify_servers(members)
+
+
+def verify_servers(members):
     servers = ",".join(members[myid].address for myid in members.running())
     return attempt(zoobridge(), "server", "tool", "verify", "--server", servers)
 
@@ -251,7 +259,92 @@ def test_follower_that_misses_a_few_large_writes_keeps_its_files(processes):
     assert "sending a learner a snapshot" not in members[3].log()[members.earlier_log[3] :]
 
 
-def test_data_are_chosen_without_a_majority(processes):
+def test_member_that_differs_is_reported_until_it_is_reset(processes):
+    members = with_wrong_member(processes, 1, 1, 2)
+    config = doctor.config_for(members)
+    advice = compare(members).stderr
+    doctor.names(config, "digests: problem: the voters' data differ", f"{members[1].address} has", "Diverged data")
+    # A restart forgets the digests, and keeps the difference.
+    members.start(1)
+    eventually("it serves", members[1].mode)
+    restarted = verify_servers(members)
+    assert restarted.returncode == 1 and f"cannot compare {members[1].address}" in restarted.stderr
+    assert "good" not in restarted.stdout and "digests" not in doctor.findings(config)
+    assert "the trees differ" in compare(members).stderr
+    follow(members, 1, advice, "reset")
+    members.start(1)
+    assert compare(members).returncode == 0 and "digests" not in doctor.findings(config)
+
+
+def test_provider_that_only_a_wrong_leader_has_registered_is_restarted(processes, tmp_path):
+    members = with_wrong_member(processes, 3, 1, 2)
+    provider = connect(",".join(members[myid].address for myid in THREE), timeout=60)
+    provider.create("/lost/provider", ephemeral=True)
+    session = provider.client_id[0]
+    advice = compare(members).stderr
+    members.stop(3)
+    members.serve(1, 2)
+    members.start(3)
+    for myid, name in ((3, "minority"), (1, "majority")):
+        members.serve(myid)
+        members.tool("backup", "--dir", members[myid].data, "--history", "--to", tmp_path / name)
+    listed = members.tool("compare", "--dir", tmp_path / "minority", "--with", tmp_path / "majority", "--data").stdout
+    follow(members, 3, advice, "reset")
+    members.start(3)
+    members.serve(*THREE)
+    create(members[1], "/lost")
+    assert provider.retry(provider.get_children, "/lost") == [] and provider.client_id[0] == session
+
+    step = "estart each client whose znode"
+    assert step in advice and step in (ROOT / pages.RECOVERY).read_text()
+    (owner,) = re.findall(r"^extra path=/lost/provider .* owner=(\w+)", listed, re.MULTILINE)
+    assert int(owner, 16) == session
+    eventually("`cons` shows the owner", lambda: any(f"sid={owner}," in members[myid].word("cons") for myid in THREE))
+    disconnect(provider)
+    connect(members[1].address).create("/lost/provider", b"again", ephemeral=True)
+    assert [read(members[myid], "/lost/provider") for myid in THREE] == [b"again"] * 3
+    assert compare(members).returncode == 0
+
+
+def test_followers_are_reset_in_turn_if_all_members_differ(processes):
+    members = with_wrong_member(processes, 1, 1, 2)
+    members.stop(*THREE)
+    rewrite(members[2].data, b"/data", lambda entry: entry.replace(b"/data", b"/gone"))
+    members.lead(3, 1, 2)
+    client = connect(members[3].address)
+    client.create("/registered", ephemeral=True)
+    states = []
+    client.add_listener(states.append)
+    advice = compare(members).stderr
+    assert "you must choose the data to keep" in advice and "on the others, one at a time" in advice
+    for myid in (1, 2):
+        follow(members, myid, advice, "reset")
+        client.create(f"/without-{myid}")
+        members.start(myid)
+        members.serve(myid)
+    assert_right(members, *THREE)
+    assert compare(members).returncode == 0 and client.exists("/registered") and not states
+
+
+def test_provider_that_registered_after_the_rescued_data_is_restarted(processes):
+    members = started(processes, LONG_SESSIONS)
+    provider = connect(",".join(members[myid].address for myid in THREE), timeout=60)
+    session = provider.client_id[0]
+    members.serve(1)
+    members.stop(1)
+    members.serve(2, 3)
+    provider.retry(provider.create, "/provider", ephemeral=True)
+    members.stop(2, 3)
+    rescue = ("rescue", "--config", members[1].config)
+    steps = members.tool(*rescue, *last_option(members.tool(*rescue).stderr)).stderr
+    members.start(1)
+    # The provider has seen a later zxid, and is rejected until the new epoch has one.
+    eventually("it accepts a write", lambda: members.write(1))
+    assert provider.retry(provider.exists, "/provider") is None and provider.client_id[0] == session
+    assert "next: restart each client that may have registered" in steps
+
+
+def test_data_that_only_a_follower_has_are_rescued(processes):
     members = with_wrong_member(processes, 3, 1)
     assert "you must choose the data to keep" in compare(members).stderr
     members.stop(1, 3)

@@ -35,12 +35,17 @@ pub(super) const KEYS: &[Group] = &[
         keys: &["emulate353TTLNodes"],
     },
     Group {
+        treatment: Warned(
+            "observers connect only to the leader, so an Apache observer with observerMasterPort cannot join through \
+             this server: migrate such observers before the voters",
+        ),
+        keys: &["observerMasterPort", "observerMaster.sizeLimit"],
+    },
+    Group {
         treatment: Warned("members of an ensemble do not need it in zoobridge"),
         keys: &[
             "connectToLearnerMasterLimit",
             "electionAlg",
-            "observerMasterPort",
-            "observerMaster.sizeLimit",
             "syncEnabled",
             "observer.syncEnabled",
             "observer.reconnectDelayMs",

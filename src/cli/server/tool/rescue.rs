@@ -49,8 +49,10 @@ pub(super) fn run(args: &RescueArgs, lines: &mut Lines) -> anyhow::Result<()> {
     } else {
         "this member is the only voter until a majority of the voters in zoo.cfg has joined it"
     };
+    let restart = "restart each client that may have registered or taken a lock after this member's last transaction: \
+                   it keeps its session, and does not notice that its znode is gone";
     print_next_steps(
         lines,
-        &["on every other member, run `zoobridge server tool reset`", "start all members", grow],
+        &["on every other member, run `zoobridge server tool reset`", "start all members", grow, restart],
     )
 }
