@@ -4,10 +4,12 @@
 //!   znodes ──match to pods──▶ providers ──group──▶ applications ──▶ Service, annotations, grants
 //! ```
 
+pub mod address;
 mod annotations;
 mod providers;
 mod rules;
 mod service;
+pub mod yaml;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

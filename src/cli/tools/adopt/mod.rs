@@ -1,12 +1,10 @@
 //! `zoobridge adopt`: prints the rules, Services and patches that publish what pods register themselves.
 
-mod address;
 mod cluster;
 mod json_patch;
 mod patch;
 mod properties;
 mod rules;
-mod yaml;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
@@ -17,7 +15,7 @@ use anyhow::bail;
 use serde::Serialize;
 use serde_json::{Value, json};
 use zk_wire::ids::SessionId;
-use zoobridge_core::adopt::{Adopted, Adoption, Live, NamespaceRule, adopt};
+use zoobridge_core::adopt::{Adopted, Adoption, Live, NamespaceRule, address, adopt, yaml};
 use zoobridge_core::format::{Format, printable};
 use zoobridge_core::model::{ANNOTATION_PREFIX, ServiceKey};
 use zoobridge_core::publish::{Annotations, ExportSource};

@@ -1,22 +1,25 @@
-//! Extends the address of a Dubbo registry, so that the application registers below the staging root. Pure.
+//! Extends the address of a Dubbo registry, so that the application registers below the staging root.
 
 use std::net::IpAddr;
 
 /// The roots, each with the chroot.
-pub(super) struct Staging {
-    pub(super) root: String,
-    pub(super) dubbo_root: String,
+#[derive(Debug)]
+pub struct Staging {
+    /// The staging root.
+    pub root: String,
+    /// The root that consumers read.
+    pub dubbo_root: String,
 }
 
 /// They separate the registries in one address (Dubbo's `REGISTRY_SPLIT_PATTERN`).
-pub(super) const SEPARATORS: [char; 2] = ['|', ';'];
+pub const SEPARATORS: [char; 2] = ['|', ';'];
 /// The parameters that the new address sets itself.
 const REPLACED: [&str; 5] = ["group", "register", "subscribe", "register-mode", "registry-type"];
 
 impl Staging {
     /// Two registries in place of `current`: one for discovery, and one below the staging root. The error says why
     /// that is not safe. It never quotes the address, which may have a password.
-    pub(super) fn address(&self, current: &str, with_instances: bool) -> Result<String, &'static str> {
+    pub fn address(&self, current: &str, with_instances: bool) -> Result<String, &'static str> {
         if !current.starts_with("zookeeper://") {
             return Err("the registry's address does not begin with zookeeper://");
         }
@@ -48,7 +51,7 @@ impl Staging {
     }
 
     /// Whether an address has the staging registry already.
-    pub(super) fn is_in(&self, address: &str) -> bool {
+    pub fn is_in(&self, address: &str) -> bool {
         address.contains(&self.group())
     }
 
@@ -58,7 +61,7 @@ impl Staging {
 }
 
 /// The address of these servers, each `host:port`. `None` if one is on the loopback interface, and the pods are not.
-pub(super) fn of_servers(servers: &[String], are_pods_local: bool) -> Option<String> {
+pub fn of_servers(servers: &[String], are_pods_local: bool) -> Option<String> {
     let is_local = |server: &String| {
         let host = server.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
         host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
@@ -68,7 +71,7 @@ pub(super) fn of_servers(servers: &[String], are_pods_local: bool) -> Option<Str
 }
 
 /// The variables in the hosts and ports of an address, in the syntax of Kubernetes or of a shell.
-pub(super) fn variables(address: &str) -> impl Iterator<Item = &str> {
+pub fn variables(address: &str) -> impl Iterator<Item = &str> {
     let servers = address.split('?').next().and_then(|text| text.rsplit('@').next()).unwrap_or_default();
     let references = servers.split('$').skip(1).map(|text| text.trim_start_matches(['(', '{']));
     references.filter_map(|text| text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next())

@@ -1,7 +1,8 @@
 //! Writes YAML in which every string stays the same string, for any parser, and which is safe for a terminal.
 
 use serde_json::Value;
-use zoobridge_core::format::printable_json;
+
+use crate::format::printable_json;
 
 /// Words that some parser reads as something else than a string.
 const KEYWORDS: [&str; 12] =
@@ -10,12 +11,12 @@ const KEYWORDS: [&str; 12] =
 const MAX_INLINE: usize = 90;
 
 /// An object as a document.
-pub(super) fn document(value: &Value) -> String {
+pub fn document(value: &Value) -> String {
     lines(value).into_iter().map(|line| line + "\n").collect()
 }
 
 /// Escapes the characters that terminals accept and YAML does not.
-pub(super) fn escaped(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     text.replace('\u{feff}', "\\ufeff").replace('\u{fffe}', "\\ufffe").replace('\u{ffff}', "\\uffff")
 }
 
