@@ -46,7 +46,7 @@ fn each_refusal_is_explained_in_its_own_section() {
 }
 
 /// String literals in CamelCase that are kinds of objects, values of other fields, or names in the schema.
-const NOT_REASONS: &str = "Apply Binding BindingGrant Entry ExternalName Form \
+const NOT_REASONS: &str = "Apply Binding BindingGrant Deployment Entry ExternalName Form \
                            ConfigMap EndpointSlice Endpoints Hold Lease Namespace Node Pod Revision Secret Service Services Znode \
                            ContainersReady ReadinessGatesNotReady Ready \
                            False Normal Warning PreferDualStack Publish True EnsembleName Import ImportKeys None PortText String No Null Off On Yes";

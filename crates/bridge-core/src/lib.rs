@@ -16,6 +16,7 @@ pub mod groups;
 pub mod guard;
 pub mod import;
 mod list;
+pub mod manifest;
 pub mod metric_label;
 pub mod model;
 pub mod owner;

@@ -16,10 +16,52 @@ pub const SEPARATORS: [char; 2] = ['|', ';'];
 /// The parameters that the new address sets itself.
 const REPLACED: [&str; 5] = ["group", "register", "subscribe", "register-mode", "registry-type"];
 
+/// What both halves of a new address take from the current one.
+struct Inherited<'a> {
+    server: &'a str,
+    /// The group of the first half, and the application's own parameters. Each ends with `&`.
+    group: String,
+    kept: String,
+    subscribe: &'a str,
+}
+
 impl Staging {
     /// Two registries in place of `current`: one for discovery, and one below the staging root. The error says why
     /// that is not safe. It never quotes the address, which may have a password.
     pub fn address(&self, current: &str, with_instances: bool) -> Result<String, &'static str> {
+        let Inherited { server, group, kept, subscribe } = self.inherited(current)?;
+        Ok(format!(
+            "{server}?{group}{kept}register=false&subscribe={subscribe}|{server}{}{kept}register=true&\
+             subscribe=false&register-mode={}&registry-type=interface",
+            self.group(),
+            register_mode(with_instances),
+        ))
+    }
+
+    /// Like [`Staging::address`], for Dubbo 2.7.5 and later. `accepts` lists the protocols of the URLs that a registry
+    /// writes, so the first one registers the application as a consumer, and never as a provider. `register=false`
+    /// stops both, and Dubbo 3.0 to 3.2.0 forget it when a dynamic rule makes them export again.
+    pub(crate) fn address_accepting(
+        &self,
+        current: &str,
+        with_instances: bool,
+        protocols: &[&str],
+    ) -> Result<String, &'static str> {
+        let Inherited { server, group, kept, subscribe } = self.inherited(current)?;
+        if kept.split('&').any(|pair| pair.starts_with("accepts=")) {
+            return Err("the registry's address has its own parameter `accepts`");
+        }
+        // The second registry needs a list of its own, because Dubbo 3 takes the first one's as the default.
+        Ok(format!(
+            "{server}?{group}{kept}accepts=consumer&register-mode=interface&subscribe={subscribe}|{server}{}{kept}\
+             accepts={}&subscribe=false&register-mode={}&registry-type=interface",
+            self.group(),
+            protocols.join(","),
+            register_mode(with_instances),
+        ))
+    }
+
+    fn inherited<'a>(&self, current: &'a str) -> Result<Inherited<'a>, &'static str> {
         if !current.starts_with("zookeeper://") {
             return Err("the registry's address does not begin with zookeeper://");
         }
@@ -41,13 +83,7 @@ impl Staging {
         let root = Some(self.dubbo_root.trim_start_matches('/')).filter(|root| *root != "dubbo");
         let group = parameter("group").or(root).map(|group| format!("group={group}&")).unwrap_or_default();
         let subscribe = parameter("subscribe").unwrap_or("true");
-        let mode = if with_instances { "all" } else { "interface" };
-        // The first address inherits all parameters of the second, except the one that comes first there.
-        Ok(format!(
-            "{server}?{group}{kept}register=false&subscribe={subscribe}|{server}{}{kept}register=true&\
-             subscribe=false&register-mode={mode}&registry-type=interface",
-            self.group(),
-        ))
+        Ok(Inherited { server, group, kept, subscribe })
     }
 
     /// Whether an address has the staging registry already.
@@ -55,9 +91,14 @@ impl Staging {
         address.contains(&self.group())
     }
 
+    /// The first address inherits all parameters of the second, except the one that comes first there.
     fn group(&self) -> String {
         format!("?group={}/dubbo&", self.root.trim_start_matches('/'))
     }
+}
+
+fn register_mode(with_instances: bool) -> &'static str {
+    if with_instances { "all" } else { "interface" }
 }
 
 /// The address of these servers, each `host:port`. `None` if one is on the loopback interface, and the pods are not.

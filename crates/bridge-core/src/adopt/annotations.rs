@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::Value;
+
 use super::providers::ProviderPod;
 use super::{Adopted, ServiceClaims, is_dubbo};
 use crate::exports::behavior;
 use crate::format::{Export, Format, FormatRequest, ServiceExport, annotations_of, shortened};
-use crate::model::{Host, Service, ServiceKey, ViewName};
+use crate::model::{ANNOTATION_PREFIX, Host, Service, ServiceKey, ViewName};
 use crate::publish::source::{ADDRESS_ANNOTATION, ANNOTATION};
 use crate::publish::{Annotations, ExportSource, MAX_VIEWS};
 
@@ -93,10 +95,7 @@ pub(super) fn describe(providers: &[&ProviderPod<'_>], source: ExportSource) -> 
     }
     let hosts = || providers.iter().flat_map(|provider| &provider.hosts);
     if hosts().any(Host::is_ipv6) {
-        adopted.annotations.insert("families".to_owned(), "prefer-ipv6".to_owned());
-        if adopted.grants.contains_key(&Format::Dubbo) {
-            adopted.annotations.insert("dubbo-ipv6".to_owned(), "true".to_owned());
-        }
+        adopted.annotations.extend(ipv6_annotations(adopted.grants.contains_key(&Format::Dubbo)));
     }
     if hosts().any(|host| host.ip().is_none()) {
         let note = "its pods register host names, and the bridge publishes addresses: each pod is listed twice until it \
@@ -104,6 +103,25 @@ pub(super) fn describe(providers: &[&ProviderPod<'_>], source: ExportSource) -> 
         adopted.notes.insert(note.to_owned());
     }
     adopted
+}
+
+/// Annotations with their prefix.
+pub fn prefixed(annotations: &Annotations) -> Value {
+    annotations.iter().map(|(name, value)| (format!("{ANNOTATION_PREFIX}{name}"), value.as_str())).collect()
+}
+
+/// The annotations for providers that register IPv6 addresses.
+pub(crate) fn ipv6_annotations(has_interfaces: bool) -> Annotations {
+    let mut annotations = Annotations::from([("families".to_owned(), "prefer-ipv6".to_owned())]);
+    if has_interfaces {
+        annotations.insert("dubbo-ipv6".to_owned(), "true".to_owned());
+    }
+    annotations
+}
+
+/// The words of a setting. A host name or an IPv4 address is one word.
+pub(crate) fn words(value: &str) -> impl Iterator<Item = &str> {
+    value.split(|c: char| !c.is_alphanumeric() && !"-.".contains(c))
 }
 
 fn use_staging(adopted: &mut Adopted) {
@@ -151,9 +169,9 @@ fn why_pods_differ(providers: &[&ProviderPod<'_>]) -> Option<String> {
             for (name, value) in behavior(export) {
                 // With `token=true`, Dubbo generates a UUID at each start.
                 let is_random = name == "token" && value.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
-                let mut words = value.split(|c: char| !c.is_alphanumeric() && !"-.".contains(c));
                 if is_random
-                    || name != "application" && words.any(|word| own.iter().any(|own_word| own_word == word))
+                    || name != "application"
+                        && words(&value).any(|word| own.iter().any(|own_word| own_word == word))
                 {
                     return Some(format!(
                         "{} of {} is specific to a pod",
@@ -210,7 +228,7 @@ fn sets(exports: &[&Export]) -> Vec<(Format, Annotations)> {
 }
 
 /// What rules must grant for an export. The error says why the bridge would refuse it from this source.
-pub(super) fn claims(export: &Export, source: ExportSource) -> Result<ServiceClaims, String> {
+pub(crate) fn claims(export: &Export, source: ExportSource) -> Result<ServiceClaims, String> {
     let mut service = Service::named(ServiceKey::new("namespace", "name"));
     let mut grants = ServiceClaims::default();
     service.annotations = sets(&[export]).into_iter().flat_map(|(_, set)| set).collect();

@@ -22,7 +22,8 @@ use crate::publish::source::ANNOTATION;
 use crate::publish::{Annotations, ExportSource, Roots};
 use crate::rules::Rules;
 
-pub use self::annotations::MISSING_CONSUMERS;
+pub use self::annotations::{MISSING_CONSUMERS, prefixed};
+pub(crate) use self::annotations::{claims, ipv6_annotations, words};
 pub use self::rules::{NamespaceRule, only_namespace};
 
 /// Labels by name.

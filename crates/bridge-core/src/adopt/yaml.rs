@@ -20,6 +20,27 @@ pub fn escaped(text: &str) -> String {
     text.replace('\u{feff}', "\\ufeff").replace('\u{fffe}', "\\ufffe").replace('\u{ffff}', "\\uffff")
 }
 
+/// A value on one line.
+pub(crate) fn flow(value: &Value) -> String {
+    match value {
+        Value::Object(members) => {
+            let members = members.iter().map(|(name, value)| format!("{}: {}", text(name), flow(value)));
+            format!("{{{}}}", Vec::from_iter(members).join(", "))
+        }
+        Value::Array(items) => format!("[{}]", Vec::from_iter(items.iter().map(flow)).join(", ")),
+        _ => scalar(value),
+    }
+}
+
+/// A string on one line. JSON is in single quotes, where it needs no further escapes.
+pub(crate) fn text(text: &str) -> String {
+    if text.contains('"') && text.chars().all(|c| c == ' ' || c.is_ascii_graphic() && c != '\'') {
+        format!("'{text}'")
+    } else {
+        scalar(&text.into())
+    }
+}
+
 fn lines(value: &Value) -> Vec<String> {
     let indented = |line: String| format!("  {line}");
     let mut all = Vec::new();

@@ -15,10 +15,10 @@ use anyhow::bail;
 use serde::Serialize;
 use serde_json::{Value, json};
 use zk_wire::ids::SessionId;
-use zoobridge_core::adopt::{Adopted, Adoption, Live, NamespaceRule, address, adopt, yaml};
+use zoobridge_core::adopt::{Adopted, Adoption, Live, NamespaceRule, address, adopt, prefixed, yaml};
 use zoobridge_core::format::{Format, printable};
-use zoobridge_core::model::{ANNOTATION_PREFIX, ServiceKey};
-use zoobridge_core::publish::{Annotations, ExportSource};
+use zoobridge_core::model::ServiceKey;
+use zoobridge_core::publish::ExportSource;
 
 use self::address::Staging;
 use self::cluster::ClusterObjects;
@@ -270,11 +270,6 @@ fn setting(format: Format, staging: &str) -> Option<String> {
         _ => return None,
     };
     Some(format!("configure its pods with {setting}"))
-}
-
-/// Annotations with their prefix.
-fn prefixed(annotations: &Annotations) -> Value {
-    annotations.iter().map(|(name, value)| (format!("{ANNOTATION_PREFIX}{name}"), value.as_str())).collect()
 }
 
 fn manifest(key: &ServiceKey, adopted: &Adopted) -> Value {
