@@ -121,6 +121,7 @@ nav:
           - Metrics: reference/metrics.md
           - reference/permissions.md
           - reference/exports.md
+          - reference/manifest.md
           - reference/adopt.md
           - reference/adopt-dubbo.md
           - reference/adopt-spring-cloud.md

@@ -27,6 +27,7 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
             ("diff", "Show the writes that the bridge would make now"),
             ("config", "Check a configuration file, or roll back a binding"),
             ("confirm", "List the deletions that are held, or let them proceed"),
+            ("manifest", "Print the manifest that moves one application"),
             ("adopt", "Print manifests for pods that register themselves"),
         ],
     ),

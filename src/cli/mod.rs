@@ -141,6 +141,15 @@ enum Command {
     /// Prints the manual page, or writes one for each command.
     #[command(after_help = examples(&["man --into /usr/local/share/man/man1"]))]
     Man(manual::Man),
+    /// Prints the manifest that moves a Dubbo or Spring Cloud application, from what it registers today. Read-only.
+    ///
+    /// The providers can run on VMs, or in pods that register themselves. It reads only the registry of --server, and
+    /// needs no right in the cluster. Comments say what it assumes. If the move cannot work, it says why, and fails.
+    #[command(after_help = examples(&[
+        "manifest orders --server zk1.example:2181 -n shop > orders.yaml",
+        "manifest orders --server zk1.example:2181 --values",
+    ]))]
+    Manifest(tools::ManifestArgs),
     /// Shows the desired state of ZooKeeper.
     ///
     /// It lists directories, znodes with their data, imported Services, the keys of bindings, and refusals. It does not
@@ -234,8 +243,9 @@ impl Command {
 
     /// Applies the Kubernetes options. `-n` is the namespace of the command's Services, or else of the bridge.
     async fn aim_at(&mut self, mut target: kubernetes::Target) -> anyhow::Result<()> {
-        use Command::{Adopt, Diff, Explain, History, Plan, Verify};
-        let has_services = matches!(self, Adopt(_) | Diff(_) | Explain(_) | History(_) | Plan(_) | Verify(_));
+        use Command::{Adopt, Diff, Explain, History, Manifest, Plan, Verify};
+        let has_services =
+            matches!(self, Adopt(_) | Diff(_) | Explain(_) | History(_) | Manifest(_) | Plan(_) | Verify(_));
         let namespace = target.namespace.take_if(|_| has_services).filter(|_| !target.all_namespaces);
         if target.all_namespaces && matches!(self, Explain(_) | History(_)) {
             anyhow::bail!(
@@ -248,6 +258,7 @@ impl Command {
             Diff(args) | Plan(args) => args.qualify(namespace).await?,
             Explain(args) => args.qualify(namespace.as_deref()).await?,
             History(args) => args.of.qualify(namespace.as_deref()).await?,
+            Manifest(args) => args.namespace = namespace,
             Verify(args) => args.some.qualify(namespace).await?,
             _ => {}
         }
@@ -352,6 +363,7 @@ impl Cli {
                 Command::History(args) => return tools::history(args).await,
                 Command::Keeper(args) => keeper::run(args).await?,
                 Command::Man(args) => manual::man(&args)?,
+                Command::Manifest(args) => return tools::manifest(args).await,
                 Command::Plan(args) => return tools::plan(args).await,
                 Command::Preview(args) => return tools::preview(args).await,
                 // It has its own runtime.

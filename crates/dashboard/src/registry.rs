@@ -9,6 +9,7 @@ use zk_wire::ids::SessionId;
 use zoobridge_core::format::Format;
 use zoobridge_core::format::dubbo_routing::ProviderSettings;
 use zoobridge_core::import::DubboRules;
+use zoobridge_core::manifest::RegistrationKind;
 use zoobridge_core::model::{Host, ZnodePath};
 
 /// How many changes are kept, for all names together.
@@ -140,6 +141,8 @@ pub(crate) struct Offer {
     pub(crate) caveat: Option<&'static str>,
     /// Whether this is a consumer that finds no instances of applications.
     pub(crate) reads_only_interfaces: bool,
+    /// For the manifest. It has the metadata of a Spring Cloud instance, whose values no page may show.
+    pub(crate) kind: RegistrationKind,
 }
 
 /// A change of one provider in one directory.
@@ -192,6 +195,7 @@ impl Offer {
             settings: ProviderSettings::default(),
             caveat: None,
             reads_only_interfaces: false,
+            kind: RegistrationKind::Other,
         }
     }
 

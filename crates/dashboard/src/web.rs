@@ -21,11 +21,12 @@ const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The modules that the dashboard's script imports.
-const MODULES: [(&str, &str); 6] = [
+const MODULES: [(&str, &str); 7] = [
     ("/chinese.js", include_str!("../assets/dashboard/chinese.js")),
     ("/csv.js", include_str!("../assets/dashboard/csv.js")),
     ("/details.js", include_str!("../assets/dashboard/details.js")),
     ("/language.js", include_str!("../assets/dashboard/language.js")),
+    ("/manifest.js", include_str!("../assets/dashboard/manifest.js")),
     ("/overview.js", include_str!("../assets/dashboard/overview.js")),
     ("/parts.js", include_str!("../assets/dashboard/parts.js")),
 ];

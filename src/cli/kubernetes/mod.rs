@@ -48,8 +48,8 @@ pub(super) struct Target {
     /// The kubeconfig context. With a configuration file, it does not change which ZooKeeper is used.
     #[arg(long, value_name = "NAME", value_hint = Other, global = true, help_heading = HEADING)]
     context: Option<String>,
-    /// For `adopt`, `diff`, `explain`, `history`, `plan` and `verify`, the namespace of the Services. For other
-    /// commands, that of the bridge.
+    /// For `adopt`, `diff`, `explain`, `history`, `manifest`, `plan` and `verify`, the namespace of the Services. For
+    /// other commands, that of the bridge.
     #[arg(short, long, value_parser = namespace, value_hint = Other, global = true, help_heading = HEADING)]
     pub(super) namespace: Option<String>,
     /// The Services of all namespaces, even with -n. This is the default.

@@ -44,6 +44,7 @@ use std::process::ExitCode;
 pub(super) use adopt::{Args as AdoptArgs, run as adopt};
 pub(super) use confirm::{Args as ConfirmArgs, run as confirm};
 pub(crate) use dashboard::RegistryOptions;
+pub(super) use dashboard::manifest::{Args as ManifestArgs, run as manifest};
 pub(super) use dashboard::{Args as DashboardArgs, run as dashboard};
 pub(super) use diff::run as diff;
 pub(super) use doctor::run as doctor;

@@ -1,5 +1,6 @@
 // The page of an application, a name, a Service or an address.
 import { language, some, t, translated } from "./language.js";
+import { manifest } from "./manifest.js";
 import { KINDS, badge, bar, capitalized, card, cell, dim, empty, heading, href, key, limited, link, meter, notes, problems, progress, table, total, uncertain, unread } from "./parts.js";
 import { count, make, sentence, wrapped } from "./shared.js";
 
@@ -9,8 +10,8 @@ const STEPS = {
   unknown: "Unknown, because some registrations or locations cannot be read.",
   fixPods: "Some pods are not published. Unless they are still starting, fix the cause that the Warnings and the providers below name.",
   fixProblems: "Solve the problems below before you move anything.",
-  deploy: "Check that its callers' machines reach pods. Then release it to Kubernetes with the Service and the settings of zoobridge's tutorial, and keep the VMs running.",
-  publish: "Its pods register themselves. Release it with the Service and the settings of zoobridge's tutorial, and wait for `kubectl rollout status`.",
+  deploy: "Check that its callers' machines reach pods. Then release it to Kubernetes with the manifest below, and keep the VMs running.",
+  publish: "Its pods register themselves. Release it with the manifest below, and wait for `kubectl rollout status`.",
   checkPersistent: "The providers outside the cluster have persistent znodes. Check whether they still run, and delete the znodes of those that do not.",
   completePods: "Keep the VMs running. No ready pod has one of their names, roots, protocols, versions, groups or tags, or a rule may keep calls away from the pods.",
   stopOutside: "Its pods are published in the roots that were read. Check that they get calls for each name, and then stop the providers outside the cluster, one at a time.",
@@ -40,6 +41,7 @@ export function details(data) {
     problems(data.problems),
     warnings(data),
     providerTable(data),
+    data.manifest && manifest(data.manifest),
     calls(data),
     consumerTable("hosts", t("Callers"), data.calls.hosts),
     kind === "application" && consumerTable("consumers", t("Its own consumers"), data.consumers),

@@ -8,7 +8,8 @@ use zoobridge_core::model::Host;
 
 use super::key::parse_key;
 use super::{
-    Calls, Consumer, Counts, Kind, NextStep, Problem, Provider, RelatedService, Status, View, Warning,
+    Calls, Consumer, Counts, Kind, ManifestCard, NextStep, Problem, Provider, RelatedService, Status, View,
+    Warning,
 };
 use crate::registry::{Hidden, Offer, Process, Registration};
 
@@ -56,6 +57,9 @@ pub struct Details {
     pub warnings: Option<Vec<Warning>>,
     /// Only an application has one.
     pub next_step: Option<NextStep>,
+    /// Only an application with providers that register themselves has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub manifest: Option<ManifestCard>,
 }
 
 /// A name that the subject provides.
@@ -168,6 +172,7 @@ impl<'m> View<'m> {
             consumer_counts: self.count_consumers(selection.consumers.iter().copied()),
             warnings,
             next_step: None,
+            manifest: if kind == Kind::Application { self.manifest_card(subject) } else { None },
             status,
             kind,
             name: subject.to_owned(),

@@ -11,6 +11,7 @@ use zoobridge_core::format::description::{Description, describe_url, read_provid
 use zoobridge_core::format::dubbo_routes::{AdminRoute, ROUTERS};
 use zoobridge_core::format::dubbo_routing::{ProviderSettings, revision};
 use zoobridge_core::format::{Format, Overrides, Registered};
+use zoobridge_core::manifest::RegistrationKind;
 use zoobridge_core::model::ZnodePath;
 use zoobridge_io::zookeeper::Own;
 use zoobridge_io::zookeeper::own::created::CreationRecord;
@@ -194,7 +195,8 @@ impl Round<'_> {
         };
         let owner = self.owner_of(path, &stat).await?;
         let description = Description { application: context.name.to_owned(), ..Description::default() };
-        let mut offer = Offer::new(format);
+        let kind = RegistrationKind::of_instance(format, context.name, path.name(), &data);
+        let mut offer = Offer { kind, ..Offer::new(format) };
         if !is_dubbo3 {
             offer.settings = ProviderSettings::of_readiness(&registered);
         } else if revision(&data).is_some() {
@@ -223,14 +225,21 @@ impl Round<'_> {
         if description.application.is_empty() {
             context.name.clone_into(&mut description.application);
         }
+        let protocol = path.name().split('%').next().unwrap_or_default();
+        let release =
+            description.parameters.split(' ').find_map(|parameter| parameter.strip_prefix("release="));
+        let (registers, kind) = if context.name.starts_with(BUILT_IN) {
+            (Registers::Other, RegistrationKind::Other)
+        } else {
+            (Registers::Interfaces, RegistrationKind::of_url(protocol, release))
+        };
         let offer = Offer {
             settings: ProviderSettings::of_url(&context.overrides, &registered, path.name()),
-            protocol: id_of(path.name().split('%').next().unwrap_or_default()),
+            protocol: id_of(protocol),
+            kind,
             caveat: context.hides_overrides.then_some(HIDDEN_OVERRIDES),
             ..Offer::new(Format::Dubbo)
         };
-        let registers =
-            if context.name.starts_with(BUILT_IN) { Registers::Other } else { Registers::Interfaces };
         Ok(provider(id, registered, description, owner, registers, offer))
     }
 

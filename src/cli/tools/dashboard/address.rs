@@ -22,6 +22,8 @@ pub(in crate::cli) struct RegistryAddress {
     pub(super) login: Option<Auth>,
     /// Whether the text goes beyond the first registry.
     pub(super) has_others: bool,
+    /// The whole text, if it is the address of a Dubbo registry.
+    pub(super) url: Option<String>,
 }
 
 /// The parsers of clap repeat the value in their errors.
@@ -48,7 +50,7 @@ fn parse(text: &str) -> Result<RegistryAddress, String> {
     let is_url = text.contains("://") || text.contains('?') && text.contains('=');
     match connect_string(text) {
         Ok(servers) if !is_url => {
-            Ok(RegistryAddress { servers, group: None, login: None, has_others: false })
+            Ok(RegistryAddress { servers, group: None, login: None, has_others: false, url: None })
         }
         Err(reason) if !is_url && !text.contains(['@', '=']) => Err(reason),
         _ => parse_url(text).ok_or_else(|| EXPECTED.to_owned()),
@@ -56,7 +58,8 @@ fn parse(text: &str) -> Result<RegistryAddress, String> {
 }
 
 fn parse_url(text: &str) -> Option<RegistryAddress> {
-    let text = text.replace("&amp;", "&").replace(&format!(",{SCHEME}"), ",");
+    let url = text.replace("&amp;", "&");
+    let text = url.replace(&format!(",{SCHEME}"), ",");
     let mut registries = text.strip_prefix(SCHEME).unwrap_or(&text).split(SCHEME);
     let first = registries.next()?;
     let has_others = registries.next().is_some();
@@ -95,5 +98,6 @@ fn parse_url(text: &str) -> Option<RegistryAddress> {
             secret: format!("{user}:{password}").into(),
         }),
         has_others,
+        url: text.starts_with(SCHEME).then_some(url),
     })
 }

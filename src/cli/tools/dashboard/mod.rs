@@ -1,6 +1,7 @@
 //! `zoobridge dashboard`: serves the page of a registry, or prints its overview.
 
 mod address;
+pub(super) mod manifest;
 mod monitored;
 pub(super) mod print;
 mod sources;

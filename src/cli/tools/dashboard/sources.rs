@@ -40,6 +40,11 @@ pub(crate) struct RegistryOptions {
 }
 
 impl RegistryOptions {
+    /// For a command with options of its own.
+    pub(super) fn new(digest_file: Option<PathBuf>, roots: Vec<(Format, ZnodePath)>) -> Self {
+        RegistryOptions { digest_file, roots, ..RegistryOptions::default() }
+    }
+
     /// The dashboard of some servers, with the default paths.
     pub(in crate::cli) fn of_servers(
         &self,
@@ -100,7 +105,7 @@ impl RegistryOptions {
     }
 }
 
-fn root(text: &str) -> Result<(Format, ZnodePath), String> {
+pub(super) fn root(text: &str) -> Result<(Format, ZnodePath), String> {
     let (name, path) = text.split_once('=').ok_or("expected FORMAT=PATH, such as dubbo=/prod")?;
     let format = Format::BUILT_IN.into_iter().find(|format| format.name() == name);
     let format = format

@@ -1,0 +1,121 @@
+//! The manifest that moves an application.
+
+use serde::Serialize;
+use zoobridge_core::format::Format;
+use zoobridge_core::manifest::{
+    DEFAULT_STAGING, Manifest, ManifestOptions, Obstacle, Registration, manifest,
+};
+use zoobridge_core::model::ZnodePath;
+use zoobridge_core::publish::Roots;
+
+use super::View;
+use crate::registry::{Directory, Hidden, Owner};
+
+/// The manifest on an application's page, with the default of each option.
+#[derive(Debug, Serialize)]
+pub struct ManifestCard {
+    /// The command that prints it, and takes the options.
+    pub command: String,
+    /// Why there is none.
+    pub obstacle: Option<String>,
+    /// What it assumes, and what no registration shows.
+    pub notes: Vec<String>,
+    /// The Service and the Deployment.
+    pub objects: Option<String>,
+    /// The values of the example chart.
+    pub values: Option<String>,
+}
+
+impl<'m> View<'m> {
+    /// The manifest of an application, from the registrations that no bridge has written.
+    ///
+    /// # Errors
+    /// See [`manifest`].
+    pub fn manifest(&self, application: &str, options: &ManifestOptions) -> Result<Manifest, Obstacle> {
+        let directories = || self.registry.names.values().flatten();
+        let hidden = directories().filter(|directory| directory.hides_providers);
+        let is_root = |path: &ZnodePath| self.sources.roots.iter().any(|(_, root)| root == path);
+        let roots =
+            self.registry.denied.iter().filter(|(path, what)| **what == Hidden::Names && is_root(path));
+        let unreadable = roots.map(|(path, _)| path).chain(hidden.map(|directory| &directory.path));
+        let registrations =
+            directories().flat_map(|directory| self.own_registrations(directory, application));
+        manifest(application, &Vec::from_iter(registrations), &Vec::from_iter(unreadable), options)
+    }
+
+    /// `None` while the registry is read, and for an application that has no provider to move.
+    pub(super) fn manifest_card(&self, application: &str) -> Option<ManifestCard> {
+        if !self.is_current() {
+            return None;
+        }
+        let mut directories = self.registry.names.values().flatten();
+        directories.find_map(|directory| self.own_registrations(directory, application).next())?;
+        let options = ManifestOptions {
+            connect: self.sources.ensemble.connect.to_string(),
+            // The bridge's root of each format comes first, and the last insertion wins.
+            roots: Roots(self.sources.roots.iter().rev().cloned().collect()),
+            staging: self.sources.staging().cloned(),
+            ..ManifestOptions::default()
+        };
+        let command = command(application, &options);
+        Some(match self.manifest(application, &options) {
+            Ok(Manifest { notes, objects, values }) => {
+                let notes = notes.iter().map(ToString::to_string).collect();
+                ManifestCard { command, obstacle: None, notes, objects: Some(objects), values }
+            }
+            Err(obstacle) => {
+                let obstacle = Some(obstacle.to_string());
+                ManifestCard { command, obstacle, notes: Vec::new(), objects: None, values: None }
+            }
+        })
+    }
+
+    fn own_registrations(
+        &self,
+        directory: &'m Directory,
+        application: &str,
+    ) -> impl Iterator<Item = Registration<'m>> {
+        let providers = directory.providers.iter().filter(move |provider| {
+            provider.process.application == application && !self.registry.is_published(&provider.process)
+        });
+        providers.filter_map(move |provider| {
+            let mut of_name = directory.path.clone();
+            if directory.format.between().is_some() {
+                of_name = of_name.parent()?;
+            }
+            Some(Registration {
+                root: of_name.parent()?,
+                host: &provider.process.host,
+                port: provider.process.port?,
+                is_persistent: provider.process.owner == Owner::Nobody,
+                kind: &provider.offer.kind,
+            })
+        })
+    }
+}
+
+/// The command line that has these options.
+fn command(application: &str, options: &ManifestOptions) -> String {
+    let mut words =
+        ["zoobridge", "manifest", "--server", options.connect.as_str()].map(str::to_owned).to_vec();
+    for format in [Format::Dubbo, Format::Dubbo3, Format::Spring] {
+        if let Some(root) = options.roots.0.get(&format).filter(|root| root.as_str() != format.default_root())
+        {
+            words.extend(["--bridge-root".to_owned(), format!("{format}={root}")]);
+        }
+    }
+    if let Some(root) = options.staging.as_ref().filter(|root| root.as_str() != DEFAULT_STAGING) {
+        words.extend(["--staging-root".to_owned(), root.to_string()]);
+    }
+    words.extend(application.starts_with('-').then(|| "--".to_owned()));
+    words.push(application.to_owned());
+    Vec::from_iter(words.iter().map(|word| shell_word(word))).join(" ")
+}
+
+fn shell_word(text: &str) -> String {
+    if !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._/:,=".contains(c)) {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}

@@ -1,0 +1,151 @@
+//! `zoobridge manifest`: prints the manifest that moves an application. It reads the registry as the dashboard does.
+
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Context, anyhow};
+use zoobridge_core::adopt::yaml;
+use zoobridge_core::format::{Format, printable};
+use zoobridge_core::manifest::{DEFAULT_STAGING, MAX_NAME_LENGTH, Manifest, ManifestOptions, Obstacle};
+use zoobridge_core::model::{ZnodePath, is_label};
+use zoobridge_dashboard::view::{Kind, View};
+
+use super::address::{AddressParser, RegistryAddress};
+use super::sources::{RegistryOptions, root};
+use super::{print, read_once};
+use crate::cli::tools::terminal::{comment, with_progress};
+use crate::config::Paths;
+
+// The command line of `manifest`.
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct Args {
+    /// The name of the Dubbo or Spring Cloud application, as it registers it.
+    application: String,
+    /// The servers of the registry, or the application's address of it, such as
+    /// `zookeeper://zk1:2181?backup=zk2:2181&group=prod`.
+    #[arg(long, value_name = "HOST:PORT,…/CHROOT", value_parser = AddressParser)]
+    server: RegistryAddress,
+    /// A file with one `user:password` per line, for znodes that need a login.
+    #[arg(long, value_name = "FILE")]
+    digest_file: Option<PathBuf>,
+    /// Also look for the application below this root, such as `spring=/shop/services`. It can be repeated.
+    #[arg(long = "root", value_name = "FORMAT=PATH", value_parser = root)]
+    roots: Vec<(Format, ZnodePath)>,
+    /// Print the values of the example chart instead of the Service and the Deployment.
+    #[arg(long)]
+    values: bool,
+    /// The address of the Dubbo registry, as the application has it today. By default, that of --server. A password in
+    /// it is replaced by a reference to a Secret.
+    #[arg(long, value_name = "URL")]
+    address: Option<String>,
+    /// The ID of the Dubbo registry, as in `dubbo.registries.ID.address`. By default, the new address replaces all
+    /// registries.
+    #[arg(long, value_name = "ID", value_parser = registry_id)]
+    registry: Option<String>,
+    /// A root of the bridge that is not the default, such as `dubbo=/prod`. It can be repeated.
+    #[arg(long = "bridge-root", value_name = "FORMAT=PATH", value_parser = root)]
+    bridge_roots: Vec<(Format, ZnodePath)>,
+    /// The bridge's `paths.staging`.
+    #[arg(long, value_name = "PATH", default_value = DEFAULT_STAGING, value_parser = staging_root)]
+    staging_root: ZnodePath,
+    /// Let each Dubbo pod register its node's address, for consumers that cannot reach pods.
+    #[arg(long)]
+    host_ports: bool,
+    /// The port of the pods, if the providers have different ones.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    port: Option<u16>,
+    /// Write a `preStop` hook that runs `sleep`, for Kubernetes before 1.30.
+    #[arg(long)]
+    old_kubernetes: bool,
+    /// The name of the Deployment. By default, it is derived from that of the application.
+    #[arg(long, value_parser = deployment_name)]
+    name: Option<String>,
+    /// The application's image. By default, the placeholder `IMAGE`.
+    #[arg(long)]
+    image: Option<String>,
+    /// The value of the global option.
+    #[arg(skip)]
+    pub(in crate::cli) namespace: Option<String>,
+}
+
+pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
+    let server = args.server;
+    let read_roots = args.roots.into_iter().chain(args.bridge_roots.iter().cloned()).collect();
+    let no_cluster = Err(anyhow!("this command reads no cluster"));
+    let dashboard = RegistryOptions::new(args.digest_file, read_roots).of_servers(&server, no_cluster)?;
+    with_progress(read_once(&dashboard)).await?;
+
+    let mut roots = Paths::default().roots()?;
+    roots.0.extend(args.bridge_roots);
+    let options = ManifestOptions {
+        connect: server.servers.to_string(),
+        address: args.address.or(server.url),
+        registry: args.registry,
+        roots,
+        staging: Some(args.staging_root),
+        namespace: args.namespace,
+        name: args.name,
+        image: args.image,
+        port: args.port,
+        has_host_ports: args.host_ports,
+        is_old_kubernetes: args.old_kubernetes,
+        shows_metadata: true,
+    };
+    let application = args.application;
+    let Manifest { notes, objects, values } = dashboard.query(|view| {
+        view.manifest(&application, &options).map_err(|obstacle| {
+            let hint =
+                if obstacle == Obstacle::NotRegistered { hint(view, &application) } else { String::new() };
+            anyhow!("there is no manifest for {application}. {obstacle}{hint}")
+        })
+    })?;
+    let text = if args.values {
+        values.context("the example chart has only one host port; use the manifest, without --values")?
+    } else {
+        objects
+    };
+    for note in notes {
+        comment("# ", &yaml::escaped(&printable(&note.to_string())))?;
+    }
+    write!(io::stdout(), "{text}")?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Further lines for an application without a registration of its own.
+fn hint(view: &View<'_>, application: &str) -> String {
+    if view.details(Kind::Application, application).counts.published > 0 {
+        return "\nA bridge publishes it already.".to_owned();
+    }
+    let matches = view.search(application).matches.into_iter();
+    let similar = matches.filter(|found| found.kind == Kind::Application && found.name != application);
+    let similar = Vec::from_iter(similar.take(3).map(|found| found.name));
+    let roots = print::roots(&view.status());
+    if similar.is_empty() {
+        format!("\n{roots}")
+    } else {
+        format!("\nsimilar: {}\n{roots}", similar.join(", "))
+    }
+}
+
+/// It becomes part of the JVM's options.
+fn registry_id(text: &str) -> Result<String, &'static str> {
+    let is_valid = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._#".contains(c));
+    is_valid.then(|| text.to_owned()).ok_or("expected letters, digits, '-', '.', '_' and '#'")
+}
+
+/// It becomes part of the registry's address.
+fn staging_root(text: &str) -> Result<ZnodePath, &'static str> {
+    let is_plain = text.len() > 1 && text.chars().all(|c| c.is_alphanumeric() || "-._/".contains(c));
+    ZnodePath::new(text).ok().filter(|_| is_plain).ok_or("expected a path such as /staging")
+}
+
+fn deployment_name(text: &str) -> Result<String, String> {
+    if is_label(text) && text.len() <= MAX_NAME_LENGTH && text.starts_with(|c: char| c.is_ascii_lowercase()) {
+        Ok(text.to_owned())
+    } else {
+        Err(format!(
+            "expected at most {MAX_NAME_LENGTH} lower-case letters, digits and '-', beginning with a letter"
+        ))
+    }
+}

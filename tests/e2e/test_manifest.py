@@ -1,0 +1,112 @@
+"""`zoobridge manifest`, and the manifest on the dashboard, for written registrations."""
+
+import json
+import re
+import shlex
+
+import pytest
+import yaml
+
+from e2e.chart import helm
+from e2e.dashboard import PRIVATE, Dashboard, Page, Registry
+from e2e.team import APPLICATION_CHART
+from framework.process import attempt, run
+from framework.programs import ROOT
+
+SPRING = "org.springframework.cloud.zookeeper.discovery.ZookeeperInstance"
+URI_SPEC = "{scheme}://{address}:{port}/shop"
+
+
+@pytest.fixture
+def registry(server):
+    registry = Registry(server.address)
+    registry.provide("legacy", "10.0.0.1", "a.Legacy", "&dubbo=2.0.2")
+    registry.provide("invoices", "10.0.0.2", "a.Invoices", "&release=2.7.23&token=SECRET")
+    for name, host, release in [("orders", "10.0.0.3", "3.3.6"), ("carts", "10.0.0.4", "3.1.11"), ("users", "10.0.0.5", "3.0.15")]:
+        registry.provide(name, host, f"a.{name}", f"&release={release}")
+        registry.dubbo_instance(name, host)
+    registry.provide("users", "[fd00::6]", "a.users", "&release=2.7.23")
+    registry.provide("grouped", "10.0.0.7", "a.Grouped", "&release=3.3.6", root="/prod")
+    payload = {"@class": SPRING, "metadata": {"zone": "west", "user.password": "SECRET", "instance_status": "UP"}}
+    uri_spec = {"parts": [{"value": URI_SPEC, "variable": False}]}
+    registry.instance("stock", "10.0.0.8", payload=payload, sslPort=8443, uriSpec=uri_spec)
+    return registry
+
+
+@pytest.fixture
+def manifest(zoobridge, server, registry):
+    return lambda *arguments: attempt(zoobridge, "manifest", "--server", server.address, *arguments)
+
+
+def test_the_values_render_the_printed_objects(manifest):
+    for name, *options in [
+        ["legacy", "--old-kubernetes"],
+        ["invoices", "--registry", "main", "--host-ports"],
+        ["invoices", "--address", "zookeeper://shop:SECRET@a:1?backup=b:2", "--host-ports"],
+        ["orders", "--staging-root", "/moved"],
+        ["carts"],
+        ["users"],
+        ["grouped", "--bridge-root", "dubbo=/prod"],
+        ["stock"],
+    ]:
+        objects, values = (manifest(name, *options, *more) for more in ([], ["--values"]))
+        assert (objects.returncode, objects.stderr) == (0, "") and "SECRET" not in objects.stdout + values.stdout
+        rendered = helm("template", name, APPLICATION_CHART, values=yaml.safe_load(values.stdout))
+        service, deployment = yaml.safe_load_all(rendered)
+        del deployment["spec"]["replicas"]
+        assert [service, deployment] == list(yaml.safe_load_all(objects.stdout)), options
+        assert re.findall("WARNING: (.*)", rendered) == [] or "--old-kubernetes" in options
+
+
+def test_removing_the_marked_lines_leaves_a_pod_that_registers_itself(manifest):
+    for name in ("orders", "stock"):
+        lines = manifest(name, "-n", "shop", "--image", "registry.example/app:1").stdout.splitlines()
+        service, deployment = yaml.safe_load_all("\n".join(line for line in lines if not line.endswith("# zoobridge")))
+        assert service["metadata"]["namespace"] == deployment["metadata"]["namespace"] == "shop"
+        template = deployment["spec"]["template"]
+        (container,) = template["spec"].pop("containers")
+        assert template == {"metadata": {"labels": {"app": name}, "annotations": None}, "spec": {}}
+        assert {key for key, value in container.items() if value} == {"name", "image", "readinessProbe"}
+
+
+def test_it_says_why_there_is_no_manifest(zoobridge, server, registry, manifest):
+    def fails(done, *texts):
+        assert (done.returncode, done.stdout) == (1, "") and all(text in done.stderr for text in texts), done.stderr
+
+    fails(manifest("order"), "None of its providers", "similar: orders")
+    fails(manifest("grouped"), "not read: /prod")
+    fails(manifest("grouped", "--root", "dubbo=/prod"), "registers below /prod, and the bridge publishes below /dubbo")
+    fails(attempt(zoobridge, "manifest", "orders", "--server", f"zookeeper://{server.address}?group=prod"), "below /prod")
+    registry.client.set_acls("/services/orders", PRIVATE)
+    fails(manifest("orders"), "/services/orders cannot be read")
+    logged_in = run(zoobridge, "manifest", "orders", "--server", f"zookeeper://team:password@{server.address}?timeout=5")
+    assert f"team:$(ZOOKEEPER_PASSWORD)@{server.address}?timeout=5&accepts=consumer" in logged_in and "dubbo3" in logged_in
+
+
+def test_the_page_shows_it_in_both_languages_without_the_values_of_metadata(zoobridge, processes, server, registry):
+    name = "it's `id` $x"
+    registry.provide(name, "10.0.0.9", "a.Quoted", "&release=3.3.6")
+    dashboard = Dashboard(zoobridge, processes, "--server", server.address, "--root", "dubbo=/prod")
+    page = Page()
+    page.driver.get(f"{dashboard.url}#/application/stock")
+    page.click("#manifest button", "Show the manifest")
+    page.shows("#manifest", '{"zone":VALUE}', 'spring-ssl-port: "8443"', "The command prints them", "zoobridge manifest --server")
+    page.check_layout("manifest")
+    assert not re.search("west|SECRET", json.dumps(dashboard.get("details", kind="application", name="stock")))
+    for application in ("orders", name):
+        card = dashboard.get("details", kind="application", name=application)["manifest"]
+        printed = run("sh", "-c", card["command"].replace("zoobridge", shlex.quote(str(zoobridge)), 1))
+        assert printed == "".join(f"# {note}\n" for note in card["notes"]) + card["objects"]
+
+    page.click("#language", "中文")
+    page.shows("#manifest", "迁移清单", "元数据 user.password 可能是凭据")
+    page.open_match("grouped", "grouped")
+    page.shows("#manifest", "它注册在 /prod 之下，而 zoobridge 发布到 /dubbo 之下")
+    page.check_isolation(dashboard.url)
+
+
+def test_each_note_and_obstacle_has_a_translation():
+    source = (ROOT / "crates/bridge-core/src/manifest/notes.rs").read_text()
+    texts = [re.sub(r"\\\n\s*", "", text) for text in re.findall(r'#\[error\(\s*(".*?")\s*\)\]', source, re.DOTALL)]
+    translations = (ROOT / "crates/dashboard/assets/dashboard/chinese.js").read_text()
+    assert texts and [text for text in texts if f"{text}: " not in translations] == []
