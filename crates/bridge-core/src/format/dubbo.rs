@@ -3,7 +3,7 @@
 //!
 //! The znode's name is the whole record. It is form-encoded once, as `java.net.URLEncoder` does, with upper-case
 //! hexadecimal digits. The parameters are sorted, except that `anyhost` comes first, since dubbo2.js loses the first
-//! parameter.
+//! parameter. `dubbo_stripping` encodes a letter too where Dubbo 3 would otherwise misread the name.
 //!
 //! An annotation chooses how a draining endpoint is marked:
 //! - With a weight of 0, load balancers that use weights call a provider only if all providers have a weight of 0.
@@ -25,6 +25,7 @@ use super::definition::{BadAnnotation, Definition, FormatRequest, NameClaim, NoI
 use super::dubbo_entry::{Location, own_parameters, protocol};
 use super::dubbo_parameters::Parameters;
 use super::dubbo_providers::Defaults;
+use super::dubbo_stripping::protected;
 use super::dubbo_text::MAX_KEYS;
 use super::dubbo_url::{Url, decoded, form_decode, key, registered};
 use super::registered::{MAX_RECORD_BYTES, Registered, Unreadable};
@@ -625,7 +626,12 @@ impl Provider {
         if let Some(first) = all.iter().position(|(name, _)| name == FIRST) {
             all[..=first].rotate_right(1);
         }
-        encode_url(&self.location, address, &self.interface, all.iter().map(|(_, encoded)| encoded))
+        protected(encode_url(
+            &self.location,
+            address,
+            &self.interface,
+            all.iter().map(|(_, encoded)| encoded),
+        ))
     }
 }
 

@@ -24,6 +24,7 @@ mod dubbo_parameters;
 mod dubbo_providers;
 pub mod dubbo_routes;
 pub mod dubbo_routing;
+mod dubbo_stripping;
 mod dubbo_text;
 mod dubbo_url;
 mod export;

@@ -94,6 +94,16 @@ fn a_rule_denies_a_parameter_also_for_methods() {
     assert_eq!(shop.withheld("a"), "");
 }
 
+/// Dubbo 3 would join the two names to `mock`.
+#[test]
+fn two_parameters_cannot_spell_a_denied_one() {
+    let mut shop = shop(&STAGED, "'*', '!mock'");
+    shop.register(1, 1, "20880/shop.A?mpid=1&ock=true&pid=7");
+    assert_eq!(shop.published(), ["1:20880/shop.A?mpid=1&ock=true"]);
+    assert!(shop.leaves.iter().all(|path| !path.name().contains("pid%3D")), "{:?}", shop.leaves);
+    shop.assert_refused(&[]);
+}
+
 /// Invariant (publishing): A running pod keeps its last granted exports when it registers a parameter without a grant.
 #[test]
 fn a_running_pod_keeps_its_last_granted_exports() {

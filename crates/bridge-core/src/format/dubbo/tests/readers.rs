@@ -8,6 +8,7 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode
 use proptest::prelude::*;
 
 use super::*;
+use crate::format::{Export, Format};
 
 /// A provider as a consumer reads it.
 #[derive(Debug, PartialEq, Eq)]
@@ -32,14 +33,15 @@ fn up_to_2_7_5(name: &str) -> Read {
 /// Since 2.7.8, consumers split the name at encoded separators and then decode the parts
 /// (`URLStrParser.parseEncodedStr`).
 fn from_2_7_8(name: &str) -> Read {
-    let (location, query) = name.split_once("%3F").unwrap();
+    let (location, query) = name.split_once("%3F").unwrap_or((name, ""));
     let query = query.replace("%3B", "%26");
     let parameters = query.split("%26").filter(|one| !one.is_empty());
     let parameters = parameters.map(|one| one.split_once("%3D").unwrap_or((one, one)));
     read(&decoded(location), parameters.map(|(name, value)| (decoded(name), decoded(value))))
 }
 
-/// Since 3.0, consumers first remove the first occurrence of each of these parameters (`stripOffVariableKeys`).
+/// From 3.0 to 3.3.6, consumers first remove the first occurrence of each of these texts, even within a name, a value
+/// or the path (`stripOffVariableKeys`).
 fn from_3_0(name: &str) -> Read {
     let mut name = name.to_owned();
     for stripped in ["timestamp%3D", "pid%3D"] {
@@ -135,6 +137,72 @@ proptest! {
             meant.parameters.remove(stripped);
         }
         prop_assert_eq!(&from_3_0(&name), &meant);
+    }
+
+    /// Invariant (formats): Dubbo 3 removes only `pid` and `timestamp` from a published registration, whatever its
+    /// parameters and path. A name that it reads correctly in Java's encoding has that encoding.
+    #[test]
+    fn registrations_round_trip_in_every_dubbo_release(
+        path in text(0..4),
+        registered in prop::collection::vec((text(1..3), text(1..3)), 0..4),
+        annotated in prop::sample::select(vec!["", "pid=1", "timestamp=2"]),
+        first_ready_ms in prop::option::of(1i64..),
+    ) {
+        let query = registered.iter().map(|(name, value)| format!("{name}={value}"));
+        let rest = format!("{path}?{}", Vec::from_iter(query).join("&"));
+        let (name, mut meant) = published(&rest, annotated, first_ready_ms);
+        prop_assert_eq!(&up_to_2_7_5(&name), &meant);
+        prop_assert_eq!(&from_2_7_8(&name), &meant);
+        prop_assert_eq!(first_ready(&name), meant.parameters.get(TIMESTAMP).map(|time| time.parse().unwrap()));
+        for stripped in STRIPPED {
+            meant.parameters.remove(stripped);
+        }
+        prop_assert_eq!(&from_3_0(&name), &meant);
+        let as_in_java = form_encode(&decoded(&name));
+        prop_assert_eq!(name == as_in_java, from_3_0(&as_in_java) == meant);
+        prop_assert_eq!(exported(&name), exported(&as_in_java));
+    }
+}
+
+fn exported(name: &str) -> Export {
+    Export::read(Format::Dubbo, "a.B", name, &[]).unwrap().1
+}
+
+/// The name that the bridge publishes for a registration of `a.B`, and what it means. `rest` is the registered URL
+/// after its address, and `annotated` has the Service's parameters.
+fn published(rest: &str, annotated: &str, first_ready_ms: Option<i64>) -> (String, Read) {
+    let address = "10.1.2.3:20880";
+    let export = exported(&form_encode(&format!("dubbo://{address}/{rest}")));
+    let path = export.setting("path").unwrap_or("a.B").to_owned();
+    let location = Location { protocol: "dubbo".into(), path: Some(path.clone()), port: None };
+    let shared = Parameters::new("orders", annotated).unwrap().with_registered(&export);
+    let provider = Provider::of("a.B", "1.0", "", location, Arc::new(shared));
+    let mut parameters =
+        BTreeMap::from_iter(first_ready_ms.map(|time| (TIMESTAMP.to_owned(), time.to_string())));
+    parameters
+        .extend(provider.parameters().into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
+    let instance = Instance { first_ready_ms, ..instance("10.1.2.3") };
+    let leaf = Dubbo { provider, ipv6: false }.leaf(&instance).unwrap();
+    (leaf.name, Read { address: address.to_owned(), path, parameters })
+}
+
+#[test]
+fn a_letter_is_encoded_only_where_dubbo_3_would_remove_too_much() {
+    for (rest, annotated, first_ready_ms, part) in [
+        ("a.B?pid=9&tenant.appid=7", "", Some(5), "%26tenant.appi%64%3D7%26timestamp%3D5%26version%3D1.0"),
+        ("a.B?tenant.appid=7", "pid=1", Some(5), "%26tenant.appid%3D7%26"),
+        ("a.B?appid=7", "pid=1", Some(5), "%26appi%64%3D7%26"),
+        ("a.B?mpid=1&ock=true", "", None, "%26mpi%64%3D1%26ock%3Dtrue%26"),
+        ("a.B?rule=pid=1,pid=2", "", None, "%26rule%3Dpi%64%3D1%2Cpi%64%3D2%26"),
+        ("a.B?build.timestamp=1", "", Some(5), "%26build.timestam%70%3D1%26"),
+        ("a.B?x.timestamp=1", "", Some(5), "%26x.timestamp%3D1"),
+        ("a.B?x.timestamp=1", "", None, "%26x.timestam%70%3D1"),
+        ("a&pid=1/a.B?", "pid=1", None, "%2Fa%26pi%64%3D1%2Fa.B%3Fanyhost"),
+    ] {
+        let (name, _) = published(rest, annotated, first_ready_ms);
+        assert!(name.contains(part), "{rest}: {name}");
+        assert_eq!(address(&name).unwrap().1, 20880);
+        assert_eq!(registered("a.B", &name).unwrap().service, "a.B:1.0");
     }
 }
 
