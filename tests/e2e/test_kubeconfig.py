@@ -1,13 +1,16 @@
 """Credential plugins and client certificates, beside kubectl on a real API server."""
 
 import json
+import os
+import pty
+import subprocess
 from pathlib import Path
 
 import pytest
 import yaml
 
 from framework.kubernetes import kubectl
-from framework.process import attempt, run
+from framework.process import TIMEOUT, attempt, run
 from framework.programs import zoobridge
 
 SECRET = "s3cret"
@@ -49,6 +52,28 @@ def tool(cluster, user, *words):
 def test_errors_show_no_secret(api, settings, user, message):
     printed = tool({"server": api.url, **settings}, user, "doctor", "--log=trace")
     assert message in printed and SECRET not in printed, printed
+
+
+@pytest.mark.parametrize(
+    ("mode", "is_terminal", "may_prompt"),
+    [
+        ("IfAvailable", False, False),
+        (None, False, False),
+        ("IfAvailable", True, True),
+        ("Always", False, True),
+        ("Never", True, False),
+    ],
+)
+def test_a_plugin_gets_the_input_only_if_it_may_prompt(api, tmp_path, mode, is_terminal, may_prompt):
+    user = plugin('echo "$KUBERNETES_EXEC_INFO" > info; head -n 1 > input; exit 1', interactiveMode=mode)
+    (tmp_path / "login").write_text(kubeconfig({"server": api.url}, user))
+    writer, reader = pty.openpty() if is_terminal else reversed(os.pipe())
+    os.write(writer, b"typed\n")
+    subprocess.run([zoobridge(), "doctor", "--kubeconfig=login"], cwd=tmp_path, stdin=reader, timeout=TIMEOUT)
+    os.close(reader)
+    os.close(writer)
+    assert json.loads((tmp_path / "info").read_text())["spec"]["interactive"] == may_prompt
+    assert (tmp_path / "input").read_text() == ("typed\n" if may_prompt else "")
 
 
 def test_credentials_that_kubectl_accepts(cluster, server, tmp_path, monkeypatch):

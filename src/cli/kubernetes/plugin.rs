@@ -3,6 +3,7 @@
 //! kube would run it three times for each client, and quote its output in errors. The errors here name only the
 //! program, since its arguments, environment and output may contain secrets.
 
+use std::io::IsTerminal as _;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -176,7 +177,12 @@ fn run(exec: &ExecConfig) -> anyhow::Result<Arc<Credential>> {
 }
 
 fn command(program: &str, exec: &ExecConfig) -> Command {
-    let is_interactive = exec.interactive_mode != Some(ExecInteractiveMode::Never);
+    let is_interactive = match exec.interactive_mode {
+        Some(ExecInteractiveMode::Never) => false,
+        Some(ExecInteractiveMode::Always) => true,
+        // A pipe has the command's own input, which the plugin must not consume.
+        Some(ExecInteractiveMode::IfAvailable) | None => std::io::stdin().is_terminal(),
+    };
     let mut info = json!({"apiVersion": exec.api_version, "kind": "ExecCredential", "spec": {"interactive": is_interactive}});
     if let Some(cluster) = &exec.cluster {
         info["spec"]["cluster"] = json!(cluster);
