@@ -354,6 +354,7 @@ async fn an_application_without_interfaces_or_labels_of_its_own_is_adopted() {
         "-Ddubbo.registries.main.address=zookeeper://main:2181?",
         "zoobridge.io/strict: \"true\"",
         "zoobridge.io/registered",
+        "# the preStop hook needs the program sleep",
     ] {
         assert!(patch.contains(part), "{patch}");
     }

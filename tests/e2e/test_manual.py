@@ -1,5 +1,6 @@
 """What can be checked in the manual without a cluster."""
 
+import json
 import re
 
 import pytest
@@ -9,6 +10,7 @@ from e2e import pages
 from e2e.chart import rendered
 from e2e.first_steps import NEW_ENSEMBLE, recommended_values
 from e2e.team import yaml_blocks
+from framework.kubernetes import kubectl
 from framework.pages import APPLY_VALUES, BLOCK, merged
 from framework.process import run
 from framework.programs import ROOT, TESTS
@@ -95,6 +97,18 @@ def test_gitops_examples_install_this_chart_beside_a_zookeeper():
         assert values["config"] == recommended_values()["config"]
         workloads = [one for one in rendered(IMAGE | values) if one["kind"] in ("Deployment", "StatefulSet")]
         assert {one["metadata"]["name"] for one in workloads} == {"zoobridge", "zoobridge-keeper"}
+
+
+@pytest.mark.parametrize("before", [{}, {"lifecycle": {"preStop": {"exec": {"command": ["sleep", "5"]}}}}])
+def test_the_sleep_action_can_replace_the_hook_of_adopt(before):
+    def deployment(container):
+        return {"spec": {"template": {"spec": {"containers": [{"name": "stock", **container}]}}}}
+
+    [hook] = documents("docs/reference/adopt.md", "")
+    manifest = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "stock"}, **deployment(before)}
+    options = ("--local", "--filename=-", "--output=json", "--patch", json.dumps(deployment(hook)))
+    [patched] = json.loads(kubectl("patch", *options, stdin=json.dumps(manifest)))["spec"]["template"]["spec"]["containers"]
+    assert patched["lifecycle"] == {"preStop": {"sleep": {"seconds": 40}}}
 
 
 def test_cert_manager_example_has_the_names_of_the_tested_certificate():

@@ -159,7 +159,9 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
             report.check_patch(name)?;
             // Nobody reads the comments of a patch that is piped into kubectl.
             for note in report.patches_of(name).flat_map(|patch| &patch.notes) {
-                if [patch::WITHOUT_GATES, patch::ENSEMBLE_ADDRESS].contains(&note.as_str()) {
+                if [patch::WITHOUT_GATES, patch::ENSEMBLE_ADDRESS, patch::NEEDS_SLEEP]
+                    .contains(&note.as_str())
+                {
                     tracing::warn!("{note}");
                 }
             }

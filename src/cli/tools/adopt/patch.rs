@@ -55,6 +55,9 @@ pub(super) const ENSEMBLE_ADDRESS: &str = "the pod template does not show the re
      --address or --no-properties; use --registry for a named registry or for Spring XML with Dubbo 2.7";
 pub(super) const WITHOUT_GATES: &str = "set readinessGates: true in zoobridge.yaml first; without it, a rollout \
      continues although its pods are not published, and a pod that hangs or goes offline may stay published";
+pub(super) const NEEDS_SLEEP: &str = "the preStop hook needs the program sleep in the image, or calls fail in each \
+     release; if the image lacks it, as Spring Boot's default one does, replace the hook's exec with the sleep action \
+     of Kubernetes 1.30 or later";
 /// Dubbo 3 consumers apply address changes at least 5 s apart.
 const DUBBO_DRAIN_SECONDS: i64 = 10;
 /// Spring Cloud LoadBalancer caches instances for 35 s.
@@ -105,7 +108,7 @@ impl PatchSettings<'_> {
         if adopted.needs_label {
             changes["metadata"]["labels"] = json!(adopted.selector);
         }
-        notes.extend(drain(&spec, container, drain_seconds, &mut changes["spec"]).err());
+        notes.extend(drain(&spec, container, drain_seconds, &mut changes["spec"]));
         if self.has_gates {
             // A patch replaces this list.
             let gates = spec.readiness_gates.iter().flatten().map(|gate| &*gate.condition_type);
@@ -287,22 +290,27 @@ fn check_probe(container: &Container) -> Result<(), String> {
     ))
 }
 
-/// Lets a terminating pod serve for this long, and leaves it as much time as before to stop. The error is a note.
-fn drain(spec: &PodSpec, container: &Container, seconds: i64, changes: &mut Value) -> Result<(), String> {
+/// Lets a terminating pod serve for this long, and leaves it as much time as before to stop. Returns a note.
+fn drain(spec: &PodSpec, container: &Container, seconds: i64, changes: &mut Value) -> Option<String> {
     let hook = container.lifecycle.as_ref().and_then(|lifecycle| lifecycle.pre_stop.as_ref());
-    let current = hook.map_or(Some(0), sleep_seconds).ok_or_else(|| {
-        format!("its preStop hook stays; it must keep the pod serving for {seconds} s, within terminationGracePeriodSeconds")
-    })?;
-    if current < seconds {
-        changes["containers"][0]["lifecycle"]["preStop"] = if hook.is_some_and(|hook| hook.sleep.is_some()) {
-            json!({"sleep": {"seconds": seconds}})
-        } else {
-            json!({"exec": {"command": ["sleep", seconds.to_string()]}})
-        };
-        let grace = spec.termination_grace_period_seconds.unwrap_or(GRACE_SECONDS);
-        changes["terminationGracePeriodSeconds"] = grace.saturating_add(seconds - current.max(0)).into();
+    let Some(current) = hook.map_or(Some(0), sleep_seconds) else {
+        return Some(format!(
+            "its preStop hook stays; it must keep the pod serving for {seconds} s, within terminationGracePeriodSeconds"
+        ));
+    };
+    if current >= seconds {
+        return None;
     }
-    Ok(())
+    let grace = spec.termination_grace_period_seconds.unwrap_or(GRACE_SECONDS);
+    changes["terminationGracePeriodSeconds"] = grace.saturating_add(seconds - current.max(0)).into();
+    let new_hook = &mut changes["containers"][0]["lifecycle"]["preStop"];
+    if hook.is_some_and(|hook| hook.sleep.is_some()) {
+        *new_hook = json!({"sleep": {"seconds": seconds}});
+        None
+    } else {
+        *new_hook = json!({"exec": {"command": ["sleep", seconds.to_string()]}});
+        Some(NEEDS_SLEEP.to_owned())
+    }
 }
 
 /// How long a hook waits, if it does nothing else.

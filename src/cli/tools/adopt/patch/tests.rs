@@ -159,8 +159,9 @@ fn a_hook_that_only_sleeps_grows_with_the_grace_period() {
         (exec(&["/stop.sh"]), Value::Null, None),
     ] {
         let container = json!({"readinessProbe": {"httpGet": {"port": 80}}, "lifecycle": {"preStop": hook}});
-        let (spec, _) = patch(Format::Spring, container, None).unwrap();
+        let (spec, notes) = patch(Format::Spring, container, None).unwrap();
         assert_eq!(spec["containers"][0]["lifecycle"]["preStop"], expected);
+        assert_eq!(notes.contains(NEEDS_SLEEP), expected.get("exec").is_some(), "{notes}");
         assert_eq!(spec["terminationGracePeriodSeconds"].as_i64(), grace);
     }
 }
