@@ -2,6 +2,7 @@
 //! are reported at once, each with its position.
 
 pub(super) mod helm;
+mod syntax;
 
 use std::collections::HashMap;
 use std::fmt;

@@ -110,6 +110,32 @@ def test_values_within_a_manifest(install):
     assert candidate("--values=-", "--subchart=spec.values", stdin=manifests) == candidate("--values=values.yaml")
 
 
+def test_the_output_of_a_dry_run_is_read(install):
+    install(BASE)
+    printed = helm("install", RELEASE, CHART, "--values=values.yaml", "--dry-run=client")
+    assert "\nNOTES:\n" in printed
+    assert candidate(stdin=printed) == candidate(stdin=template())
+
+
+def test_what_is_not_read_fails_or_warns(api, server, tmp_path, monkeypatch):
+    config = {"cluster": "shop-eu", "zookeeper": {"connect": server.address}, "rules": []}
+    (tmp_path / "running.yaml").write_text(json.dumps(config))
+    monkeypatch.setenv("ZOOBRIDGE_CONFIG", str(tmp_path / "running.yaml"))
+
+    def application(**more):
+        manifest = {
+            "apiVersion": "argoproj.io/v1alpha1",
+            "spec": {"source": {"helm": {"valuesObject": {"config": config}, **more}}},
+        }
+        return preview("--values=-", "--subchart=spec.source.helm.valuesObject", "--output=json", stdin=json.dumps(manifest))
+
+    done = application(valueFiles=["more.yaml"], parameters=[{"name": "replicaCount", "value": "3"}])
+    assert (done.returncode, json.loads(done.stdout)) == (0, {"gains": [], "losses": []})
+    assert "warning: the values of valueFiles are not read" in done.stderr
+    done = application(parameters=[{"name": "config.policy", "value": "create-only"}])
+    assert (done.returncode, done.stdout) == (1, "") and "config.policy in `parameters`" in done.stderr
+
+
 def test_another_cluster_name_points_to_the_lost_password(install):
     install(BASE)
     assert "password.md" in preview("--values=values.yaml,-", stdin="config: {cluster: other}").stderr

@@ -3,6 +3,7 @@
 mod candidate;
 mod input;
 mod manifests;
+mod release;
 mod replaced;
 mod values;
 
@@ -35,7 +36,7 @@ pub(in crate::cli) struct Args {
     #[arg(short = 'f', long, value_name = "FILE")]
     values: Vec<PathBuf>,
     /// The key with this chart's values, if the files are those of a parent chart, Flux or Argo CD. Dots separate
-    /// nested keys, as in `spec.values`.
+    /// nested keys and the indexes of lists, as in `spec.values`.
     #[arg(long, value_name = "KEY", requires = "values")]
     subchart: Option<String>,
     #[command(flatten)]
@@ -82,6 +83,9 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         )?;
         return Ok(ExitCode::from(2));
     };
+    for warning in input.warnings() {
+        super::error_line(&format!("warning: {warning}"))?;
+    }
     let running = args.file.load()?;
     let candidate = input.candidate(&running)?;
     for caution in candidate.cautions() {

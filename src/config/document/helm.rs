@@ -1,15 +1,44 @@
 //! Reads YAML as Helm reads a file of values.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
-use anyhow::{anyhow, bail, ensure};
 use serde_json::{Map, Value};
 use serde_saphyr::options::{DuplicateKeyPolicy, MergeKeyPolicy, NonFiniteFloatPolicy};
 
-use super::{Content, Node, exceeded_limit};
+use super::{Content, Node, syntax};
+
+/// Why a file cannot be read.
+#[derive(Debug)]
+pub(crate) struct YamlError {
+    line: Option<u64>,
+    reason: String,
+}
+
+impl YamlError {
+    fn at(line: u64, reason: String) -> Self {
+        YamlError { line: Some(line), reason }
+    }
+
+    /// The same error in an input that has this many lines before the text that was read.
+    pub(crate) fn after_lines(self, lines: u64) -> Self {
+        YamlError { line: self.line.map(|line| line + lines), ..self }
+    }
+}
+
+impl fmt::Display for YamlError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(line) = self.line {
+            write!(f, "line {line}: ")?;
+        }
+        f.write_str(&self.reason)
+    }
+}
+
+impl std::error::Error for YamlError {}
 
 /// The documents of a file. Unlike Helm, this refuses a repeated key. Errors quote no value, which may be a password.
-pub(crate) fn helm_documents(yaml: &str) -> anyhow::Result<Vec<Value>> {
+pub(crate) fn helm_documents(yaml: &str) -> Result<Vec<Value>, YamlError> {
     let budget = serde_saphyr::budget! { enforce_alias_anchor_ratio: false };
     let options = serde_saphyr::options! {
         budget: budget,
@@ -19,15 +48,14 @@ pub(crate) fn helm_documents(yaml: &str) -> anyhow::Result<Vec<Value>> {
         non_finite_float_policy: NonFiniteFloatPolicy::AsString,
     };
     let documents: Vec<Content> =
-        serde_saphyr::from_str_multiple_with_options(yaml, options).map_err(|error| {
-            let line = error.location().map(|place| format!("line {}: ", place.line())).unwrap_or_default();
-            let invalid = "it is not valid YAML; a text that begins with `!` or `*` needs quotes";
-            anyhow!("{line}{}", exceeded_limit(&error).as_deref().unwrap_or(invalid))
+        serde_saphyr::from_str_multiple_with_options(yaml, options).map_err(|error| YamlError {
+            line: syntax::line(&error, yaml),
+            reason: syntax::cause(&error, yaml),
         })?;
     documents.into_iter().map(value).collect()
 }
 
-fn value(content: Content) -> anyhow::Result<Value> {
+fn value(content: Content) -> Result<Value, YamlError> {
     match content {
         Content::Scalar(scalar) => Ok(scalar),
         Content::List(items) => items.into_iter().flatten().map(|item| value(item.content)).collect(),
@@ -36,14 +64,16 @@ fn value(content: Content) -> anyhow::Result<Value> {
 }
 
 /// In Helm, but not in the YAML specification, a merge key also replaces the keys that stand before it.
-fn map(entries: Vec<(String, Node)>) -> anyhow::Result<Map<String, Value>> {
+fn map(entries: Vec<(String, Node)>) -> Result<Map<String, Value>, YamlError> {
     let mut map = Map::new();
     let mut own_keys = BTreeSet::new();
     for (key, Node { place, content }) in entries {
         let line = place.line;
         let entry = value(content)?;
         if key != "<<" {
-            ensure!(own_keys.insert(key.clone()), "line {line}: the key {key} is repeated; remove one");
+            if !own_keys.insert(key.clone()) {
+                return Err(YamlError::at(line, format!("the key {key} is repeated; remove one")));
+            }
             map.insert(key, entry);
             continue;
         }
@@ -53,7 +83,7 @@ fn map(entries: Vec<(String, Node)>) -> anyhow::Result<Map<String, Value>> {
         };
         for source in sources.into_iter().rev() {
             let Value::Object(source) = source else {
-                bail!("line {line}: `<<` needs a map or a list of maps")
+                return Err(YamlError::at(line, "`<<` needs a map or a list of maps".to_owned()));
             };
             map.extend(source);
         }

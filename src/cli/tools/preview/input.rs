@@ -4,16 +4,16 @@ use std::io::{IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use serde_json::Value;
 
-use super::{candidate, manifests, values};
+use super::values::{self, ChartValues};
+use super::{candidate, manifests};
 use crate::config::{Config, read_file};
 
 /// The manifests of a parent chart can include large CustomResourceDefinitions.
 const MAX_INPUT_MIB: usize = 64;
 
 pub(super) enum Input {
-    Values(Value),
+    Values(ChartValues),
     Manifests(String),
 }
 
@@ -33,10 +33,18 @@ impl Input {
         Ok(Some(Input::Values(values::with_defaults(documents, subchart)?)))
     }
 
+    /// What may affect the release, but is not previewed.
+    pub(super) fn warnings(&self) -> &[String] {
+        match self {
+            Input::Values(chart) => &chart.warnings,
+            Input::Manifests(_) => &[],
+        }
+    }
+
     /// The configuration to compare with the running one.
     pub(super) fn candidate(&self, running: &Config) -> anyhow::Result<Config> {
         let yaml = match self {
-            Input::Values(values) => values::configuration(values, running),
+            Input::Values(chart) => values::configuration(&chart.values, running),
             Input::Manifests(text) => manifests::configuration(text, &running.leader_election.lease)?,
         };
         let config = candidate::parse(&yaml, running)?;

@@ -3,11 +3,20 @@
 use anyhow::ensure;
 use serde_json::{Value, json};
 
+use super::release::{Parameter, RENDER, Release, find};
 use crate::config::{Config, helm_documents};
 
 /// The chart's default rule is in this file.
 const DEFAULTS: &str = include_str!("../../../../deploy/chart/values.yaml");
 const SCHEMA: &str = include_str!("../../../../deploy/chart/values.schema.json");
+
+/// The chart's values after all documents are applied.
+#[derive(Debug)]
+pub(super) struct ChartValues {
+    pub(super) values: Value,
+    /// What may affect the release, but is not previewed.
+    pub(super) warnings: Vec<String>,
+}
 
 /// The documents of one file.
 pub(super) fn parse(yaml: &str) -> anyhow::Result<Vec<Value>> {
@@ -17,18 +26,43 @@ pub(super) fn parse(yaml: &str) -> anyhow::Result<Vec<Value>> {
     Ok(documents)
 }
 
-/// The chart's values after all documents are applied.
-pub(super) fn with_defaults(documents: Vec<Value>, subchart: Option<&str>) -> anyhow::Result<Value> {
-    let mut values = merge_all(documents);
+/// Fails if the documents certainly change the bridge in a way that the result would not show.
+pub(super) fn with_defaults(documents: Vec<Value>, subchart: Option<&str>) -> anyhow::Result<ChartValues> {
+    let release = match subchart {
+        Some(key) => Release::at(documents, key)?,
+        None => Release::of_chart(merge_all(documents)),
+    };
     ensure!(
-        subchart.is_some() || values.get("apiVersion").is_none(),
+        subchart.is_some() || release.values.get("apiVersion").is_none(),
         "these are manifests; pass those of `helm template` on standard input, without --values. For a HelmRelease, add \
          --subchart spec.values; for an Application, --subchart spec.source.helm.valuesObject"
     );
-    for key in subchart.into_iter().flat_map(|keys| keys.split('.')) {
-        values = values[key].take();
-        ensure!(values.is_object(), "the values have no map {key}; check --subchart");
+    check_keys(&release.values)?;
+    let mut warnings = Vec::new();
+    if is_disabled(&release) {
+        ensure!(
+            !release.is_subchart,
+            "with `enabled: false`, the parent chart removes the bridge, and all names lose its providers; to do that, \
+             see docs/operations/uninstall.md"
+        );
+        warnings.push("`enabled: false` is not previewed, since only a parent chart reads it".to_owned());
     }
+    for key in &release.unread {
+        warnings.push(format!("the values of {key} are not read; to include them, {RENDER}"));
+    }
+    let mut values = merge_all(parse(DEFAULTS)?);
+    merge(&mut values, release.values);
+    for parameter in &release.parameters {
+        ensure!(
+            !changes_configuration(parameter, &values),
+            "{} in `parameters` changes the configuration, and is not read; move it into the values, or {RENDER}",
+            parameter.name
+        );
+    }
+    Ok(ChartValues { values, warnings })
+}
+
+fn check_keys(values: &Value) -> anyhow::Result<()> {
     ensure!(
         values.get("rules").is_none(),
         "Helm values have `rules` below `config`; for a zoobridge.yaml, run `zoobridge config check --live FILE`"
@@ -40,12 +74,33 @@ pub(super) fn with_defaults(documents: Vec<Value>, subchart: Option<&str>) -> an
             "the chart has no value {key}; correct it, or for a parent chart add its key, as in --subchart zoobridge"
         );
     }
-    let mut defaults = merge_all(parse(DEFAULTS)?);
-    merge(&mut defaults, values);
-    Ok(defaults)
+    Ok(())
 }
 
-fn merge_all(documents: Vec<Value>) -> Value {
+fn is_disabled(release: &Release) -> bool {
+    match release.parameters.iter().rfind(|parameter| parameter.name == "enabled") {
+        Some(parameter) => as_text(&parameter.value).eq_ignore_ascii_case("false"),
+        None => release.values["enabled"] == false,
+    }
+}
+
+/// Whether [`configuration`] would give another bridge with this parameter. New credentials are never previewed.
+fn changes_configuration(Parameter { name, value }: &Parameter, values: &Value) -> bool {
+    let keys = Vec::from_iter(name.split(['.', '[', ']']).filter(|key| !key.is_empty()));
+    let is_read = match keys[..] {
+        ["config", ..] => true,
+        ["server", "fullnameOverride"] => values["config"]["zookeeper"]["connect"].is_null(),
+        _ => false,
+    };
+    is_read && as_text(find(values, &keys).unwrap_or(&Value::Null)) != as_text(value)
+}
+
+/// A value as it is written in a parameter.
+fn as_text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+pub(super) fn merge_all(documents: Vec<Value>) -> Value {
     let mut merged = json!({});
     for document in documents {
         merge(&mut merged, document);
