@@ -15,6 +15,7 @@ RELEASE_0_2 = "9ae7ad1"
 RELEASE_0_3 = "de5a6436"
 RELEASE_0_4 = "ad2c2e5a"
 RELEASE_0_5 = "33a94289"
+RELEASE_0_6 = "afa1135c"
 CONTAINERS = ["zoobridge", "check", "passwords", "test", "backup", "maintenance"]
 
 
@@ -39,11 +40,11 @@ def rendered(values, chart=CHART):
     return [one for one in yaml.safe_load_all(helm("template", RELEASE, chart, values=values)) if one]
 
 
-def chart_at(commit, directory):
+def chart_at(commit, directory, chart="deploy/chart"):
     """Unpacks the chart of this commit."""
-    run("git", "-C", ROOT, "archive", "-o", directory / "chart.tar", commit, "deploy/chart")
+    run("git", "-C", ROOT, "archive", "-o", directory / "chart.tar", commit, chart)
     run("tar", "-xf", "chart.tar", cwd=directory)
-    return directory / "deploy/chart"
+    return directory / chart
 
 
 def chart_image(cluster, program, tag):

@@ -1,14 +1,17 @@
 """What the example chart for applications renders, and what it refuses."""
 
+import json
+import re
 import shutil
 
 import pytest
 import yaml
 
 from e2e import pages
-from e2e.chart import helm, try_helm
+from e2e.chart import RELEASE_0_6, chart_at, helm, try_helm
 from e2e.team import APPLICATION_CHART, GATE, before_the_move, yaml_blocks
-from framework.pages import merged
+from framework.pages import BLOCK, merged
+from framework.programs import ROOT
 
 ORDERS = {
     "image": "registry.example/orders:1",
@@ -17,14 +20,12 @@ ORDERS = {
     "zoobridge": {
         "enabled": True,
         "formats": ["dubbo", "dubbo3"],
+        "sleepAction": True,
+        "dualStack": True,
         "dubbo": {"address": "zookeeper://zookeeper.example:2181", "version": "3.3"},
     },
 }
-STOCK = {
-    "image": "registry.example/stock:1",
-    "readinessProbe": {"httpGet": {"path": "/actuator/health", "port": 8080}, "timeoutSeconds": 5},
-    "zoobridge": {"enabled": True, "formats": ["spring"], "spring": {"name": "stock", "port": 8080, "metadata": {"version": "v1"}}},
-}
+INVOICES, STOCK, SECURE_NODE_PORT = map(yaml.safe_load, yaml_blocks(pages.APPLICATION_CHART))
 OFF = "--set=zoobridge.enabled=false"
 
 
@@ -52,8 +53,47 @@ def test_chart_renders_the_tutorial_and_the_switch_leaves_the_service(name, valu
     before = before_the_move(manifest)
     del before["spec"]["template"]["metadata"]["annotations"]
     if name == "stock":
-        container(before)["env"] = [{"name": "SPRING_APPLICATION_NAME", "value": name}]
+        container(before)["env"] = [*STOCK["env"], {"name": "SPRING_APPLICATION_NAME", "value": name}]
     assert render(values, OFF, name=name) == [shown[0], before]
+
+
+def test_address_with_backup_servers_is_that_of_the_tutorial():
+    (shown,) = [text.strip() for _, _, text in BLOCK.findall((ROOT / pages.DUBBO).read_text()) if text.startswith("zookeeper://")]
+    _, deployment = render(with_dubbo(address="zookeeper://zk1:2181?backup=zk2:2181,zk3:2181"))
+    assert container(deployment)["env"][-1]["value"] == f"-Ddubbo.registry.address={shown}"
+
+
+@pytest.mark.parametrize("values", [ORDERS, INVOICES, STOCK], ids=["orders", "invoices", "stock"])
+def test_values_of_0_6_keep_their_pods_and_their_service(tmp_path, values):
+    old_chart = chart_at(RELEASE_0_6, tmp_path, "deploy/application")
+    values = values | {
+        "zoobridge": {key: value for key, value in values["zoobridge"].items() if key not in ("sleepAction", "dualStack")}
+    }
+    old_service, old_deployment = render(values, chart=old_chart)
+    # With `helm upgrade --reuse-values`, the new templates get the old defaults.
+    shutil.copytree(APPLICATION_CHART, old_chart, dirs_exist_ok=True, ignore=shutil.ignore_patterns("values.yaml"))
+    for chart in (APPLICATION_CHART, old_chart):
+        service, deployment = render(values, chart=chart)
+        assert service == old_service
+        assert deployment["spec"]["template"] == old_deployment["spec"]["template"]
+
+
+def test_annotations_reach_the_pod_and_the_service_as_text():
+    more = {"zoobridge.io/strict": "preview", "zoobridge.io/spring-uri-spec": "{scheme}://{address}:{ssl-port}", "size": 1000000}
+    values = merged(merged(STOCK, SECURE_NODE_PORT), {"zoobridge": {"podAnnotations": more}})
+    service, deployment = render(values)
+    annotations = deployment["spec"]["template"]["metadata"]["annotations"]
+    assert annotations.items() >= (more | {"size": "1000000", "zoobridge.io/spring-ssl-port": "8443"}).items()
+    assert service["metadata"]["annotations"].items() >= {("zoobridge.io/address", "node"), ("zoobridge.io/spring-port", "8080")}
+    assert service["spec"]["type"] == "NodePort" and "clusterIP" not in service["spec"]
+    assert service["spec"]["ports"] == [{"name": "http", "port": 8080}, {"name": "https", "port": 8443}]
+    service_while_off, deployment = render(values, OFF)
+    assert service_while_off == service and "annotations" not in deployment["spec"]["template"]["metadata"]
+
+
+@pytest.mark.parametrize("seconds", [0, 500])
+def test_min_ready_seconds_can_be_set(seconds):
+    assert render(STOCK | {"minReadySeconds": seconds})[1]["spec"]["minReadySeconds"] == seconds
 
 
 def test_host_ports_are_those_of_the_tutorial_and_outlast_the_switch():
@@ -87,27 +127,102 @@ def test_address_variable_keeps_its_place_and_has_the_plain_address_after_a_roll
     assert address["value"].count(plain["value"]) == 2
 
 
+@pytest.mark.parametrize("switch", ["true", "false"])
+def test_address_follows_the_variables_that_it_names_and_precedes_those_that_name_it(switch):
+    env = [
+        {"name": "DUBBO_REGISTRY_ADDRESS", "valueFrom": {"configMapKeyRef": {"name": "common", "key": "registry"}}},
+        {"name": "OPTIONS", "value": "-Dzk=$(DUBBO_REGISTRY_ADDRESS)"},
+        {"name": "JAVA_OPTS", "value": "$(OPTIONS)"},
+        {"name": "TZ", "value": "UTC"},
+        *INVOICES["env"],
+    ]
+    _, deployment = render(INVOICES | {"env": env}, f"--set=zoobridge.enabled={switch}")
+    names = [variable["name"] for variable in container(deployment)["env"]]
+    assert names == ["TZ", "ZK_PASSWORD", "DUBBO_REGISTRY_ADDRESS", "OPTIONS", "JAVA_OPTS", "DUBBO_IP_TO_REGISTRY"]
+
+
+def runs(*command):
+    return {"exec": {"command": list(command)}}
+
+
+def chart_with_hook(directory, hook):
+    """A copy whose pod template has its own hook, gate and ports."""
+    chart = shutil.copytree(APPLICATION_CHART, directory / "chart")
+    template = chart / "templates/deployment.yaml"
+    own = f"lifecycle:\n        preStop: {json.dumps(hook)}\n      ports: [{{containerPort: 80}}, {{name: rpc, containerPort: 20880}}]"
+    text = template.read_text().replace("env:", f"{own}\n      env:")
+    template.write_text(text.replace("  containers:", "  readinessGates: [{conditionType: own}]\n  containers:"))
+    return chart
+
+
 @pytest.mark.parametrize(
     ("hook", "longer"),
     [
         ({"sleep": {"seconds": 20}}, None),
-        ({"exec": {"command": ["sh", "-c", "offline; sleep 4"]}}, None),
+        (runs("sleep", "10s"), None),
+        (runs("sh", "-c", "offline; sleep 4"), None),
+        (runs("sh", "-c", "offline;/bin/sleep 4"), None),
         ({"sleep": {"seconds": 4}}, {"sleep": {"seconds": 10}}),
-        ({"exec": {"command": ["sh", "-c", "sleep 4"]}}, {"exec": {"command": ["sleep", "10"]}}),
+        (runs("sh", "-c", "sleep 4"), runs("sleep", "10")),
+        (runs("/bin/sleep", "4s"), runs("sleep", "10")),
+        (runs("/busybox/sleep", "4"), runs("/busybox/sleep", "10")),
+        (runs("sh", "-ec", "sleep 4;"), runs("sleep", "10")),
+        (runs("/bin/bash", "-euo", "pipefail", "-c", "exec sleep 4\n"), runs("sleep", "10")),
     ],
 )
 def test_own_gates_and_ports_stay_and_only_a_short_sleep_is_lengthened(tmp_path, hook, longer):
-    chart = shutil.copytree(APPLICATION_CHART, tmp_path / "chart")
-    template = chart / "templates/deployment.yaml"
-    own = f"lifecycle:\n        preStop: {hook}\n      ports: [{{containerPort: 80}}, {{name: rpc, containerPort: 20880}}]"
-    text = template.read_text().replace("env:", f"{own}\n      env:")
-    template.write_text(text.replace("  containers:", "  readinessGates: [{conditionType: own}]\n  containers:"))
-    _, deployment = render(with_dubbo(hostPort=20880), chart=chart)
+    chart = chart_with_hook(tmp_path, hook)
+    _, deployment = render(with_dubbo(hostPort=20880), "--set=zoobridge.sleepAction=false", chart=chart)
     pod = deployment["spec"]["template"]["spec"]
     assert [gate["conditionType"] for gate in pod["readinessGates"]] == ["own", GATE]
     assert container(deployment)["lifecycle"] == {"preStop": longer or hook}
     assert pod.get("terminationGracePeriodSeconds") == (36 if longer else None)
     assert container(deployment)["ports"] == [{"containerPort": 80}, {"name": "rpc", "containerPort": 20880, "hostPort": 20880}]
+
+
+def test_grace_period_covers_the_sleep_action(tmp_path):
+    _, deployment = render(STOCK, chart=chart_with_hook(tmp_path, runs("sleep", "35")))
+    assert container(deployment)["lifecycle"] == {"preStop": {"sleep": {"seconds": 40}}}
+    assert deployment["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] == 40
+
+
+def warnings(values, chart=APPLICATION_CHART):
+    """Those that `helm install` prints. The manifest must have them as comments."""
+    manifest, _, notes = helm("install", "orders", chart, "--dry-run=client", values=values).partition("\nNOTES:\n")
+    printed = re.findall("^WARNING: (.*)", notes, re.MULTILINE)
+    assert printed == re.findall("# WARNING: (.*)", manifest)
+    return printed
+
+
+def test_printed_values_cause_no_warning():
+    for values in (ORDERS, INVOICES, STOCK, merged(STOCK, SECURE_NODE_PORT) | {"global": {"team": "shop"}}):
+        assert warnings(values) == []
+
+
+def test_hook_that_does_more_than_sleep_causes_a_warning(tmp_path):
+    (warning,) = warnings(STOCK, chart_with_hook(tmp_path, runs("sh", "-c", "offline; sleep 4")))
+    assert "serving for 40 s" in warning
+
+
+PLACEHOLDER = "zookeeper://${ZK_HOST:127.0.0.1}:2181"
+
+
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [
+        (merged(STOCK, {"readinessProbe": {"httpGet": {"path": "/actuator/health"}}}), "use /actuator/health/readiness"),
+        (merged(STOCK, {"zoobridge": {"sleepAction": False}}), "set zoobridge.sleepAction"),
+        (ORDERS | {"replicaCount": 4}, '"replicaCount" is ignored'),
+        (ORDERS | {"two\nlines": 4}, '"two\\nlines" is ignored'),
+        (with_dubbo(version=3.0), "is read as 3.0"),
+        (with_dubbo(address=PLACEHOLDER, property="zk.address"), "write $(NAME)"),
+        (with_dubbo(address="zookeeper://a:1?owner=${TEAM:shop}"), "write $(NAME)"),
+        (ORDERS | {"env": [{"name": "JAVA_OPTS", "value": "-Ddubbo.registries.old.address=zookeeper://b"}]}, "named registries"),
+    ],
+)
+def test_questionable_values_cause_a_warning(values, expected):
+    (warning,) = warnings(values)
+    assert expected in warning
 
 
 @pytest.mark.parametrize(
@@ -119,7 +234,9 @@ def test_own_gates_and_ports_stay_and_only_a_short_sleep_is_lengthened(tmp_path,
         (merged(STOCK, {"zoobridge": {"formats": ["dubbo"]}}), "cannot be combined"),
         (ORDERS | {"zoobridge": {"enabled": True}}, "zoobridge.formats"),
         (with_dubbo(version="2.7"), "only for Dubbo 3"),
-        (with_dubbo(version=3), "only for Dubbo 3"),
+        (with_dubbo(version=30), "only for Dubbo 3"),
+        (with_dubbo(address=PLACEHOLDER), "Dubbo 3 cannot start"),
+        (ORDERS | {"image": {"repository": "orders", "tag": "1"}}, "as one string"),
         (with_dubbo(address="zookeeper://a:1|zookeeper://b:1"), "the one registry"),
         (with_dubbo(address="zookeeper://user:$(PASSWORD)@a:1"), "would log its credentials"),
         (with_dubbo(addressVariable="JAVA_OPTS"), "would replace these JVM options"),
@@ -130,6 +247,10 @@ def test_own_gates_and_ports_stay_and_only_a_short_sleep_is_lengthened(tmp_path,
             "contradicts",
         ),
         (ORDERS | {"env": [{"name": "DUBBO_REGISTRY_ADDRESS", "value": "zookeeper://user:secret@a"}]}, "another address"),
+        (
+            ORDERS | {"env": [{"name": "DUBBO_REGISTRY_ADDRESS", "valueFrom": {"configMapKeyRef": {"name": "common"}}}]},
+            "set zoobridge.dubbo.addressVariable: DUBBO_REGISTRY_ADDRESS",
+        ),
         (
             with_dubbo(address="zookeeper://$(ZK)") | {"env": [{"name": "ZK", "valueFrom": {"secretKeyRef": {"name": "zk"}}}]},
             "the secret ZK",

@@ -8,6 +8,7 @@ import re
 
 import pytest
 import yaml
+from kazoo.security import make_acl, make_digest_acl
 
 from e2e import pages
 from e2e.applications import NAMESPACE
@@ -110,6 +111,32 @@ def test_gates_say_who_has_registered_and_narrow_rules_replace_the_wide_one(manu
     manual.run_block("sh", "retry", "zoobridge diff")
     assert json.loads(run(zoobridge(), "confirm", "--output=json"))["holds"] == []
     assert [stats(client, directory) for directory in directories] == before
+
+
+@long
+def test_application_with_a_password_is_published_once_the_bridge_has_it(manual, own_zookeeper):
+    kubectl("create", "namespace", NAMESPACE)
+    manual.run("Create the staging root")
+    assert own_zookeeper.get_acls("/staging/dubbo")[0] == [make_acl("world", "anyone", all=True)]
+    # Like Dubbo 3, it creates each znode for its own user alone.
+    own_zookeeper.add_auth("digest", "orders:tiger")
+    own_zookeeper.default_acl = [make_digest_acl("orders", "tiger", all=True)]
+    register_dubbo(own_zookeeper, "orders", release(pages.DUBBO, "orders")["podIP"])
+    eventually("the bridge reports the pod", lambda: "ExportsUnknown" in [event["reason"] for event in items("events", NAMESPACE)])
+    assert condition(pod_of("orders"), GATE).get("status") != "True"
+
+    (manual.directory / "application-digests").write_text("orders:tiger\n")
+    manual.open(pages.PASSWORD).run("Add the password of applications")
+    assert open_gate("orders") == "published by the bridge"
+
+    def digests():
+        return kubectl("get", "secret/zoobridge-passwords", "--template={{base64decode .data.digest}}", namespace=RELEASE).split()
+
+    old, _ = digests()
+    manual.run("Replace the password")
+    new, kept = digests()
+    assert new != old and kept == "orders:tiger"
+    manual.run_block("sh", "retry", "zoobridge verify shop/orders-zk")
 
 
 @long

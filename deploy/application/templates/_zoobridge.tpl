@@ -3,37 +3,75 @@
 {{ .Release.Name }}-zk
 {{- end }}
 
-{{- /* Adds what the bridge needs to a pod template, whose first container is the application. Takes `root`, and `pod` as YAML. */}}
+{{- /* Adds what the bridge needs to a pod template, whose first container is the application. Takes `root`, and `pod` as YAML.
+The result begins with a comment for each warning. */}}
 {{- define "zoobridge.application.pod" }}
   {{- $values := .root.Values.zoobridge }}
   {{- $pod := fromYaml .pod }}
   {{- with $pod.Error }}{{ fail (printf "the pod template is invalid: %s" .) }}{{ end }}
   {{- $container := first $pod.spec.containers }}
   {{- $isSpring := has "spring" $values.formats }}
+  {{- $context := dict "values" $values "pod" $pod "container" $container }}
   {{- if $values.formats }}
-    {{- include (ternary "zoobridge.application.spring" "zoobridge.application.dubbo" $isSpring) (dict "values" $values "pod" $pod "container" $container) }}
+    {{- include (ternary "zoobridge.application.spring" "zoobridge.application.dubbo" $isSpring) $context }}
   {{- else if $values.enabled }}
     {{- fail "zoobridge.formats: list what the application registers today: [dubbo], [dubbo, dubbo3], [dubbo3] or [spring]" }}
   {{- end }}
   {{- if $values.enabled }}
     {{- $labels := dict "zoobridge.io/service" (include "zoobridge.application.service" .root) }}
     {{- $_ := merge $pod.metadata (dict "labels" $labels "annotations" (dict "zoobridge.io/strict" "true")) }}
+    {{- include "zoobridge.application.annotate" (list $pod.metadata.annotations $values.podAnnotations) }}
     {{- $_ := set $pod.spec "readinessGates" (append ($pod.spec.readinessGates | default list) (dict "conditionType" "zoobridge.io/registered") | uniq) }}
-    {{- include "zoobridge.application.drain" (dict "spec" $pod.spec "container" $container "seconds" (ternary 40 10 $isSpring)) }}
+    {{- include "zoobridge.application.drain" (set $context "seconds" (ternary 40 10 $isSpring)) }}
+    {{- if regexMatch `/actuator/health/?$` ((($container.readinessProbe).httpGet).path | default "") }}
+      {{- include "zoobridge.application.warn" "readinessProbe: /actuator/health fails while any dependency is down, and all pods are then withdrawn; use /actuator/health/readiness" }}
+    {{- end }}
   {{- end }}
   {{- toYaml $pod }}
+{{- end }}
+
+{{- /* Takes a text of one line. As a comment, it shows in the output of `helm template`, and NOTES.txt repeats it. */}}
+{{- define "zoobridge.application.warn" }}
+  {{- printf "# WARNING: %s\n" . }}
+{{- end }}
+
+{{- /* Takes annotations, and more to set in them. Kubernetes accepts only strings, so other values become JSON. */}}
+{{- define "zoobridge.application.annotate" }}
+  {{- range $name, $value := last . }}
+    {{- if kindIs "string" $value }}
+      {{- $_ := set (first $) $name $value }}
+    {{- else if not (kindIs "invalid" $value) }}
+      {{- $_ := set (first $) $name (toJson $value) }}
+    {{- end }}
+  {{- end }}
 {{- end }}
 
 {{- /* Lets a terminating pod serve for `seconds`. A hook that does more than sleep stays as it is. */}}
 {{- define "zoobridge.application.drain" }}
   {{- $hook := (.container.lifecycle).preStop | default dict }}
-  {{- $sleep := ($hook.exec).command | default list | join " " | regexFind `^(\S+ -c )?(/bin/)?sleep \d+$` }}
-  {{- $missing := sub .seconds (($hook.sleep).seconds | default (regexFind `\d+$` $sleep) | int) }}
-  {{- if and (or (not $hook) $hook.sleep $sleep) (gt $missing 0) }}
-    {{- $longer := dict "exec" (dict "command" (list "sleep" (toString .seconds))) }}
-    {{- if $hook.sleep }}{{ $longer = dict "sleep" (dict "seconds" .seconds) }}{{ end }}
+  {{- /* As in `sleep 5`, `/usr/bin/sleep 5s` and `sh -ec "exec sleep 5;"`. */}}
+  {{- $onlySleeps := `^(?:\S+(?:\s+(?:-\w+|pipefail))*\s+-\w*c\s+)?(?:exec\s+)?((?:[\w./-]*/)?sleep)\s+(\d+)s?\s*;?$` }}
+  {{- $command := ($hook.exec).command | default list | join " " | trim }}
+  {{- $program := "sleep" }}
+  {{- $sleeps := ($hook.sleep).seconds | int }}
+  {{- if regexMatch $onlySleeps $command }}
+    {{- /* Another directory than /bin may be missing from the image's PATH. */}}
+    {{- $program = regexReplaceAll $onlySleeps $command "${1}" | trimPrefix "/bin/" }}
+    {{- $sleeps = regexReplaceAll $onlySleeps $command "${2}" | atoi }}
+  {{- end }}
+  {{- if and $hook (not $hook.sleep) (not (regexMatch $onlySleeps $command)) }}
+    {{- include "zoobridge.application.warn" (printf "the preStop hook stays as it is; calls fail unless it keeps the pod serving for %d s, within terminationGracePeriodSeconds" .seconds) }}
+  {{- else if lt $sleeps .seconds }}
+    {{- $longer := dict "exec" (dict "command" (list $program (toString .seconds))) }}
+    {{- if or $hook.sleep .values.sleepAction }}
+      {{- $longer = dict "sleep" (dict "seconds" .seconds) }}
+    {{- else if not $hook }}
+      {{- include "zoobridge.application.warn" "the preStop hook runs sleep, so calls fail in each release if the image lacks that program; from Kubernetes 1.30 on, set zoobridge.sleepAction: true" }}
+    {{- end }}
     {{- $_ := set .container "lifecycle" (set (.container.lifecycle | default dict) "preStop" $longer) }}
-    {{- $_ := set .spec "terminationGracePeriodSeconds" (add (.spec.terminationGracePeriodSeconds | default 30) $missing) }}
+    {{- /* The application keeps the time that it had to stop. Kubernetes refuses a period that is shorter than the sleep action. */}}
+    {{- $period := add (.pod.spec.terminationGracePeriodSeconds | default 30) (sub .seconds $sleeps) }}
+    {{- $_ := set .pod.spec "terminationGracePeriodSeconds" (max $period .seconds) }}
   {{- end }}
 {{- end }}
 
@@ -75,6 +113,7 @@
   {{- end }}
   {{- if .values.enabled }}
     {{- $value := include "zoobridge.application.address" .values }}
+    {{- include "zoobridge.application.checkAddress" . }}
     {{- if not $dubbo.addressVariable }}
       {{- if regexMatch "@|password=" $value }}
         {{- fail "zoobridge.dubbo.address: the JVM would log its credentials; set zoobridge.dubbo.addressVariable" }}
@@ -84,7 +123,7 @@
         {{- if and (.valueFrom).secretKeyRef (contains (printf "$(%s)" .name) $dubbo.address) }}
           {{- fail (printf "zoobridge.dubbo.address: the JVM would log the secret %s; set zoobridge.dubbo.addressVariable" .name) }}
         {{- else if and (eq .name "DUBBO_REGISTRY_ADDRESS") (ne (toString .value) $dubbo.address) }}
-          {{- fail "zoobridge.dubbo.address: it would override another address in DUBBO_REGISTRY_ADDRESS; copy that one, with its credentials" }}
+          {{- fail "zoobridge.dubbo.address: it would override another address in DUBBO_REGISTRY_ADDRESS; copy that one, with its credentials, and set zoobridge.dubbo.addressVariable: DUBBO_REGISTRY_ADDRESS" }}
         {{- else if eq .name "_JAVA_OPTIONS" }}
           {{- $_ := set . "name" "OWN_JAVA_OPTIONS" }}
           {{- $value = printf "$(OWN_JAVA_OPTIONS) %s" $value }}
@@ -94,6 +133,28 @@
     {{- include "zoobridge.application.setVariable" (list .container (dict "name" ($dubbo.addressVariable | default "_JAVA_OPTIONS") "value" $value)) }}
   {{- else if and $dubbo.addressVariable $dubbo.address }}
     {{- include "zoobridge.application.setVariable" (list .container (dict "name" $dubbo.addressVariable "value" $dubbo.address)) }}
+  {{- end }}
+{{- end }}
+
+{{- /* Refuses an address with which the application cannot start, and warns about one that may be a mistake. */}}
+{{- define "zoobridge.application.checkAddress" }}
+  {{- $dubbo := .values.dubbo }}
+  {{- $isDubbo3 := or (has "dubbo3" .values.formats) (regexMatch `^3\b` (toString $dubbo.version)) }}
+  {{- /* Another property or variable reaches Dubbo through the application's configuration, where Spring resolves placeholders. */}}
+  {{- $isReadByDubbo := and (not $dubbo.addressVariable) (hasPrefix "dubbo." $dubbo.property) }}
+  {{- $placeholder := `\$\{[^}]*:` }}
+  {{- $remedy := "put NAME into env, and write $(NAME)" }}
+  {{- if and $isDubbo3 $isReadByDubbo (regexMatch $placeholder (splitn "?" 2 $dubbo.address)._0) }}
+    {{- fail (printf "zoobridge.dubbo.address: Dubbo 3 cannot start with ${NAME:DEFAULT} in this property; %s" $remedy) }}
+  {{- else if regexMatch $placeholder $dubbo.address }}
+    {{- include "zoobridge.application.warn" (printf "zoobridge.dubbo.address: Dubbo 3 misreads ${NAME:DEFAULT} outside the application's configuration; %s" $remedy) }}
+  {{- end }}
+  {{- $isForAllRegistries := or (eq $dubbo.addressVariable "DUBBO_REGISTRY_ADDRESS") (and (not $dubbo.addressVariable) (eq $dubbo.property "dubbo.registry.address")) }}
+  {{- if and $isForAllRegistries (regexMatch `(?i)dubbo[._]registries[._]` (toJson .container)) }}
+    {{- include "zoobridge.application.warn" "the application has named registries, and the new address may replace them all; set zoobridge.dubbo.property: dubbo.registries.ID.address, for the one that the bridge serves" }}
+  {{- end }}
+  {{- if and (has "dubbo3" .values.formats) (eq (toString $dubbo.version) "3") }}
+    {{- include "zoobridge.application.warn" "zoobridge.dubbo.version: 3 is read as 3.0; write the release in quotes, such as \"3.0\" or \"3.3\"" }}
   {{- end }}
 {{- end }}
 
@@ -117,22 +178,47 @@
   {{- end }}
   {{- $mode := "interface" }}
   {{- if has "dubbo3" .formats }}
-    {{- $version := regexFind `^3\.\d+` (toString .dubbo.version) }}
+    {{- /* Helm reads 3.0 as the number 3. */}}
+    {{- $version := regexFind `^3(\.\d+|$)` (toString .dubbo.version) }}
     {{- if not $version }}
       {{- fail "zoobridge.dubbo.version: the format dubbo3 is only for Dubbo 3; set the application's release, such as \"3.3\", or remove that format" }}
     {{- end }}
     {{- /* Earlier releases cannot register an instance below the staging root, so the bridge builds one. */}}
     {{- if semverCompare ">=3.2" $version }}{{ $mode = "all" }}{{ end }}
   {{- end }}
+  {{- /* Dubbo 3 applies the parameters of the second half to the first too, except the one that directly follows its `?`. */}}
   {{- printf "%s?%s%sregister=false&%s|" $url._0 $group $kept $subscribe }}
   {{- printf "%s?group=%s/dubbo&%sregister=true&subscribe=false&register-mode=%s&registry-type=interface" $url._0 (trimAll "/" .dubbo.stagingRoot) $kept $mode }}
 {{- end }}
 
-{{- /* Takes a container and a variable. One that exists keeps its place, since later ones may refer to it. */}}
+{{- /* Takes a container and a variable. Kubernetes expands $(NAME) only from earlier variables. So one that exists keeps
+its place, since later ones may refer to it, unless it names a later one itself. It then moves behind that one, together
+with those that refer to it. */}}
 {{- define "zoobridge.application.setVariable" }}
-  {{- $all := list }}
-  {{- range (first .).env }}
-    {{- $all = append $all (ternary (last $) . (eq .name (last $).name)) }}
+  {{- $new := last . }}
+  {{- $env := list }}
+  {{- $lastNamed := -1 }}
+  {{- range $index, $variable := (first .).env }}
+    {{- if eq .name $new.name }}
+      {{- $env = append $env $new }}
+    {{- else }}
+      {{- $env = append $env . }}
+      {{- if contains (printf "$(%s)" .name) ($new.value | default "") }}{{ $lastNamed = $index }}{{ end }}
+    {{- end }}
   {{- end }}
-  {{- $_ := set (first .) "env" (append $all (last .) | uniq) }}
+  {{- $ordered := list }}
+  {{- $moved := list }}
+  {{- range $index, $variable := $env }}
+    {{- $moves := eq .name $new.name }}
+    {{- range $moved }}
+      {{- if contains (printf "$(%s)" .name) (toString $variable.value) }}{{ $moves = true }}{{ end }}
+    {{- end }}
+    {{- if and $moves (lt $index $lastNamed) }}
+      {{- $moved = append $moved . }}
+    {{- else }}
+      {{- $ordered = append $ordered . }}
+    {{- end }}
+    {{- if eq $index $lastNamed }}{{ $ordered = concat $ordered $moved }}{{ end }}
+  {{- end }}
+  {{- $_ := set (first .) "env" (append $ordered $new | uniq) }}
 {{- end }}

@@ -12,14 +12,28 @@ spec:
       readinessProbe: {{ toJson . }}
       {{- end }}
 {{- end }}
+{{- /* Values that this chart does not read. */}}
+{{- define "application.unknownValues" }}
+  {{- range without (keys .Values | sortAlpha) "image" "replicas" "env" "readinessProbe" "minReadySeconds" "zoobridge" "global" }}
+    {{- include "zoobridge.application.warn" (printf "the value %q is ignored; this chart reads image, replicas, env, readinessProbe, minReadySeconds and zoobridge, so add others to templates/deployment.yaml" .) }}
+  {{- end }}
+{{- end }}
+{{- if kindIs "map" .Values.image }}{{ fail "image: write it as one string, such as registry.example/orders:1" }}{{ end }}
+{{ include "application.unknownValues" . -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ .Release.Name }}
 spec:
   replicas: {{ .Values.replicas }}
-  # In a rollback, a new pod has no readiness gate. It must register before the old one is withdrawn.
+  # An old pod stays until consumers know its successor. In a rollback, that one has no gate, and must register meanwhile.
+  {{- if not (kindIs "invalid" .Values.minReadySeconds) }}
+  minReadySeconds: {{ int .Values.minReadySeconds }}
+  {{- else if has "spring" .Values.zoobridge.formats }}
+  minReadySeconds: 40
+  {{- else }}
   minReadySeconds: 10
+  {{- end }}
   selector:
     matchLabels:
       app: {{ .Release.Name }}

@@ -1,32 +1,48 @@
 {{- /* This Service does not depend on the switch: during a rollback, the old pods are published only through it. */}}
 {{- $values := .Values.zoobridge }}
 {{- if $values.formats }}
+{{- $annotations := dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false" "kustomize.toolkit.fluxcd.io/prune" "disabled" }}
+{{- $ports := list }}
+{{- $type := "" }}
+{{- if has "spring" $values.formats }}
+  {{- $_ := set $annotations "zoobridge.io/exports" "pod" }}
+  {{- $type = $values.spring.serviceType }}
+  {{- $port := int $values.spring.port }}
+  {{- $ports = list (dict "port" $port) }}
+  {{- /* The bridge publishes only ports of the Service, and must be told which of two is the plain one. */}}
+  {{- $sslPort := get (merge dict ($values.podAnnotations | default dict) ($values.serviceAnnotations | default dict)) "zoobridge.io/spring-ssl-port" | int }}
+  {{- if and $sslPort (ne $sslPort $port) }}
+    {{- $ports = list (dict "name" "http" "port" $port) (dict "name" "https" "port" $sslPort) }}
+    {{- $_ := set $annotations "zoobridge.io/spring-port" (toString $port) }}
+  {{- end }}
+{{- else }}
+  {{- $_ := set $annotations "zoobridge.io/exports" "registration" }}
+  {{- range $values.formats }}
+    {{- $_ := set $annotations (printf "zoobridge.io/%s" .) "" }}
+  {{- end }}
+  {{- with int $values.dubbo.hostPort }}
+    {{- $_ := set $annotations "zoobridge.io/registered-address" "node" }}
+    {{- $ports = list (dict "port" .) }}
+  {{- end }}
+{{- end }}
+{{- include "zoobridge.application.annotate" (list $annotations $values.serviceAnnotations) }}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "zoobridge.application.service" . }}
-  annotations:
-    {{- if has "spring" $values.formats }}
-    zoobridge.io/exports: pod
-    {{- else }}
-    zoobridge.io/exports: registration
-    {{- range $values.formats }}
-    zoobridge.io/{{ . }}: ""
-    {{- end }}
-    {{- end }}
-    {{- if $values.dubbo.hostPort }}
-    zoobridge.io/registered-address: node
-    {{- end }}
-    helm.sh/resource-policy: keep
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
+  annotations: {{- toYaml $annotations | nindent 4 }}
 spec:
+  {{- if $type }}
+  type: {{ $type }}
+  {{- else }}
   clusterIP: None
+  {{- end }}
+  {{- if $values.dualStack }}
+  ipFamilyPolicy: PreferDualStack
+  {{- end }}
   selector:
     zoobridge.io/service: {{ include "zoobridge.application.service" . }}
-  {{- if has "spring" $values.formats }}
-  ports: [{port: {{ $values.spring.port }}}]
-  {{- else if $values.dubbo.hostPort }}
-  ports: [{port: {{ $values.dubbo.hostPort }}}]
+  {{- with $ports }}
+  ports: {{- toYaml . | nindent 4 }}
   {{- end }}
 {{- end }}
