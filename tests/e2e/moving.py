@@ -19,11 +19,12 @@ DUBBO = (
     *("-Ddubbo.protocol.port=20880", "-Ddubbo.protocol.threads=5", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"),
     *(f"--add-opens=java.base/java.{package}=ALL-UNNAMED" for package in ("lang", "math")),
 )
-SPRING = (
-    f"-Dspring.cloud.zookeeper.connect-string={ZOOKEEPER}",
-    "-Dspring.cloud.zookeeper.discovery.instance-port=8080",
-    "-Dlogging.level.root=error",
-)
+SPRING = (f"-Dspring.cloud.zookeeper.connect-string={ZOOKEEPER}", "-Dlogging.level.root=error")
+# The main class, the framework and the settings of each module that is not Dubbo's.
+SPRING_MODULES = {
+    "spring": ("SpringNode", "spring", (*SPRING, "-Dspring.cloud.zookeeper.discovery.instance-port=8080")),
+    "spring-web": ("SpringWebNode", "spring", (*SPRING, "-Dmanagement.endpoints.web.exposure.include=health,serviceregistry")),
+}
 # The stand-in kubelet neither expands variables nor keeps logs.
 ENTRYPOINT = r"""
 address=$(ip -4 -o address show eth0 | grep -oP 'inet \K[^/]+')
@@ -35,7 +36,7 @@ exec "$1" "-Duser.home=$0/$address" ${JAVA_OPTS//'$(ZK)'/$ZK} "${@:2}" > "$0/$ad
 
 def command(module, name, *options):
     need_java()
-    main, framework, settings = ("SpringNode", "spring", SPRING) if module == "spring" else ("DubboNode", "dubbo", DUBBO)
+    main, framework, settings = SPRING_MODULES.get(module, ("DubboNode", "dubbo", DUBBO))
     classpath = build(TESTS / "compat/moving/run", module, main)
     jvm = (*JAVA, NO_DNS, "-Xms64m", "-Xmx128m", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")
     return [*jvm, *settings, f"-D{framework}.application.name={name}", *options, "-cp", classpath, main]

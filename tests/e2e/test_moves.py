@@ -7,9 +7,12 @@ import collections
 import contextlib
 import json
 import os
+import re
 import shlex
 import shutil
 import time
+import urllib.error
+import urllib.request
 from pathlib import Path
 
 import pytest
@@ -21,25 +24,29 @@ from e2e.applications import NAMESPACE, NO_DNS, ZOOKEEPER, has_failed
 from e2e.chart import RELEASE, helm
 from e2e.first_steps import OWN_ZOOKEEPER, install
 from e2e.moving import Caller, command, condition, poll
-from e2e.shop_on_nodes import start_apache
 from e2e.team import GATE, become_team, before_the_move, yaml_blocks
 from framework.aged_registry import AgedRegistry
 from framework.images import Image, copy_libraries
 from framework.kubernetes import items, kubectl
-from framework.network import ip
-from framework.nodes import Nodes
+from framework.network import free_port, ip
+from framework.nodes import GATEWAY, Nodes
+from framework.pages import BLOCK
 from framework.process import run
-from framework.programs import need, zoobridge
-from framework.zookeeper import children, connect
+from framework.programs import ROOT, need, need_java, zoobridge
+from framework.zookeeper import Server, children, connect
 
 pytestmark = pytest.mark.long(name="moves")
 
 INVOICES = "com.acme.moved.Invoices"
 ORDERS = "com.acme.moved.Orders"
+# It stays on a VM, and `orders` calls it.
+REFUNDS = "com.acme.ownrefunds.Invoices"
 # The module of each application, and what it provides.
-APPLICATIONS = {"invoices": ("dubbo2", INVOICES), "orders": ("dubbo3", ORDERS), "stock": ("spring", "stock")}
-# Only `consumer` has a route to the pods.
-MACHINES = {"consumer": "10.244.0.50", "office": "10.244.0.51", "vm": "10.244.0.52"}
+APPLICATIONS = {"invoices": ("dubbo2", INVOICES), "orders": ("dubbo3", ORDERS), "stock": ("spring-web", "stock")}
+# Only `consumer` and `refunds` have a route to the pods.
+MACHINES = {"consumer": "10.244.0.50", "office": "10.244.0.51", "vm": "10.244.0.52", "refunds": "10.244.0.53"}
+# The servers of the ensemble, by their addresses in the Dubbo tutorial.
+SERVERS = {f"zk{myid}:2181": f"zookeeper.example:{2180 + myid}" for myid in (1, 2, 3)}
 REGISTRY = f"dubbo.registry.address=zookeeper://{ZOOKEEPER}?timeout=60000"
 # The timeouts of the consumers for connecting and for reading.
 LONGEST_CALL_SECONDS = 40
@@ -50,10 +57,37 @@ source "/${HOSTNAME%%-*}.sh"
 """
 
 
+def start_ensemble(nodes):
+    """Three Apache servers outside the cluster. Returns a client."""
+    nodes.network.add_host("zookeeper.example", GATEWAY)
+    voters = [f"server.{myid}=127.0.0.1:{free_port()}:{free_port()}" for myid in (1, 2, 3)]
+    settings = ("tickTime=2000", "initLimit=20", "syncLimit=10", *voters)
+    servers = [
+        Server(nodes.processes, "apache", *settings, name=f"zk{myid}", host=GATEWAY, port=2180 + myid, myid=myid)
+        for myid in (1, 2, 3)
+    ]
+    for server in servers:
+        server.launch()
+    poll("all servers serve", lambda: all(server.mode(timeout=5) for server in servers))
+    return connect(servers[0].address)
+
+
+def start_vm(processes, machine, name, interface):
+    """A Dubbo 2.7 provider that registers itself."""
+    provider = command("dubbo2", name, f"-D{REGISTRY}", f"-Duser.home={processes.directory / machine}")
+    address = MACHINES[machine]
+    environment = {**os.environ, "PROVIDES": interface, "DUBBO_IP_TO_REGISTRY": address, "DUBBO_IP_TO_BIND": address}
+    processes.start(machine, "ip", "netns", "exec", machine, *provider, env=environment)
+
+
 def application_image(directory, names):
-    """One image under the names of all applications and releases. The pod's name selects the application."""
+    """One image under the names of all applications and releases. The pod's name selects the application.
+
+    Like Spring Boot's default image, it has no `sleep`.
+    """
     image = Image(directory, "applications")
     image.aliases = [f"registry.example/{name}:{release}" for name in names for release in (1, 2)]
+    need_java()
     java = Path(shutil.which("java")).resolve()
     directories = {java.parents[1]}
     for name in names:
@@ -61,10 +95,11 @@ def application_image(directory, names):
         _, *arguments = command(module, name, f"-Ddubbo.properties.file=/{name}.properties", "-Duser.home=/tmp")
         arguments.remove(NO_DNS)
         directories |= {Path(entry.removesuffix("*")) for entry in arguments[-2].split(":")}
-        (image.root / f"{name}.sh").write_text(f"PROVIDES={provides} exec {java} {shlex.join(arguments)}")
+        calls = REFUNDS if name == "orders" else ""
+        (image.root / f"{name}.sh").write_text(f"PROVIDES={provides} CALLS={calls} exec {java} {shlex.join(arguments)}")
     for source in directories:
         shutil.copytree(source, image.root / source.relative_to("/"), symlinks=True, ignore=shutil.ignore_patterns("jmods"))
-    run("cp", "--parents", "--recursive", "/usr/bin/bash", "/usr/bin/sleep", *Path("/etc").glob("java*"), image.root)
+    run("cp", "--parents", "--recursive", "/usr/bin/bash", *Path("/etc").glob("java*"), image.root)
     for program in ("/usr/bin/bash", java, java.parents[1] / "lib/server/libjvm.so"):
         copy_libraries(program, image.root)
     (image.root / "tmp").mkdir(exist_ok=True)
@@ -150,6 +185,7 @@ class Application:
         assert all(min(counts) > 0 and max(counts) > 1 for counts in self.counts.values()), self.counts
 
     def release_again(self, script):
+        assert kubectl("exec", f"deployment/{self.name}", "--", "bash", "-c", "type -P sleep || :", namespace=NAMESPACE) == ""
         with self.step("a later release"):
             self.shell(f"sed -i s/{self.name}:1/{self.name}:2/ {self.name}.yaml\n{script}")
             self.settle(by_bridge=True)
@@ -176,17 +212,12 @@ def move_from_a_vm(invoices):
     guide = invoices.guide
     vm = MACHINES["vm"]
 
-    def start_vm():
-        provider = command("dubbo2", "invoices", f"-D{REGISTRY}", f"-Duser.home={guide.processes.directory}/vm")
-        environment = {**os.environ, "PROVIDES": INVOICES, "DUBBO_IP_TO_REGISTRY": vm, "DUBBO_IP_TO_BIND": vm}
-        guide.processes.start("vm", "ip", "netns", "exec", "vm", *provider, env=environment)
-
     # Only a pod that has kept its credentials can register here.
     acl = [make_digest_acl("invoices", "tiger", all=True), make_acl("world", "anyone", read=True)]
     invoices.zookeeper.ensure_path(f"/staging/dubbo/{INVOICES}")
     invoices.zookeeper.create(f"/staging/dubbo/{INVOICES}/providers", acl=acl)
     invoices.shell("kubectl -n shop create secret generic invoices --from-literal password=tiger")
-    start_vm()
+    start_vm(guide.processes, "vm", "invoices", INVOICES)
     invoices.observe([f"/dubbo/{INVOICES}/providers"], "office", ["dubbo2", "dubbo3"], vm)
 
     with invoices.step("the move, beside the VM"):
@@ -206,18 +237,17 @@ def move_from_a_vm(invoices):
         invoices.shell(f"mv invoices.yaml.moved invoices.yaml\n{release}")
         invoices.settle(by_bridge=True)
     with invoices.step("the return to the VM"):
-        start_vm()
+        start_vm(guide.processes, "vm", "invoices", INVOICES)
         invoices.wait_for_answers(vm, invoices.address())
         invoices.shell(f"echo 'replicas: 0' >> invoices.yaml\n{release}")
         poll("the pod is gone", lambda: not invoices.pods())
         invoices.wait_for_answers(vm)
 
 
-def follow_tutorial(application, page, directories, modules):
+def follow_tutorial(application, page, manifest, directories, modules, check_moved):
     """Starts with pods that register themselves."""
     guide = application.guide
     name = application.name
-    manifest = yaml_blocks(page)[0]
     file = guide.directory / f"{name}.yaml"
     file.write_text(json.dumps(before_the_move(manifest)))
     application.shell(f"kubectl -n shop apply -f {name}.yaml; kubectl -n shop rollout status deployment/{name}")
@@ -227,6 +257,7 @@ def follow_tutorial(application, page, directories, modules):
         file.write_text(manifest)
         guide.open(page).run("Release")
         application.settle(by_bridge=True)
+    check_moved(application)
     application.release_again(guide.blocks("Release")[0][2])
     ((_, _, deletion),) = guide.open(pages.DUBBO).blocks("Delete the Service")
     deletion = deletion.replace("orders", name)
@@ -237,13 +268,55 @@ def follow_tutorial(application, page, directories, modules):
         application.settle(by_bridge=False)
 
 
-MOVES = {
-    "invoices": move_from_a_vm,
-    "orders": lambda orders: follow_tutorial(
-        orders, pages.DUBBO, [f"/dubbo/{ORDERS}/providers", "/services/orders"], ["dubbo2", "dubbo3"]
-    ),
-    "stock": lambda stock: follow_tutorial(stock, pages.SPRING_CLOUD_MIGRATION, ["/services/stock"], ["spring"]),
-}
+def move_dubbo_3(orders):
+    """With the tutorial's address for three servers."""
+    (address,) = [text.strip() for _, _, text in BLOCK.findall((ROOT / pages.DUBBO).read_text()) if text.startswith("zookeeper://")]
+    for shown, server in SERVERS.items():
+        address = address.replace(shown, server)
+    manifest, count = re.subn(r"zookeeper://\S+", address, yaml_blocks(pages.DUBBO)[0])
+    assert count == 1 and address.count("backup=zookeeper.example:2182,zookeeper.example:2183") == 2
+    start_vm(orders.guide.processes, "refunds", "refunds", REFUNDS)
+    directories = [f"/dubbo/{ORDERS}/providers", "/services/orders"]
+    follow_tutorial(orders, pages.DUBBO, manifest, directories, ["dubbo2", "dubbo3"], check_calls_to_the_vm)
+    orders.guide.processes.end("refunds")
+
+
+def check_calls_to_the_vm(orders):
+    def last_answers():
+        log = kubectl("logs", orders.pod()["metadata"]["name"], namespace=NAMESPACE)
+        return re.findall(rf"^call {REFUNDS} \d+ (.*)", log, re.MULTILINE)[-5:]
+
+    poll("the moved pod calls the VM", lambda: last_answers() == [MACHINES["refunds"]] * 5)
+
+
+def move_spring_cloud(stock):
+    page = pages.SPRING_CLOUD_MIGRATION
+    follow_tutorial(stock, page, yaml_blocks(page)[0], ["/services/stock"], ["spring"], check_failed_health_indicator)
+
+
+def check_failed_health_indicator(stock):
+    address = stock.address()
+
+    def request(path, data=None):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://{address}:8080{path}", data, timeout=LONGEST_CALL_SECONDS) as response:
+            return response.read().decode()
+
+    assert request("/registration") == f"{address}:8080"
+    znode = f"/services/stock/{address}:8080"
+    published = stock.zookeeper.exists(znode)
+    with stock.step("a health indicator is down"):
+        request("/fail-mail", b"")
+        with pytest.raises(urllib.error.HTTPError, match="503"):
+            request("/actuator/health")
+        # The third failed probe would make the pod unready, and by the fourth it would be withdrawn.
+        fourth = int(request("/probes")) + 4
+        poll("the kubelet probes four times", lambda: int(request("/probes")) >= fourth)
+        assert condition(stock.pod(), "Ready")["status"] == "True"
+        assert published and stock.zookeeper.exists(znode) == published
+
+
+MOVES = {"invoices": move_from_a_vm, "orders": move_dubbo_3, "stock": move_spring_cloud}
 
 
 @pytest.mark.parametrize("selected", ["together", *MOVES])
@@ -257,10 +330,12 @@ def test_team_moves_and_rolls_back(network, processes, page, monkeypatch, select
     nodes.load_zoobridge(zoobridge(), "0.7.0-dev")
     for name, address in MACHINES.items():
         network.add_machine(name, f"{address}/24", "lan")
-    ip(*(f"-n consumer {route}" for node in nodes.all for route in node.routes("eth0")))
-    zookeeper = connect(start_apache(nodes).address)
+    for machine in ("consumer", "refunds"):
+        ip(*(f"-n {machine} {route}" for node in nodes.all for route in node.routes("eth0")))
+    zookeeper = start_ensemble(nodes)
     AgedRegistry(applications=10).write(zookeeper)
     guide = install(page(pages.INSTALL), OWN_ZOOKEEPER)
+    guide.run("Create the staging root")
     kubectl("create", "namespace", NAMESPACE)
     become_team(guide)
 

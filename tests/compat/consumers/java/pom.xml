@@ -16,6 +16,7 @@
     <module>http</module>
     <module>spring</module>
     <module>spring-config</module>
+    <module>spring-web</module>
     <module>armeria</module>
     <module>finagle</module>
     <module>sofarpc</module>
