@@ -13,6 +13,7 @@ import urllib.request
 
 from kazoo.client import KazooClient
 
+from framework import public_names
 from framework.kubernetes import StandInApi
 from framework.network import free_port
 from framework.process import Processes, cleanup, eventually
@@ -98,12 +99,6 @@ def commands(zoobridge, words=()):
     return found
 
 
-def metrics(text):
-    """Each with the names of its labels."""
-    lines = re.findall(r"^(zoobridge_\w+)(?:{(.*)})? ", text, re.MULTILINE)
-    return sorted({" ".join([name, *re.findall(r'(\w+)="', labels)]) for name, labels in lines})
-
-
 def znodes(client, path="/"):
     """All of them, each with its owner."""
     found = {path: client.exists(path).ephemeralOwner}
@@ -115,9 +110,32 @@ def znodes(client, path="/"):
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--zoobridge", required=True, type=os.path.abspath, help="the program of the release")
-    parser.add_argument("--commit", required=True, help="the commit of the release, which has its samples")
+    parser.add_argument("--commit", required=True, help="the commit of the release, which has its samples and charts")
+    parser.add_argument("--only-names", action="store_true", help="record only what framework/public_names.py finds")
     parser.add_argument("into", type=lambda path: pathlib.Path(path).resolve())
     arguments = parser.parse_args()
+    record_names(arguments)
+    if not arguments.only_names:
+        record_data(arguments)
+
+
+def file_at(commit, path):
+    return subprocess.check_output(["git", "-C", ROOT, "show", f"{commit}:{path}"])
+
+
+def record_names(arguments):
+    arguments.into.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory() as name, cleanup:
+        files = public_names.of_program(arguments.zoobridge, Processes(pathlib.Path(name)))
+    for chart in public_names.CHARTS:
+        values, schema = (file_at(arguments.commit, f"deploy/{chart}/{name}") for name in ("values.yaml", "values.schema.json"))
+        files[f"{chart}-values.txt"] = public_names.of_chart(values.decode(), schema.decode())
+        (arguments.into / f"{chart}-defaults.yaml").write_bytes(values)
+    for name, lines in files.items():
+        (arguments.into / name).write_text("".join(f"{line}\n" for line in sorted(lines)))
+
+
+def record_data(arguments):
     with tempfile.TemporaryDirectory() as name, cleanup:
         directory = pathlib.Path(name)
         processes = Processes(directory)
@@ -126,8 +144,7 @@ def main():
             record_ensemble(arguments, directory, processes, ensemble)
     (arguments.into / "samples").mkdir(exist_ok=True)
     for name, path in SAMPLES.items():
-        sample = subprocess.check_output(["git", "-C", ROOT, "show", f"{arguments.commit}:{path}"])
-        (arguments.into / "samples" / name).write_bytes(sample)
+        (arguments.into / "samples" / name).write_bytes(file_at(arguments.commit, path))
 
 
 def pack(directory, name, into):
@@ -255,7 +272,6 @@ def record(arguments, directory, processes, port):
     eventually("all is published", lambda: len(leaves()) == 2 * DIRECTORIES)
     bind(plane, client)
     eventually("all is imported", lambda: sum(len(one.get("endpoints") or []) for one in objects(plane)) == IMPORTED_ENDPOINTS)
-    arguments.into.mkdir(parents=True, exist_ok=True)
     for name, path in OBJECTS.items():
         with urllib.request.urlopen(f"{plane.url}/{path}") as answer:
             recorded = json.load(answer)
@@ -265,7 +281,7 @@ def record(arguments, directory, processes, port):
     (arguments.into / "commands.txt").write_text("\n".join(commands(arguments.zoobridge)) + "\n")
     address = eventually("it serves metrics", lambda: re.search(r"/metrics.*address=(\S+)", processes.log("bridge")))[1]
     with urllib.request.urlopen(f"http://{address}/metrics") as answer:
-        (arguments.into / "metrics.txt").write_text("\n".join(metrics(answer.read().decode())) + "\n")
+        (arguments.into / "metrics.txt").write_text("\n".join(public_names.metrics(answer.read().decode())) + "\n")
     told = {}
     for tool in TOOLS:
         command = [arguments.zoobridge, *tool.split(), "--config", configuration, "--output", "json"]
