@@ -35,8 +35,12 @@ zoobridge:
     property: dubbo.registry.address
     # A variable that gets it instead, such as DUBBO_REGISTRY_ADDRESS. An address with credentials needs one.
     addressVariable: ""
-    # The release of Dubbo, in quotes, such as "3.3". Only the format dubbo3 needs it.
+    # The release of Dubbo, in quotes, such as "3.3". Only the format dubbo3 and `accepts` need it.
     version: ""
+    # The protocols that the application registers, such as [dubbo, tri]. One that is missing is not registered. With a
+    # list, the pods stay in the `consumers` directories, and no dynamic rule makes them register themselves. It needs
+    # Dubbo 2.7.5. See docs/reference/manifest.md.
+    accepts: []
     # The application's dubbo.protocol.port, if consumers must reach it at the node's address.
     hostPort: 0
     # The bridge's config.paths.staging, after its chroot if it has one.

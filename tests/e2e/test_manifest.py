@@ -7,7 +7,7 @@ import shlex
 import pytest
 import yaml
 
-from e2e.chart import helm
+from e2e.chart import helm, try_helm
 from e2e.dashboard import PRIVATE, Dashboard, Page, Registry
 from e2e.team import APPLICATION_CHART
 from framework.process import attempt, run
@@ -56,6 +56,19 @@ def test_the_values_render_the_printed_objects(manifest):
         del deployment["spec"]["replicas"]
         assert [service, deployment] == list(yaml.safe_load_all(objects.stdout)), options
         assert re.findall("WARNING: (.*)", rendered) == [] or "--old-kubernetes" in options
+
+
+def test_the_chart_refuses_accepts_where_the_pod_would_register_itself_or_nowhere():
+    for settings, error in [
+        ({"version": ""}, "needs Dubbo 2.7.5"),
+        ({"version": "2.7.4.1"}, "needs Dubbo 2.7.5"),
+        ({"address": "zookeeper://a:1?accepts=tri"}, "its own parameter accepts"),
+        ({"accepts": ["-consumer"]}, "pattern"),
+    ]:
+        dubbo = {"address": "zookeeper://a:1", "version": "2.7.5", "accepts": ["dubbo"], **settings}
+        values = {"image": "a", "zoobridge": {"enabled": True, "formats": ["dubbo"], "dubbo": dubbo}}
+        done = try_helm("template", "orders", APPLICATION_CHART, values=values)
+        assert done.returncode != 0 and error in done.stderr, done.stderr
 
 
 def test_removing_the_marked_lines_leaves_a_pod_that_registers_itself(manifest):

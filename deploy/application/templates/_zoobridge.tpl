@@ -186,9 +186,24 @@ The result begins with a comment for each warning. */}}
     {{- /* Earlier releases cannot register an instance below the staging root, so the bridge builds one. */}}
     {{- if semverCompare ">=3.2" $version }}{{ $mode = "all" }}{{ end }}
   {{- end }}
+  {{- $discovers := "register=false" }}
+  {{- $registers := "register=true" }}
+  {{- if .dubbo.accepts }}
+    {{- /* Earlier releases ignore `accepts`, and would register where consumers read. */}}
+    {{- $release := regexFind `^\d+(\.\d+){0,2}` (toString .dubbo.version) | default "0" }}
+    {{- if semverCompare "<2.7.5" $release }}
+      {{- fail "zoobridge.dubbo.accepts: it needs Dubbo 2.7.5 or later; set zoobridge.dubbo.version, such as \"2.7.23\", or remove the list" }}
+    {{- end }}
+    {{- if regexMatch "(^|&)accepts=" $kept }}
+      {{- fail "zoobridge.dubbo.accepts: the address has its own parameter accepts; remove one of them" }}
+    {{- end }}
+    {{- $discovers = "accepts=consumer&register-mode=interface" }}
+    {{- $registers = printf "accepts=%s" (join "," .dubbo.accepts) }}
+    {{- if and (has "dubbo3" .formats) (semverCompare ">=3.1.11" $release) }}{{ $mode = "all" }}{{ end }}
+  {{- end }}
   {{- /* Dubbo 3 applies the parameters of the second half to the first too, except the one that directly follows its `?`. */}}
-  {{- printf "%s?%s%sregister=false&%s|" $url._0 $group $kept $subscribe }}
-  {{- printf "%s?group=%s/dubbo&%sregister=true&subscribe=false&register-mode=%s&registry-type=interface" $url._0 (trimAll "/" .dubbo.stagingRoot) $kept $mode }}
+  {{- printf "%s?%s%s%s&%s|" $url._0 $group $kept $discovers $subscribe }}
+  {{- printf "%s?group=%s/dubbo&%s%s&subscribe=false&register-mode=%s&registry-type=interface" $url._0 (trimAll "/" .dubbo.stagingRoot) $kept $registers $mode }}
 {{- end }}
 
 {{- /* Takes a container and a variable. Kubernetes expands $(NAME) only from earlier variables. So one that exists keeps
