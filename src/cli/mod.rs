@@ -199,7 +199,8 @@ enum Command {
     /// It reads with an independent ZooKeeper client. `missing` is ready but not visible, and `stale` is visible but
     /// not ready. `foreign` was registered by another client, or refused by an import, and is not a difference. It does
     /// not read groups, or Dubbo 3's mapping and metadata. It is also a difference if pods register something else than
-    /// the bridge would publish for them (`registrationDiffers`).
+    /// the bridge would publish for them (`registrationDiffers`). How pods differ from the other providers of their
+    /// names is only a note.
     #[command(after_help = examples(&["verify -A", "verify shop/orders --within 30s"]))]
     Verify(tools::VerifyArgs),
     /// Prints the version of this program.

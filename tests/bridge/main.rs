@@ -26,6 +26,7 @@ mod many;
 mod mass_deletions;
 mod metrics;
 mod operators;
+mod other_providers;
 mod policies;
 #[path = "../planner/population.rs"]
 mod population;

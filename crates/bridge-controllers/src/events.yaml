@@ -58,9 +58,12 @@ services:
     remedy: Correct the pod template, as for [Dubbo](../tutorials/dubbo.md) or [Spring Cloud](../tutorials/spring-cloud-migration.md).
   - reason: RegistrationDiffers
     meaning: >-
-      Pods still register themselves, with interfaces or settings that differ from what the bridge would publish for them.
-      Consumers are affected only when the pods stop registering.
-    remedy: Correct the annotations. An administrator can print them with [`zoobridge adopt --annotations`](../reference/adopt.md).
+      The pods [differ from the other providers](../reference/manifest.md#comparison-with-other-providers) of their
+      names, or a strict pod has a znode of its own. Or pods still register themselves, and consumers will see a
+      difference when they stop.
+    remedy: >-
+      Follow the message. [`zoobridge manifest`](../reference/manifest.md) prints what matches the providers that register
+      themselves.
   - reason: HostNotAllowed
     meaning: The host name is invalid, or resolves differently for each consumer, as `localhost` does.
     remedy: Use [another name](../guides/addresses.md#hostnames).
@@ -305,8 +308,10 @@ pods:
 
 conditions:
   - reason: Registered
-    meaning: All znodes of the pod are in ZooKeeper, or it registers itself. The message begins with `published by the bridge` or `self-registered`.
-    remedy: Nothing, unless a self-registered pod [should have moved](../tutorials/dubbo.md#if-the-pods-are-not-published).
+    meaning: >-
+      All znodes of the pod are in ZooKeeper, or it registers itself. The message begins with `published by the bridge` or
+      `self-registered`. The first says beside how many other providers, or that there is none.
+    remedy: Nothing, unless other providers were expected, or a self-registered pod [should have moved](../tutorials/dubbo.md#if-the-pods-are-not-published).
     type: "True"
   - reason: NotPublished
     meaning: >-

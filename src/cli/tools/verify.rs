@@ -18,7 +18,7 @@ use registry_reader::{Directory, Reader};
 use serde::Serialize;
 use zoobridge_core::format::Format;
 use zoobridge_core::model::{RequiredContent, ServiceKey, SharedZnode, ZnodePath};
-use zoobridge_core::publish::{Reason, Roots};
+use zoobridge_core::publish::{ExportProblem, Refusal, Roots};
 use zoobridge_core::verdict::Verdict;
 
 use super::confirm::known_holds;
@@ -70,7 +70,7 @@ struct Verified {
     /// Why the Service is not published, or not completely.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     unpublished: BTreeSet<String>,
-    /// Where an imported Service differs, and what could not be compared.
+    /// Where an imported Service differs, what could not be compared, and how pods differ from other providers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
     /// Whether callers find the providers of each Service.
@@ -106,6 +106,7 @@ struct Wanted {
     addresses: BTreeSet<String>,
     services: BTreeSet<ServiceKey>,
     registration_differs: Vec<String>,
+    notes: Vec<String>,
 }
 
 type Instances = Result<BTreeMap<String, registry_reader::Instance>, String>;
@@ -234,15 +235,22 @@ async fn verify(
         for SharedZnode { path, .. } in desired.companions.iter().filter(is_directory) {
             all.entry(path.clone()).or_default().services.insert(key.clone());
         }
+        let refusals = || observed.dry_run_result.refusals.get(&key).into_iter().flatten();
         if let Some(directory) =
             desired.theirs.keys().next().and_then(ZnodePath::parent).filter(|_| args.is_about(&key))
         {
-            let refusals = observed.dry_run_result.refusals.get(&key).into_iter().flatten();
-            let differences = refusals.filter(|refusal| refusal.reason() == Reason::RegistrationDiffers);
+            let differences =
+                refusals().filter(|refusal| matches!(refusal, Refusal::Exports(ExportProblem::Differs(_))));
             all.entry(directory)
                 .or_default()
                 .registration_differs
                 .extend(differences.map(|difference| format!("{key}: {difference}")));
+        }
+        for refusal in refusals().filter(|_| args.is_about(&key)) {
+            if let Refusal::Exports(ExportProblem::DiffersFromOthers(difference)) = refusal {
+                let notes = &mut all.entry(difference.directory().clone()).or_default().notes;
+                notes.push(format!("{key}: {difference}"));
+            }
         }
         for (path, data) in &desired.leaves {
             let Some(directory) = path.parent() else { continue };
@@ -253,11 +261,12 @@ async fn verify(
     }
     let selected = all.into_iter().filter(|(_, wanted)| wanted.services.iter().any(|key| args.is_about(key)));
     let mut verified = Vec::new();
-    for (path, Wanted { addresses, services, registration_differs }) in selected {
+    for (path, Wanted { addresses, services, registration_differs, notes }) in selected {
         let mut of = Verified {
             directory: path.to_string(),
             services: services.iter().map(ToString::to_string).collect(),
             registration_differs,
+            notes,
             ..Verified::default()
         };
         // The root of a custom format may be a directory of instances itself.

@@ -14,12 +14,13 @@ use tokio_util::sync::CancellationToken;
 use zoobridge_core::exports::{RegistrationRoots, UnselectedPods, unselected};
 use zoobridge_core::groups::causes_of_members;
 use zoobridge_core::guard::{DeletionCounter, MassDeletion};
-use zoobridge_core::model::{MemberSource, Origin};
+use zoobridge_core::model::{MemberSource, Origin, ZnodePath};
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::budget::NAMESPACE_SHARES;
 use zoobridge_core::publish::{Changes, Evidence, PodList, causes};
 use zoobridge_core::publisher::{Counts, Drift, End, Outcome, PendingRead, Planned, Planner};
 use zoobridge_core::rules::Rules;
+use zoobridge_core::verdict::Lookups;
 use zoobridge_io::clock::{now_ms, simulated_takeover};
 use zoobridge_io::kubernetes::lease::Leadership;
 use zoobridge_io::kubernetes::{Observation, Store};
@@ -41,6 +42,7 @@ use super::verdicts::Verdicts;
 use super::watch::{Event, relist};
 use super::write::write;
 use crate::driver::{Driver, Reconciler};
+use crate::evidence::first_denied;
 use crate::report::Direction;
 
 /// A leader with the function that starts new watches. [`Leader`] has no type parameter, so that the planner is
@@ -93,6 +95,8 @@ struct Leader {
     /// The result of the last search.
     unselected: Vec<UnselectedPods>,
     verdicts: Verdicts,
+    /// The searches for a denied znode below the staging root. All pods share them.
+    denials: Lookups<(), ZnodePath>,
     next_status: Duration,
     next_scan: Duration,
 }
@@ -180,6 +184,7 @@ impl<O> WatchingLeader<O> {
             remover,
             gates,
             verdicts: Verdicts::new(&reporter.events),
+            denials: Lookups::default(),
             reporter,
             instruments,
             stop,
@@ -235,6 +240,10 @@ impl Leader {
                 self.planner.pods_listed(check, &list, now);
             }
             Event::LookedUp(lookup, pods) => self.verdicts.lookups.set_result(&lookup, pods, now),
+            Event::Denied(path) => {
+                self.denials.set_result(&(), path.clone(), now);
+                self.planner.set_denied(path);
+            }
             Event::GateWritten(write) => {
                 if let Some((pod, (reason, message))) = write.warning() {
                     self.reporter.pod_warning(pod, reason, message);
@@ -603,6 +612,23 @@ impl Leader {
         }
     }
 
+    /// While pods seem to have no registration, checks whether an ACL hides it. A watch reports no such znode.
+    fn search_denials(&mut self, driver: &mut Driver<'_, Event>) {
+        let Some(roots) = self.planner.staging().map(RegistrationRoots::staging) else { return };
+        let addresses = self.planner.unregistered_addresses();
+        if addresses.is_empty() {
+            self.planner.set_denied(None);
+        }
+        let wanted = (!addresses.is_empty()).then_some(());
+        if self.denials.take_due(wanted.into_iter().collect(), driver.now()).is_empty() {
+            return;
+        }
+        let pool = self.pool.clone();
+        self.spawn_until_stopped(driver, async move {
+            Event::Denied(first_denied(&pool, &roots, &addresses).await)
+        });
+    }
+
     /// Reports the status, holds and failing writes, and starts the writes of readiness gates.
     fn update_status(&mut self, driver: &mut Driver<'_, Event>) {
         let now = driver.now();
@@ -618,6 +644,7 @@ impl Leader {
             self.pool.store_watch_count();
             self.pool.state().set_directory(NAMESPACE_SHARES, self.planner.namespace_shares());
             self.report_verdicts(driver);
+            self.search_denials(driver);
         }
         self.reporter.failing_writes(self.gates.failure());
         let (attached, sessions) = self.pool.attached();

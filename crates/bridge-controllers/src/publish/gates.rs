@@ -16,7 +16,7 @@ use kube::Client;
 use zoobridge_core::exports::{RunningPod, SERVICE_LABEL, Strictness, unselected};
 use zoobridge_core::model::{EnsembleName, GatedPod, PodId};
 use zoobridge_core::publish::{ExportSource, LastGood, publications};
-use zoobridge_core::publisher::{Planner, RegistrationState};
+use zoobridge_core::publisher::{OtherProviders, Planner, RegistrationState};
 use zoobridge_core::queue::{Backoff, Deadlines};
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::kubernetes::api_error::said;
@@ -162,6 +162,7 @@ impl Gates {
         let mut here: HashMap<PodId, RegistrationState> =
             waiting.keys().map(|pod| (*pod, nothing())).collect();
         let mut elsewhere: HashMap<PodId, BTreeSet<EnsembleName>> = HashMap::new();
+        let mut other_providers: HashMap<PodId, Option<OtherProviders>> = HashMap::new();
         let others: Vec<_> = planner.rules().of_others().collect();
         for service in store.services().filter(|service| namespaces.contains(&service.key.namespace)) {
             let selected: Vec<_> = waiting.iter().filter(|(_, pod)| service.selects(pod)).collect();
@@ -178,6 +179,10 @@ impl Gates {
             let pods = planner.service_pods(store, service, now);
             for (id, _) in selected {
                 let registration = planner.registration(store, &pods, *id, now);
+                if registration == RegistrationState::Registered {
+                    let known = other_providers.entry(*id).or_default();
+                    *known = planner.other_providers(store, &pods, *id).max(known.take());
+                }
                 here.entry(*id).and_modify(|known| *known = registration.max(known.clone()));
                 elsewhere.entry(*id).or_default().extend(publishing.iter().copied().cloned());
             }
@@ -215,7 +220,9 @@ impl Gates {
                 _ if registers_itself(pod) => GateCondition::self_registered(strictness),
                 RegistrationState::NotPublished(_)
                 | RegistrationState::Indirect(_)
-                | RegistrationState::Registered => GateCondition::registered(),
+                | RegistrationState::Registered => {
+                    GateCondition::registered(other_providers.get(&pod).and_then(Option::as_ref))
+                }
             };
             Some((pod, condition))
         };

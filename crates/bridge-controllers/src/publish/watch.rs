@@ -4,6 +4,7 @@ use std::future::ready;
 
 use futures::stream::once;
 use futures::{Stream, StreamExt};
+use zoobridge_core::model::ZnodePath;
 use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::{PodCheck, PodList};
 use zoobridge_core::publisher::{Outcome, PendingRead, RegistrationEvent};
@@ -48,6 +49,8 @@ pub(super) enum Event {
     Pods(PodCheck, PodList),
     /// The running pods at an address, for the verdicts.
     LookedUp(PodLookup, Option<ListedPods>),
+    /// A znode below the staging root that the bridge may not read.
+    Denied(Option<ZnodePath>),
     GateWritten(GateWrite),
     /// A task was cancelled, because the bridge stops.
     Cancelled,

@@ -11,6 +11,7 @@
 mod comparison;
 mod grants;
 mod interner;
+mod other_providers;
 mod own_instance;
 mod partition;
 mod pod_options;
@@ -26,6 +27,8 @@ pub use comparison::Comparison;
 pub(crate) use comparison::behavior;
 pub use grants::Grants;
 pub use interner::Interner;
+pub use other_providers::Difference;
+pub(crate) use other_providers::{Profile, differences};
 pub use own_instance::DUBBO3_INSTANCE;
 pub(crate) use partition::{Member, members};
 pub use partition::{Partition, PodSlice};

@@ -113,7 +113,7 @@ impl Member<'_> {
     }
 
     /// The number of the Service's port that leads to this port of the endpoint.
-    pub(super) fn service_port(&self, service: &Service, port: u16) -> Option<u16> {
+    pub(crate) fn service_port(&self, service: &Service, port: u16) -> Option<u16> {
         let mut tcp = service.ports.iter().filter(|port| port.protocol == Protocol::Tcp);
         let found = tcp.find(|candidate| ChosenPort::Of(candidate).in_slice(self.slice) == Some(port));
         // A headless Service need not list its ports.

@@ -1,6 +1,7 @@
 //! The refusals that concern the exports of pods.
 
 use super::{Reason, Refusal};
+use crate::exports::Difference;
 use crate::format::Format;
 use crate::model::ZnodePath;
 use crate::rules::PublicationKey;
@@ -25,8 +26,8 @@ pub enum ExportProblem {
     UnknownPods(String),
     /// Ready pods have not registered.
     #[error(
-        "the ready pods at {addresses} have no usable registration, so they get no new znodes; it must be an ephemeral \
-         znode below {staging}/dubbo or {staging}/services, with the pod's IP address (not a host name) and a targetPort \
+        "the ready pods at {addresses} have no usable registration, so they get no new znodes; {evidence}it must be an \
+         ephemeral znode below {staging}/dubbo or {staging}/services, with the pod's IP address (not a host name) and a targetPort \
          of the Service, under a granted name and in a requested format; for a host port, set \
          zoobridge.io/registered-address: node and grant addresses: [pod, node]"
     )]
@@ -35,6 +36,8 @@ pub enum ExportProblem {
         addresses: String,
         /// The staging root.
         staging: ZnodePath,
+        /// What the staging root shows about the cause. Each clause ends with a semicolon and a space.
+        evidence: Box<str>,
     },
     /// Ready pods have registered only where consumers read.
     #[error(
@@ -118,6 +121,9 @@ pub enum ExportProblem {
          match what the pods register"
     )]
     Differs(String),
+    /// Callers can tell the pods from the other providers of their names.
+    #[error("{0}")]
+    DiffersFromOthers(Difference),
     /// A refusal that is caused by pods, and not by the Service.
     #[error("in {place}: {refusal}")]
     OfPod {
@@ -146,8 +152,12 @@ impl Refusal {
 impl ExportProblem {
     /// See [`Refusal::is_warning`].
     pub(crate) fn is_warning(&self) -> bool {
-        matches!(self, ExportProblem::SelfRegistered(_) | ExportProblem::NotGranted { .. })
-            || matches!(self.reason(), Reason::RegistrationLost | Reason::NotStrict)
+        matches!(
+            self,
+            ExportProblem::SelfRegistered(_)
+                | ExportProblem::NotGranted { .. }
+                | ExportProblem::DiffersFromOthers(_)
+        ) || matches!(self.reason(), Reason::RegistrationLost | Reason::NotStrict)
     }
 
     pub(crate) fn reason(&self) -> Reason {
@@ -162,7 +172,7 @@ impl ExportProblem {
             ExportProblem::NotWithdrawn(_) | ExportProblem::NotCopied => Reason::NotStrict,
             ExportProblem::Port { .. } => Reason::PortNotFound,
             ExportProblem::Tokens(_) => Reason::Conflict,
-            ExportProblem::Differs(_) => Reason::RegistrationDiffers,
+            ExportProblem::Differs(_) | ExportProblem::DiffersFromOthers(_) => Reason::RegistrationDiffers,
             ExportProblem::OfPod { refusal, .. } => refusal.reason(),
         }
     }

@@ -21,6 +21,7 @@ use std::ops::Bound;
 use litemap::LiteMap;
 
 use super::owned::{ForeignZnode, ReadResult};
+use crate::exports::Profile;
 use crate::format::{Format, Registered};
 use crate::model::{RequiredContent, ServiceKey, ZnodePath};
 use crate::owner::Owner;
@@ -62,6 +63,8 @@ struct WantedDirectory {
     /// Znodes from the list that have not been read. `None` before the initial list, and once everything is known.
     unseen: Option<BTreeSet<ZnodePath>>,
     others: Others,
+    /// What callers need of those of the `others` that are Dubbo, Curator or Spring Cloud providers.
+    profiles: BTreeMap<ZnodePath, Profile>,
 }
 
 #[derive(Debug)]
@@ -133,6 +136,23 @@ impl Directories {
             !directory.others.is_empty()
                 || directory.users.iter().any(|(other, user)| other != key && user.is_serving)
         })
+    }
+
+    /// The directories of a Service that have foreign instances, or that other Services want too.
+    pub(super) fn shared_by(&self, key: &ServiceKey) -> impl Iterator<Item = &ZnodePath> + use<'_> {
+        self.wanted.get(key).into_iter().flatten().filter(|path| {
+            let directory = self.directories.get(*path);
+            directory.is_some_and(|directory| !directory.others.is_empty() || directory.users.len() > 1)
+        })
+    }
+
+    /// The readable foreign instances in a directory; `None` while they are unknown.
+    pub(super) fn foreign(&self, path: &ZnodePath) -> Option<Vec<(&Registered, Option<&Profile>)>> {
+        let directory = self.directories.get(path).filter(|directory| directory.is_known)?;
+        let instances = directory.others.instances.iter();
+        Some(
+            instances.filter_map(|(path, one)| Some((one.as_ref()?, directory.profiles.get(path)))).collect(),
+        )
     }
 
     /// Records what a Service wants now, and the directories in which it has ready endpoints.
@@ -234,7 +254,7 @@ impl Directories {
             // A read is queued or in flight and will detect the deletion.
             self.mark_dirty(path);
         } else {
-            self.settle(&path, None);
+            self.settle(&path, None, None);
         }
     }
 
@@ -265,15 +285,19 @@ impl Directories {
             (Some(ReadState::InFlight), _) => drop(self.pending_reads.remove(&path)),
             (Some(ReadState::Queued) | None, _) => return,
         }
+        let mut profile = None;
         let instance = match result {
             ReadResult::Theirs(ForeignZnode { was_ours: false, is_ephemeral, data, .. }) => {
                 let registered = self.roots.registered(&path, data);
+                if registered.is_some() {
+                    profile = Profile::read(&self.roots, &path, data).map(|(_, profile)| profile);
+                }
                 // A directory or a lock that another client keeps here is not an instance.
                 (*is_ephemeral || registered.is_some()).then_some(registered)
             }
             ReadResult::Theirs(_) | ReadResult::Absent | ReadResult::Ours(_) | ReadResult::Failed => None,
         };
-        self.settle(&path, instance);
+        self.settle(&path, instance, profile);
         let Some(parent) = path.parent() else { return };
         if let Some(unseen) =
             self.directories.get_mut(&parent).and_then(|directory| directory.unseen.as_mut())
@@ -325,7 +349,7 @@ impl Directories {
     }
 
     /// Records whether a znode is a foreign instance.
-    fn settle(&mut self, path: &ZnodePath, instance: Option<Option<Registered>>) {
+    fn settle(&mut self, path: &ZnodePath, instance: Option<Option<Registered>>, profile: Option<Profile>) {
         let Some(parent) = path.parent() else { return };
         let Some(directory) = self.directories.get_mut(&parent) else { return };
         let instances = &mut directory.others.instances;
@@ -335,7 +359,9 @@ impl Directories {
             }
             None => instances.remove(path).is_some(),
         };
-        if !is_news {
+        let has_new_profile = directory.profiles.remove(path) != profile;
+        directory.profiles.extend(profile.map(|profile| (path.clone(), profile)));
+        if !is_news && !has_new_profile {
             return;
         }
         self.due.extend(directory.users.keys().cloned());

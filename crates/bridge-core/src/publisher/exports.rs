@@ -11,8 +11,9 @@ use super::store::StoreView;
 use crate::exports::{
     Comparison, ExportSources, Grants, IgnoredRegistration, Partition, PodSlice, RecordChange, Tracker,
 };
+use crate::format::shortened;
 use crate::guard::fingerprint;
-use crate::model::{PodId, Service, ServiceKey, Slice};
+use crate::model::{PodId, Service, ServiceKey, Slice, ZnodePath};
 use crate::publish::{ExportProblem, ExportSource};
 use crate::record::{RecordKey, Records};
 use crate::rules::Rules;
@@ -23,11 +24,15 @@ pub struct Exports {
     pub(super) sources: ExportSources,
     pub(super) tracker: Tracker,
     /// How long an endpoint may be up with unknown exports before that is reported.
-    report_after: Duration,
+    pub(super) report_after: Duration,
     /// Since when the exports of these endpoints have been unknown.
     unknown: HashMap<ServiceKey, BTreeMap<IpAddr, Duration>>,
     /// Those of them that register themselves where consumers read.
     self_registered: HashMap<ServiceKey, BTreeMap<IpAddr, PodId>>,
+    /// For a Service with such endpoints: an address of no endpoint, and a name of the Service that is staged there.
+    strays: HashMap<ServiceKey, (IpAddr, String)>,
+    /// A znode below the staging root that the bridge may not read.
+    denied: Option<ZnodePath>,
     /// Records that are to be stored.
     changed: BTreeMap<RecordKey, Option<Bytes>>,
 }
@@ -124,7 +129,11 @@ impl Exports {
             unknown.into_iter().map(|ip| (ip, *before.get(&ip).unwrap_or(&now))).collect();
         let search_after = SEARCH_AFTER.min(self.report_after);
         self.self_registered.remove(key);
+        self.strays.remove(key);
         if source == ExportSource::Registration {
+            if since.values().any(|since| now >= *since + self.report_after) {
+                self.strays.extend(self.tracker.stray(grants).map(|stray| (key.clone(), stray)));
+            }
             let overdue = since.iter().filter(|(_, since)| now >= **since + search_after).map(|(ip, _)| *ip);
             let found = comparison.self_registered(grants, &pod_slices, &overdue.collect());
             self.tracker.record_self_registered(key, found.values().copied());
@@ -145,6 +154,7 @@ impl Exports {
     pub(super) fn forget(&mut self, key: &ServiceKey) {
         self.unknown.remove(key);
         self.self_registered.remove(key);
+        self.strays.remove(key);
         let changes = self.tracker.forget(key);
         self.record(key, changes);
     }
@@ -159,9 +169,45 @@ impl Exports {
 
     /// Whether a pod is up, and is known to have neither exports nor a self-registration.
     pub(super) fn has_waiting_pods(&self) -> bool {
-        self.unknown
+        self.waiting_services().next().is_some()
+    }
+
+    fn waiting_services(&self) -> impl Iterator<Item = &ServiceKey> {
+        let waiting = self
+            .unknown
             .iter()
-            .any(|(key, all)| all.len() > self.self_registered.get(key).map_or(0, BTreeMap::len))
+            .filter(|(key, all)| all.len() > self.self_registered.get(*key).map_or(0, BTreeMap::len));
+        waiting.map(|(key, _)| key)
+    }
+
+    /// The addresses of the pods for which [`Exports::has_waiting_pods`] holds.
+    pub(super) fn unregistered_addresses(&self) -> BTreeSet<IpAddr> {
+        let mut addresses: BTreeSet<_> = self.unknown.values().flat_map(BTreeMap::keys).copied().collect();
+        for ip in self.self_registered.values().flat_map(BTreeMap::keys) {
+            addresses.remove(ip);
+        }
+        addresses
+    }
+
+    /// Returns the Services whose messages may change. A stray registration causes no other plan of them.
+    pub(super) fn set_denied(&mut self, path: Option<ZnodePath>) -> BTreeSet<ServiceKey> {
+        self.denied = path;
+        self.waiting_services().cloned().collect()
+    }
+
+    /// What the staging root shows about pods of this Service that have no registration.
+    fn evidence(&self, key: &ServiceKey) -> Box<str> {
+        let denied = self.denied.as_ref().map(|path| {
+            let path = shortened(path.as_str());
+            format!("the bridge may not read {path}, so if they register with a password, the bridge needs it too; ")
+        });
+        let stray = self.strays.get(key).map(|(ip, name)| {
+            format!(
+                "{name} is staged at {ip}, the address of no endpoint: a pod's other IP family needs ipFamilyPolicy: \
+                 PreferDualStack, and a second interface cannot be published; "
+            )
+        });
+        String::from_iter(denied.into_iter().chain(stray)).into()
     }
 
     /// Takes the records that have changed.
@@ -215,9 +261,11 @@ impl Exports {
             _ if addresses.is_empty() => {
                 (!self_registered.is_empty()).then(|| ExportProblem::SelfRegistered(named(&self_registered)))
             }
-            (ExportSource::Registration, Some(staging)) => {
-                Some(ExportProblem::Unregistered { addresses: named(&addresses), staging })
-            }
+            (ExportSource::Registration, Some(staging)) => Some(ExportProblem::Unregistered {
+                addresses: named(&addresses),
+                staging,
+                evidence: self.evidence(key),
+            }),
             _ => Some(ExportProblem::UnknownPods(named(&addresses))),
         }
     }
@@ -254,6 +302,10 @@ impl Exports {
 }
 
 /// `slices` are those of the store, in its order, or copies with other conditions.
-fn with_pods<'a>(store: &'a impl StoreView, key: &ServiceKey, slices: &[&'a Slice]) -> Vec<PodSlice<'a>> {
+pub(super) fn with_pods<'a>(
+    store: &'a impl StoreView,
+    key: &ServiceKey,
+    slices: &[&'a Slice],
+) -> Vec<PodSlice<'a>> {
     slices.iter().copied().zip(store.pods_of(key)).collect()
 }

@@ -14,6 +14,7 @@ mod groups;
 mod guard;
 mod ledger;
 mod limit;
+mod other_providers;
 mod outcome;
 mod owned;
 mod planner;
@@ -33,8 +34,8 @@ pub use owned::{
     DirtyZnode, ForeignZnode, Inherited, InheritedLeaves, LeafLists, Owned, ReadResult, unreadable_stat,
 };
 pub use planner::{
-    Leading, PendingRead, Planned, Planner, RegistrationState, ServicePods, UnpublishedRegistration,
-    UnpublishedRegistrations, VerdictContext,
+    Leading, OtherProviders, PendingRead, Planned, Planner, RegistrationState, ServicePods,
+    UnpublishedRegistration, UnpublishedRegistrations, VerdictContext,
 };
 pub use postponed::Postponed;
 pub use store::{SilentNode, StoreView};

@@ -13,6 +13,7 @@
 //! Two callers in `zoobridge-controllers` carry out its decisions: the leader, and the dry run, which simulates writes.
 
 mod grants;
+mod other_providers;
 mod pods;
 mod providers;
 mod queries;
@@ -39,6 +40,7 @@ use super::groups::GroupPlanner;
 use super::guard::{Applied, PublishGuard, Withdrawal};
 use super::ledger::{Counts, Drift, LeafRead, Ledger, OwnerChange, Settled};
 use super::limit::Limits;
+use super::other_providers::{Comparisons, INSTANCE_INTERVAL};
 use super::outcome::{End, Outcome};
 use super::owned::{DirtyZnode, InheritedLeaves, LeafLists, ReadResult};
 use super::store::StoreView;
@@ -53,6 +55,7 @@ use crate::queue::Deadlines;
 use crate::record::RecordKey;
 use crate::rules::{Policy, Rules};
 
+pub use other_providers::OtherProviders;
 pub use pods::{RegistrationState, ServicePods};
 pub use providers::VerdictContext;
 pub use unpublished_pods::{UnpublishedRegistration, UnpublishedRegistrations};
@@ -76,6 +79,8 @@ pub struct Planner {
     exports: Exports,
     /// Compares what pods register themselves with what the bridge would publish.
     comparison: Comparison,
+    /// Compares the pods of each Service with the other providers of their names.
+    with_others: Comparisons,
     /// What each Service and namespace takes of its budget.
     usage: Usage,
     /// The draining endpoints of each Service that has any.
@@ -143,6 +148,8 @@ pub enum PendingRead {
     Leaf(LeafRead),
     /// A possibly foreign znode in one of our directories.
     Foreign(ZnodePath),
+    /// Where another provider has its Dubbo 3 instance, if it has one. No watch reports its changes.
+    Instance(ZnodePath),
 }
 
 /// Scheduled work. Each value has one deadline. Backoffs of writes are in the ledger, so no alarm replaces one.
@@ -155,6 +162,8 @@ enum Alarm {
     ReadLeaf(ZnodePath),
     /// Retry the failed read of this possibly foreign znode.
     ReadForeign(ZnodePath),
+    /// Read the Dubbo 3 instance of another provider again.
+    ReadInstance(ZnodePath),
     /// Retry the failed read of the sessions' lists.
     ReadLists,
     /// Read the next batch of znodes, even if no watch has reported anything.
@@ -169,7 +178,7 @@ impl PendingRead {
     pub fn dirty(&self) -> DirtyZnode {
         match self {
             PendingRead::Leaf(read) => read.dirty.clone(),
-            PendingRead::Foreign(path) => {
+            PendingRead::Foreign(path) | PendingRead::Instance(path) => {
                 DirtyZnode { path: path.clone(), believed: None, via: None, wants_data: true }
             }
         }
@@ -189,6 +198,7 @@ impl Planner {
             guard: PublishGuard::default(),
             exports: Exports::default(),
             comparison: Comparison::default(),
+            with_others: Comparisons::default(),
             roots,
             usage: Usage::default(),
             draining: HashMap::new(),
@@ -279,6 +289,13 @@ impl Planner {
                 self.ledger.push(Owner::Service(key));
             }
         }
+    }
+
+    /// Learns which znode below the staging root the bridge may not read, if any. That may be why pods seem to have no
+    /// registration.
+    pub fn set_denied(&mut self, path: Option<ZnodePath>) {
+        let waiting = self.exports.set_denied(path);
+        self.observed(waiting.into_iter().map(Owner::Service));
     }
 
     /// Processes an event of the roots that consumers read.
@@ -591,6 +608,8 @@ impl Planner {
             self.ledger.take_pending_reads(limit).into_iter().map(PendingRead::Leaf).collect();
         let foreign_reads = self.directories.take_pending_reads(limit - pending_reads.len());
         pending_reads.extend(foreign_reads.into_iter().map(PendingRead::Foreign));
+        let instances = self.with_others.take_pending_reads(limit - pending_reads.len());
+        pending_reads.extend(instances.into_iter().map(PendingRead::Instance));
         pending_reads
     }
 
@@ -607,6 +626,7 @@ impl Planner {
             let alarm = match read {
                 PendingRead::Leaf(read) => Alarm::ReadLeaf(read.dirty.path),
                 PendingRead::Foreign(path) => Alarm::ReadForeign(path),
+                PendingRead::Instance(path) => Alarm::ReadInstance(path),
             };
             self.alarms.no_later_than(alarm, now + READ_RETRY_DELAY);
             return None;
@@ -614,6 +634,12 @@ impl Planner {
         match read {
             PendingRead::Foreign(path) => {
                 self.directories.seen(path, &result);
+                None
+            }
+            PendingRead::Instance(path) => {
+                let due = self.with_others.instance_read(&path, &result);
+                self.observed(due.into_iter().map(Owner::Service));
+                self.alarms.set(Alarm::ReadInstance(path), Some(now + INSTANCE_INTERVAL));
                 None
             }
             // The session expired before the response arrived.
@@ -661,6 +687,7 @@ impl Planner {
                 Alarm::Replan(owner) => self.ledger.push(owner),
                 Alarm::ReadLeaf(path) => self.ledger.discard_read(&path),
                 Alarm::ReadForeign(path) => self.directories.seen(path, &ReadResult::Failed),
+                Alarm::ReadInstance(path) => self.with_others.queue_read(path),
                 Alarm::ReadLists => self.ledger.want_lists(),
                 Alarm::Audit => {
                     self.alarms.set(Alarm::Audit, Some(now + self.audit.tick()));

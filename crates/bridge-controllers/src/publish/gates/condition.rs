@@ -8,7 +8,9 @@ use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 use zoobridge_core::exports::{SERVICE_LABEL, Strictness};
+use zoobridge_core::format::shortened;
 use zoobridge_core::model::{GATE, GatedPod};
+use zoobridge_core::publisher::OtherProviders;
 use zoobridge_io::kubernetes::PodObject;
 
 /// The condition [`GATE`] of a pod.
@@ -35,8 +37,18 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const MESSAGE_CHARS: usize = 1_000;
 
 impl GateCondition {
-    pub(super) fn registered() -> Self {
-        let message = "published by the bridge: all znodes of the pod are in ZooKeeper".to_owned();
+    /// The other providers show a wrong name or root, which nothing else can.
+    pub(super) fn registered(others: Option<&OtherProviders>) -> Self {
+        let others = match others {
+            None => String::new(),
+            Some(OtherProviders { count: 0, directory }) => format!(
+                " (its Service is the first under that name: {} has no other provider)",
+                shortened(directory.as_str())
+            ),
+            Some(OtherProviders { count: 1, .. }) => " beside 1 other provider".to_owned(),
+            Some(OtherProviders { count, .. }) => format!(" beside {count} other providers"),
+        };
+        let message = format!("published by the bridge: all znodes of the pod are in ZooKeeper{others}");
         GateCondition { is_true: true, reason: "Registered", message, warning: None }
     }
 
@@ -45,7 +57,7 @@ impl GateCondition {
         let message = "self-registered: the pod does not follow readiness; to let the bridge publish it, make a Dubbo \
                        application register below the staging root, or turn off the application's registration";
         let warning = (strictness == Strictness::On).then_some(("SelfRegistered", message));
-        GateCondition { message: message.to_owned(), warning, ..GateCondition::registered() }
+        GateCondition { message: message.to_owned(), warning, ..GateCondition::registered(None) }
     }
 
     /// Nothing is to be published for the pod, so it waits for nothing.

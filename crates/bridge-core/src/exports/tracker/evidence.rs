@@ -76,6 +76,29 @@ impl Tracker {
         staged
     }
 
+    /// An address of no endpoint at which a granted name is staged, with that name. It may be another address of a pod
+    /// that seems to have no registration. The application after which the Service is named comes first.
+    pub(crate) fn stray(&self, grants: &Grants<'_>) -> Option<(IpAddr, String)> {
+        let name = grants.application();
+        let is_own = |export: &Export| [name, name.trim_end_matches("-zk")].contains(&application(export));
+        let addresses = self.registrations.addresses().filter(|ip| self.services_at(*ip).next().is_none());
+        let exports =
+            addresses.flat_map(|ip| self.registrations.at(ip).iter().map(move |one| (ip, &*one.export)));
+        let granted = exports.filter(|(_, export)| grants.has_name(export, false));
+        let (_, ip, claim) = granted.map(|(ip, export)| (!is_own(export), ip, export.claim())).min()?;
+        Some((ip, shortened(claim)))
+    }
+
+    /// The address and the ports in the staged registrations of a pod, whether or not it is ready.
+    pub(crate) fn staged_endpoint(
+        &self,
+        key: &ServiceKey,
+        member: &Member<'_>,
+    ) -> Option<(IpAddr, Vec<u16>)> {
+        let pod = self.pod(key, member.id())?;
+        Some((pod.node.unwrap_or(member.endpoint.ip), pod.exports().map(|export| export.port).collect()))
+    }
+
     /// The enabled registrations at addresses that no Service tracks, each with the pod that its session has belonged
     /// to. An address that shares its application and a name with a published Service is left out, as the other colour
     /// of a blue-green release.

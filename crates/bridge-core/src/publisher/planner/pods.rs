@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::Planner;
+use super::{OtherProviders, Planner};
 use crate::exports::{Grants, IgnoredRegistration, PodExports, Resolution};
 use crate::model::{AddressKind, Host, PodId, Service, Slice, ZnodePath};
 use crate::owner::Owner;
@@ -103,6 +103,25 @@ impl Planner {
             let directory = self.roots.0.get(&viewed.format).and_then(|root| target.directory(root).ok());
             kind != AddressKind::Pod && grant.addresses.contains(&kind) && !directory.is_none_or(is_refused)
         })
+    }
+
+    /// The other providers in the directories of a pod's leaves; `None` if it has none, or while those are unknown.
+    pub fn other_providers(
+        &self,
+        store: &impl StoreView,
+        ServicePods { service, desired, pods, .. }: &ServicePods<'_>,
+        pod: PodId,
+    ) -> Option<OtherProviders> {
+        let addresses: BTreeSet<_> = match pods.get(&pod) {
+            Some(exports) => exports.addresses.clone(),
+            None => store.slices_of(&service.key).flat_map(|(slice, _)| slice.addresses_of(pod)).collect(),
+        };
+        let is_its = |path: &&ZnodePath| {
+            let ip = self.roots.endpoint_of(path).and_then(|(_, host)| host.ip());
+            ip.is_some_and(|ip| addresses.contains(&ip))
+        };
+        let directories = desired.leaves.keys().filter(is_its).filter_map(ZnodePath::parent).collect();
+        self.count_others(&service.key, directories)
     }
 
     /// The registration state of a pod that the Service selects.

@@ -1,6 +1,7 @@
 //! What the controller, the status and the tools read of the planner.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use super::Planner;
@@ -47,6 +48,21 @@ impl Planner {
     /// Whether the readiness gate of a pod may wait for the search for self-registrations.
     pub fn has_waiting_pods(&self) -> bool {
         self.exports.has_waiting_pods()
+    }
+
+    /// The addresses of the pods that are up, and have no known registration below the staging root.
+    pub fn unregistered_addresses(&self) -> BTreeSet<IpAddr> {
+        self.exports.unregistered_addresses()
+    }
+
+    /// The staging root, if there is one.
+    pub fn staging(&self) -> Option<&ZnodePath> {
+        self.exports.sources.staging.as_ref()
+    }
+
+    /// The directories of Dubbo 3 instances that the plan of a Service reads without requesting them.
+    pub fn instance_directories(&self, key: &ServiceKey) -> BTreeSet<ZnodePath> {
+        self.with_others.instances_of(key).filter_map(ZnodePath::parent).collect()
     }
 
     /// Whether a change of this owner is coalesced with later ones.

@@ -48,7 +48,9 @@ impl Planner {
         if source == ExportSource::Service || plan.without_slices.is_empty() {
             self.record_directories(key, &recorded, &plan.desired);
         }
-        Some(self.record_plan(key, plan, now))
+        let (mut desired, kept) = self.record_plan(key, plan, now);
+        self.compare_with_others(store, key, source, &mut desired, now);
+        Some((desired, kept))
     }
 
     /// Updates the exports of a Service's pods. Returns when to plan it again.
