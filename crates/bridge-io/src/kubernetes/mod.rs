@@ -20,6 +20,7 @@ mod metrics;
 mod nodes;
 pub mod objects;
 mod pod_annotations;
+mod pod_fields;
 mod pods;
 pub mod store;
 mod store_view;

@@ -191,7 +191,7 @@ pub struct ServicePortObject {
 
 /// A Pod.
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
+#[serde(from = "super::pod_fields::PodFields")]
 pub struct PodObject {
     /// Its metadata.
     pub metadata: Metadata,

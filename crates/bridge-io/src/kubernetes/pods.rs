@@ -9,16 +9,25 @@ use zoobridge_core::model::{GatedPod, PodId};
 
 use super::decode::{self, Malformed};
 use super::objects::PodObject;
+use super::pod_fields::gate_changed_ms;
+use crate::clock::now_ms;
 
 /// The pods. Like the other stores, it applies a list only when the list is complete.
 #[derive(Debug, Default)]
 pub(super) struct PodStore {
     pods: HashMap<PodId, StoredPod>,
     staged: Option<HashMap<PodId, StoredPod>>,
-    /// Pods whose gate has opened and that the kubelet has not marked ready yet, with the time when
-    /// [`PodStore::expire`] first saw them.
-    opening: HashMap<PodId, Option<Duration>>,
+    /// Pods whose gate has opened and that the kubelet has not marked ready yet.
+    opening: HashMap<PodId, OpenGate>,
     pub(super) complete_once: bool,
+}
+
+/// The time that a pod with an open gate has left to become ready.
+#[derive(Debug)]
+struct OpenGate {
+    timeout: Duration,
+    /// When [`PodStore::expire`] first saw it. The timeout counts from then.
+    since: Option<Duration>,
 }
 
 /// A pod, and the one label that is still needed after its gate has opened.
@@ -66,15 +75,23 @@ impl PodStore {
             self.opening.remove(&id);
             return pod;
         }
-        if self.pods.get(&id).is_some_and(|before| before.pod.is_registered != Some(true)) {
-            self.opening.entry(id).or_default();
+        let timeout = match self.pods.get(&id) {
+            // The gate has just opened.
+            Some(before) if before.pod.is_registered != Some(true) => Some(OPENING_TIMEOUT),
+            // Its timeout runs or has passed, or the pod has been ready.
+            Some(_) => None,
+            // The gate opened before this store began, as it does in a takeover.
+            None => remaining_timeout(object),
+        };
+        if let Some(timeout) = timeout {
+            self.opening.entry(id).or_insert(OpenGate { timeout, since: None });
         }
         GatedPod { is_up: pod.is_up && self.opening.contains_key(&id), ..pod }
     }
 
     /// Returns the pods that have not become ready in time after their gate opened. They are no longer up.
     pub(super) fn expire(&mut self, now: Duration) -> BTreeSet<PodId> {
-        let expired = self.opening.extract_if(|_, since| now >= *since.get_or_insert(now) + OPENING_TIMEOUT);
+        let expired = self.opening.extract_if(|_, gate| now >= *gate.since.get_or_insert(now) + gate.timeout);
         let expired: BTreeSet<_> = expired.map(|(id, _)| id).collect();
         for id in &expired {
             let staged = self.staged.as_mut().and_then(|staged| staged.get_mut(id));
@@ -131,6 +148,16 @@ impl PodStore {
         }
         Ok(changed)
     }
+}
+
+/// What is left of [`OPENING_TIMEOUT`], by the time that a leader has written into the pod's condition.
+fn remaining_timeout(pod: &PodObject) -> Option<Duration> {
+    if failpoints::is_active("forgets-open-gates") {
+        return None;
+    }
+    // That leader's clock may have been ahead. A time far in the future says as little as one far in the past.
+    let elapsed = Duration::from_millis(now_ms().abs_diff(gate_changed_ms(pod)?));
+    OPENING_TIMEOUT.checked_sub(elapsed)
 }
 
 pub(super) fn id(object: &PodObject) -> PodId {

@@ -11,6 +11,7 @@ use zoobridge_core::exports::{SERVICE_LABEL, Strictness};
 use zoobridge_core::format::shortened;
 use zoobridge_core::model::{GATE, GatedPod};
 use zoobridge_core::publisher::OtherProviders;
+use zoobridge_io::clock::now_ms;
 use zoobridge_io::kubernetes::PodObject;
 
 /// The condition [`GATE`] of a pod.
@@ -130,7 +131,9 @@ pub(super) async fn write_condition(
     let status = if *is_true { "True" } else { "False" };
     let mut condition = json!({"type": GATE, "status": status, "reason": reason, "message": message});
     if pod.is_registered != Some(*is_true) {
-        condition["lastTransitionTime"] = format!("{:.0}", Timestamp::now()).into();
+        // The next leader reads from it how long the pod has left to become ready.
+        let now = Timestamp::from_millisecond(now_ms()).unwrap_or_default();
+        condition["lastTransitionTime"] = format!("{now:.0}").into();
     }
     let mut patch = json!({"metadata": {"uid": &*pod.uid}, "status": {"conditions": [condition]}});
     let write = async {

@@ -403,3 +403,37 @@ fn a_pod_with_an_open_gate_is_up_only_while_it_is_ready_or_about_to_be() {
     assert!(!after(&[closed, open, ready, open], 0), "the node failed later");
     assert!(!after(&[open], 0), "the node failed before this process started");
 }
+
+#[test]
+fn a_new_store_gives_a_pod_whose_gate_has_just_opened_the_rest_of_its_time() {
+    use std::time::Duration;
+    use zoobridge_core::model::GATE;
+    let is_up = |opened: serde_json::Value, seconds| {
+        let conditions = json!([
+            {"type": "ContainersReady", "status": "True"},
+            {"type": GATE, "status": "True", "lastTransitionTime": opened},
+            {"type": "Ready", "status": "False"},
+        ]);
+        let pod = json!({
+            "metadata": {"namespace": "shop", "name": "a-0", "uid": "u-1"},
+            "spec": {"readinessGates": [{"conditionType": GATE}]},
+            "status": {"conditions": conditions},
+        });
+        let mut store = Store::with(&Extra { pods: true, ..Extra::default() });
+        store.observe(Observation::Pod(Event::Apply(serde_json::from_value(pod).unwrap())));
+        store.expire_gates(Duration::ZERO);
+        store.expire_gates(Duration::from_secs(seconds));
+        store.pods().next().unwrap().is_up
+    };
+    let ago = |seconds: i64| {
+        json!(
+            jiff::Timestamp::from_millisecond(crate::clock::now_ms() - seconds * 1_000).unwrap().to_string()
+        )
+    };
+    assert!(is_up(ago(10), 1), "it waits for the kubelet");
+    assert!(!is_up(ago(10), 20), "a takeover does not restart the time");
+    assert!(is_up(ago(-10), 1), "the previous leader's clock was a little ahead");
+    for opened in [ago(31), ago(-3_600), json!("soon"), json!(7), json!(null)] {
+        assert!(!is_up(opened.clone(), 0), "{opened}");
+    }
+}
