@@ -133,6 +133,11 @@ impl Tracker {
         self.services.keys()
     }
 
+    /// Whether this Service publishes registrations.
+    pub(crate) fn has_service(&self, key: &ServiceKey) -> bool {
+        self.services.contains_key(key)
+    }
+
     /// The registrations at this address have changed. Returns the Services to update.
     pub fn changed(&mut self, ip: IpAddr) -> Vec<ServiceKey> {
         if self.registrations.is_complete() {

@@ -29,8 +29,8 @@ pub enum KeepReason {
     Unverified,
     /// The deletion waits for other changes of a large directory or a ServerSet.
     Coalesced,
-    /// The deletion waits until a new leader has planned all Services, or for a create in the same directory. Both have
-    /// one value, because the tools of earlier releases must be able to read the stored reason.
+    /// The deletion waits for a takeover, or for a create in the same directory. Both have one value, because the tools
+    /// of earlier releases must be able to read the stored reason.
     PendingCreate,
 }
 
@@ -90,9 +90,7 @@ impl KeepReason {
             KeepReason::Policy => "the policy is sync",
             KeepReason::Unverified => "the API server responds",
             KeepReason::Coalesced => "coalesceFor has passed",
-            KeepReason::PendingCreate => {
-                "the new leader has planned all Services, or that znode is created or refused"
-            }
+            KeepReason::PendingCreate => "the takeover is complete, or that znode is created or refused",
         }
     }
 

@@ -275,6 +275,14 @@ impl Exports {
         self.unknown.contains_key(key)
     }
 
+    /// Whether the exports of such an endpoint may be below the staging root, which has never been read completely.
+    pub(super) fn awaits_staging_root(&self, key: &ServiceKey) -> bool {
+        self.sources.staging.is_some()
+            && !self.tracker.registrations.is_complete()
+            && self.tracker.has_service(key)
+            && self.has_unknown(key)
+    }
+
     /// See [`Tracker::is_registering`].
     pub(super) fn is_registering(&self, key: &ServiceKey, pod: PodId, now: Duration) -> bool {
         self.tracker.is_registering(key, pod, now)

@@ -20,6 +20,7 @@ mod queries;
 mod recovery;
 mod service;
 mod service_plan;
+mod successors;
 mod unpublished_pods;
 mod unready;
 
@@ -535,9 +536,11 @@ impl Planner {
         let waits = desired.waits;
         let requested = desired.companions.iter().map(|shared_znode| shared_znode.path.clone()).collect();
         let mut draft = self.ledger.diff(&owner, desired);
-        // The leaves of a Service without slices are undetermined for a more specific reason.
+        // Leaves that wait for slices, or for a takeover, are undetermined for a more specific reason.
         if owner.service().is_some_and(|key| self.guard.slices.is_waiting(key, now)) {
             draft.kept.values_mut().for_each(|reason| *reason = KeepReason::NoSlices);
+        } else if owner.service().is_some_and(|key| self.awaits_staging_root(key)) {
+            draft.kept.values_mut().for_each(|reason| *reason = KeepReason::PendingCreate);
         }
         self.limits.apply(&mut draft, &self.ledger, now);
         self.ledger.await_creates(&mut draft, |directory| self.directories.users(directory));

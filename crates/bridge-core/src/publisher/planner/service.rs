@@ -45,7 +45,9 @@ impl Planner {
             let alone = compared.map(|service| self.desired_alone(store, service, &slices, now));
             self.record_comparison(key, alone.as_ref(), &mut plan.desired);
         }
-        if source == ExportSource::Service || plan.without_slices.is_empty() {
+        // While the exports of its pods are unknown, a plan may lack directories in which leaves stay.
+        let lacks_slices = source != ExportSource::Service && !plan.without_slices.is_empty();
+        if !lacks_slices && !self.awaits_staging_root(key) {
             self.record_directories(key, &recorded, &plan.desired);
         }
         let (mut desired, kept) = self.record_plan(key, plan, now);

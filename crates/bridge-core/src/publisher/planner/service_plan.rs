@@ -66,6 +66,9 @@ impl Planner {
         };
         let silent_hosts = silent.kept.keys().filter_map(host_of).collect::<BTreeSet<_>>().len();
         kept.extend(silent.kept);
+        if self.awaits_staging_root(&service.key) {
+            self.keep_predecessors(&service.key, slices, &serving, &mut desired);
+        }
 
         let without_slices = self.endpoints_without_slices(store, service, slices, &desired);
         let size = silent.size.unwrap_or(size);

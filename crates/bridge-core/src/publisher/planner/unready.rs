@@ -280,7 +280,7 @@ pub(super) fn serving_directories(
 }
 
 /// The directories that a plan asks for, also those in which it has no leaf.
-fn directories(desired: &Desired) -> impl Iterator<Item = &ZnodePath> {
+pub(super) fn directories(desired: &Desired) -> impl Iterator<Item = &ZnodePath> {
     desired
         .companions
         .iter()
