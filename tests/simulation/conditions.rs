@@ -28,7 +28,8 @@ pub(super) struct Conditions {
     pub(super) keeper_seconds: Option<u64>,
     /// Whether the keeper is that of another cluster with the same name. The replicas must then do without it.
     pub(super) is_keeper_foreign: bool,
-    /// How long a new leader reads its znodes, as in a large installation. Each of its first plans takes a tenth of that.
+    /// How long a new leader reads its znodes, and then the staging root, as in a large installation. Each of its first
+    /// plans takes a tenth of that.
     pub(super) takeover_seconds: Option<u64>,
 }
 

@@ -97,9 +97,10 @@ pub(super) enum Fault {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Action {
-    /// Each published Service gets other pods in one step.
+    /// Each published Service gets other pods in one step. Of the staged applications, only one does.
     ReplacePods,
-    /// One pod of each Service with ephemeral znodes terminates. Its deadline applies even during a fault.
+    /// One pod of each Service with ephemeral znodes terminates. Its deadline applies even during a fault. The pods of
+    /// one staged application all terminate, and get a successor without a gate.
     TerminatePods,
     /// The Lease changes hands, and the leader of the imported election resigns.
     ReplaceLeader,
@@ -109,6 +110,8 @@ pub(super) enum Action {
     FailTenants,
     /// One strict pod loses its session, and a release has an interface without a grant.
     HangPod,
+    /// A strict pod starts, whose kubelet is slow to notice its open gate.
+    StartSlowPod,
     /// All strict pods lose their sessions.
     DisconnectPods,
     /// Each ConfigMap and bound path gets a new value.

@@ -476,6 +476,27 @@
     is-scripted: true
     script: [[15, stop, 1]]
 
+# A new leader deletes the last pods of a staged application before it has read what their successor exports. In the
+# first handover they terminate, and in the second they leave the slice.
+- name: ignores-unread-successor
+  violation: is emptied before the successor
+  is-quick: true
+  scenario: &staged-handover
+    controllers: [registrations]
+    conditions: {takeover-seconds: 10}
+    is-scripted: true
+    script:
+      - [10, {user: start-slow-pod}, 0]
+      - [19, stop, 1]
+      - [22, {user: terminate-pods}, 0]
+      - [60, stop, 1]
+      - [63, {user: replace-pods}, 0]
+
+# A new leader deletes a pod whose gate the previous one has just opened, and that is not ready yet.
+- name: forgets-open-gates
+  violation: has an open gate
+  scenario: *staged-handover
+
 # All controllers meet each accident.
 - name: all-accidents
   is-quick: true

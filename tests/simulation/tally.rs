@@ -34,6 +34,8 @@ listed! {
         Revocation: "a Service has lost its grant",
         Restore: "endpoints are due after a restore of ZooKeeper",
         Gate: "a readiness gate opens",
+        SlowKubelet: "a pod with an open gate is not ready during a fault",
+        StagedSuccessor: "a staged pod is removed whose successor has no gate",
         Registration: "the registrations of a pod are due",
         ClosedGate: "a release without a grant or a Service must have stopped",
         LostSession: "a strict pod without a session must be withdrawn",

@@ -5,7 +5,8 @@
 //!   own instance. A strict pod without a session goes after the grace period, unless most pods are affected.
 //! - A gate opens only after everything of its pod was published, and never closes. It does open in the end, or has the
 //!   reason why it must not.
-//! - A ready pod is never removed while it is registered.
+//! - A pod that is ready, or whose gate is open, is never removed while it is registered.
+//! - A directory is not emptied while the successor of its pods is registered and ready.
 
 mod pod;
 
@@ -40,6 +41,8 @@ const QUIET: Duration = Duration::from_secs(5);
 const GRACE: Duration = Duration::from_secs(10);
 /// A release whose rollout has stopped is rolled back after this time.
 const ROLLBACK: Duration = Duration::from_secs(15);
+/// A slow kubelet reports a new pod as ready after this time. That is within 30 s of the opening of its gate.
+const SLOW_KUBELET: Duration = Duration::from_secs(30);
 
 fn gate(pod: &Value) -> Option<&Value> {
     pod["status"]["conditions"].as_array()?.iter().find(|condition| condition["type"] == GATE)
@@ -63,7 +66,9 @@ impl Registrations {
                 "metadata": {"namespace": "default", "name": application.name(), "annotations": annotations},
                 "spec": {"selector": {"app": application.name()}, "ports": [{"name": "http", "port": 8080}]},
             }));
-            (0..REPLICAS).for_each(|_| registrations.start_pod(application, Release::Ordinary, cluster));
+            for _ in 0..REPLICAS {
+                registrations.start_pod(application, Release::Ordinary, cluster);
+            }
         }
         registrations
     }
@@ -80,12 +85,28 @@ impl Registrations {
             .collect()
     }
 
-    fn start_pod(&mut self, application: Application, release: Release, cluster: &mut Cluster) {
+    fn start_pod(&mut self, application: Application, release: Release, cluster: &mut Cluster) -> String {
         let mut pod = Pod::new(self.pods.len(), application, release, cluster);
         pod.write(&["ContainersReady"], cluster);
         pod.register(cluster);
-        self.pods.insert(pod.address.clone(), pod);
+        let address = pod.address.clone();
+        self.pods.insert(address.clone(), pod);
         self.write_slice(application, cluster);
+        address
+    }
+
+    /// Replaces the ready pods of the lenient application with one that has no gate, in one version of the slice.
+    fn replace_without_gate(&mut self, old_phase: Phase, cluster: &mut Cluster) {
+        let replaced = self.ready(Application::Lenient);
+        for address in &replaced {
+            let pod = self.pods.get_mut(address).unwrap();
+            pod.phase = old_phase;
+            pod.since = cluster.now;
+        }
+        let successor = self.start_pod(Application::Lenient, Release::Ungated, cluster);
+        for address in &replaced {
+            self.pods.get_mut(address).unwrap().successor = Some(successor.clone());
+        }
     }
 
     fn write_slice(&self, application: Application, cluster: &mut Cluster) {
@@ -93,8 +114,10 @@ impl Registrations {
         let endpoints = selected.filter_map(|Pod { address, phase, .. }| {
             let uid = &cluster.kubernetes.get("Pod", address)?["metadata"]["uid"];
             let is_ready = *phase == Phase::Ready;
+            let terminates = *phase == Phase::Terminating;
             Some(json!({
-                "addresses": [address], "conditions": {"ready": is_ready, "serving": is_ready, "terminating": false},
+                "addresses": [address],
+                "conditions": {"ready": is_ready, "serving": is_ready || terminates, "terminating": terminates},
                 "targetRef": {"kind": "Pod", "namespace": "default", "name": address, "uid": uid},
             }))
         });
@@ -153,7 +176,7 @@ impl Registrations {
         self.expire(&ready, returns, cluster);
     }
 
-    /// Checks that a replica may remove a znode of this ready pod.
+    /// Checks that a replica may remove a znode of this pod, which is ready or has an open gate.
     fn check_removal(&self, pod: &Pod, replica: usize, cluster: &Cluster) -> Checked {
         let address = &pod.address;
         let mut seen =
@@ -161,7 +184,7 @@ impl Registrations {
         if pod.application != Application::Strict
             || !seen.any(|absence| pod.is_bare || absence.start + GRACE <= cluster.now)
         {
-            return Err(format!("{address} is removed, and is ready"));
+            return Err(format!("{address} is removed, and is ready or has an open gate"));
         }
         match self.hold.filter(|_| pod.is_absent()) {
             Some(skew_ms) if !cluster.excuses(KnownLimit::ClockAhead, cluster.skew_ms > skew_ms) => {
@@ -171,9 +194,23 @@ impl Registrations {
         }
     }
 
+    /// Checks that consumers still find a provider of this name, if the successor of a removed pod is one.
+    fn check_successor(&self, pod: &Pod, name: &str, cluster: &Cluster) -> Checked {
+        let Some(successor) = &pod.successor else { return Ok(()) };
+        if !self.pods[successor].names().contains(name) {
+            return Ok(());
+        }
+        cluster.count(Check::StagedSuccessor);
+        if listed(cluster).values().any(|names| names.contains(name)) {
+            Ok(())
+        } else {
+            Err(format!("{name} is emptied before the successor {successor} is published"))
+        }
+    }
+
     /// The names under which consumers must list a pod; `None` during a grace period or a hold.
     fn expected(&self, pod: &Pod, cluster: &Cluster) -> Option<BTreeSet<String>> {
-        if pod.phase == Phase::Gone || pod.release == Release::Unselected {
+        if !pod.wants_calls() || pod.release == Release::Unselected {
             Some(BTreeSet::new())
         } else if pod.is_bare && !pod.is_absent() {
             Some([pod.application.name().to_owned()].into())
@@ -234,9 +271,13 @@ impl Workload for Registrations {
                 .pods
                 .values_mut()
                 .filter(|pod| pod.application == application && pod.phase == Phase::Gated);
-            if let Some(pod) =
-                gated.find(|pod| cluster.kubernetes.get("Pod", &pod.address).is_some_and(is_open))
-            {
+            if let Some(pod) = gated.find(|pod| pod.has_open_gate(cluster)) {
+                if cluster.now < pod.not_ready_before {
+                    if cluster.recovered.is_none() {
+                        cluster.count(Check::SlowKubelet);
+                    }
+                    continue;
+                }
                 pod.phase = Phase::Ready;
                 pod.write(&["ContainersReady", GATE, "Ready"], cluster);
                 cluster.note(&format!("{} is ready", pod.address));
@@ -246,11 +287,21 @@ impl Workload for Registrations {
     }
 
     fn act(&mut self, action: Action, cluster: &mut Cluster) {
-        if matches!(action, Action::HangPod | Action::DisconnectPods) {
-            self.lose_sessions(Application::Strict, action == Action::DisconnectPods, 30, cluster);
-        }
-        if action == Action::HangPod {
-            self.start_pod(Application::Strict, Release::Ungranted, cluster);
+        match action {
+            Action::HangPod => {
+                self.lose_sessions(Application::Strict, false, 30, cluster);
+                self.start_pod(Application::Strict, Release::Ungranted, cluster);
+            }
+            Action::DisconnectPods => self.lose_sessions(Application::Strict, true, 30, cluster),
+            Action::StartSlowPod => {
+                let address = self.start_pod(Application::Strict, Release::Ordinary, cluster);
+                let pod = self.pods.get_mut(&address).unwrap();
+                pod.not_ready_before = cluster.now + SLOW_KUBELET;
+                pod.write(&["ContainersReady"], cluster);
+            }
+            Action::TerminatePods => self.replace_without_gate(Phase::Terminating, cluster),
+            Action::ReplacePods => self.replace_without_gate(Phase::Gone, cluster),
+            _ => {}
         }
     }
 
@@ -288,9 +339,10 @@ impl Workload for Registrations {
         }
         for (name, address) in removed(commit, "/", cluster)?.into_iter().filter_map(|path| provider(path)) {
             let pod = &self.pods[address];
-            if pod.phase == Phase::Ready
-                && !listed(cluster).get(address).is_some_and(|names| names.contains(name))
-            {
+            self.check_successor(pod, name, cluster)?;
+            let must_stay =
+                pod.phase == Phase::Ready || pod.phase == Phase::Gated && pod.has_open_gate(cluster);
+            if must_stay && !listed(cluster).get(address).is_some_and(|names| names.contains(name)) {
                 self.check_removal(pod, replica, cluster)?;
             }
         }
@@ -316,7 +368,7 @@ impl Workload for Registrations {
 
     fn missing(&self, cluster: &Cluster) -> Vec<Missing> {
         let listed = listed(cluster);
-        let running = self.pods.values().filter(|pod| pod.phase != Phase::Gone);
+        let running = self.pods.values().filter(|pod| pod.wants_calls());
         let missing = running.filter(|pod| !listed.contains_key(pod.address.as_str())).map(|pod| {
             let is_selected = pod.release != Release::Unselected;
             Missing {

@@ -14,7 +14,7 @@ use zoobridge_core::model::AddressKind;
 use zoobridge_core::publish::Roots;
 use zoobridge_core::publisher::{Audit, Exports, Leading, Planner, PublishGuard, REPORT_AFTER};
 use zoobridge_core::rules::{Policy, Rules};
-use zoobridge_io::clock::now_ms;
+use zoobridge_io::clock::{now_ms, simulated_takeover};
 use zoobridge_io::kubernetes::{Extra, Observation};
 use zoobridge_io::zookeeper::{Pool, PoolEnd, PoolError, PoolStart, Stage, Started};
 
@@ -205,6 +205,8 @@ impl Bridge {
         let guard = PublishGuard::new(current.hold_for(), began_ms, &records, pool.holds().all());
         let exports = Exports::new(sources.clone(), &records, REPORT_AFTER);
         drop(records);
+        // In a large installation, the staging root takes about as long to read as the inherited leaves.
+        let simulated_read = if inherited.is_empty() { None } else { simulated_takeover() };
         let planner = Planner::new(current, roots, inherited, audit).leading(Leading {
             policy,
             groups,
@@ -229,7 +231,13 @@ impl Bridge {
         driver.watch("zookeeper", received_together(events).map(Event::Pool));
         if let Some(roots) = sources.staging.as_ref().map(RegistrationRoots::staging) {
             let scope = Scope { roots, foreign: None };
-            driver.watch("staging", watch_registrations(ensemble, scope, audit_interval).map(Event::Staged));
+            let registrations = once(async move {
+                if let Some(duration) = simulated_read {
+                    tokio::time::sleep(duration).await;
+                }
+                watch_registrations(ensemble, scope, audit_interval)
+            });
+            driver.watch("staging", registrations.flatten().map(Event::Staged));
         }
         driver.watch("rules", changes(rules).map(Event::Rules));
         driver.watch("queries", received(instruments.queries.begin()).map(Event::Query));

@@ -32,6 +32,8 @@ pub(super) enum Release {
     Optional,
     /// Its label has changed.
     Unselected,
+    /// It has no readiness gate.
+    Ungated,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +41,8 @@ pub(super) enum Phase {
     /// Its containers are ready, and its gate is closed.
     Gated,
     Ready,
+    /// It still serves.
+    Terminating,
     Gone,
 }
 
@@ -62,6 +66,10 @@ pub(super) struct Pod {
     pub(super) is_bare: bool,
     /// When it registers again.
     pub(super) returns: Duration,
+    /// Its kubelet does not report it as ready before this time.
+    pub(super) not_ready_before: Duration,
+    /// The address of the pod without a gate that was ready when this one left.
+    pub(super) successor: Option<String>,
 }
 
 pub(super) const GATE: &str = "zoobridge.io/registered";
@@ -104,11 +112,13 @@ impl Pod {
             instance: (application == Application::Strict && !cluster.one_in(4))
                 .then(|| instance.to_string()),
             published: BTreeSet::new(),
-            phase: Phase::Gated,
+            phase: if release == Release::Ungated { Phase::Ready } else { Phase::Gated },
             since: cluster.now,
             absences: Vec::new(),
             is_bare: false,
             returns: Duration::MAX,
+            not_ready_before: Duration::ZERO,
+            successor: None,
         }
     }
 
@@ -120,10 +130,18 @@ impl Pod {
     /// The reason for which its gate must stay closed.
     pub(super) fn obstacle(&self) -> Option<&'static str> {
         match self.release {
-            Release::Ordinary | Release::Optional => None,
+            Release::Ordinary | Release::Optional | Release::Ungated => None,
             Release::Ungranted => Some("Refused"),
             Release::Unselected => Some("NotSelected"),
         }
+    }
+
+    pub(super) fn wants_calls(&self) -> bool {
+        matches!(self.phase, Phase::Gated | Phase::Ready)
+    }
+
+    pub(super) fn has_open_gate(&self, cluster: &Cluster) -> bool {
+        cluster.kubernetes.get("Pod", &self.address).is_some_and(super::is_open)
     }
 
     pub(super) fn is_absent(&self) -> bool {
@@ -148,13 +166,18 @@ impl Pod {
             annotations["zoobridge.io/dubbo3"] = list.into();
         }
         let label = if self.release == Release::Unselected { "renamed" } else { self.application.name() };
-        let conditions: Value =
+        let mut conditions: Vec<Value> =
             true_conditions.iter().map(|kind| json!({"type": kind, "status": "True"})).collect();
+        if cluster.now < self.not_ready_before {
+            conditions.push(json!({"type": "Ready", "status": "False"}));
+        }
+        let gates =
+            if self.release == Release::Ungated { json!([]) } else { json!([{"conditionType": GATE}]) };
         let address = &self.address;
         cluster.kubernetes.apply(&json!({
             "apiVersion": "v1", "kind": "Pod",
             "metadata": {"namespace": "default", "name": address, "labels": {"app": label}, "annotations": annotations},
-            "spec": {"containers": [{"name": "app", "image": "app"}], "readinessGates": [{"conditionType": GATE}]},
+            "spec": {"containers": [{"name": "app", "image": "app"}], "readinessGates": gates},
             "status": {"phase": "Running", "podIP": address, "podIPs": [{"ip": address}], "conditions": conditions},
         }));
     }
