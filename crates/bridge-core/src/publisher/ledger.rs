@@ -328,7 +328,7 @@ impl Ledger {
     /// Queues the owners whose backoff has ended.
     pub(super) fn retry_due(&mut self, now: Duration) {
         while let Some(owner) = self.queue.deadlines().pop_due(now) {
-            self.push(owner);
+            self.push_retry(owner);
         }
     }
 

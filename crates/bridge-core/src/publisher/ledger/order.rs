@@ -1,5 +1,5 @@
 //! The order of plans. Usually it is that of the events, with owners that hold no leaves first. While all Services are
-//! planned, those with a change must not wait for the others.
+//! planned, those with a change must not wait for the others. Nor must they wait for the retries of refused writes.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ pub(super) struct PlanOrder {
     /// Those of them that are queued.
     first: BTreeSet<Owner>,
     was_first: bool,
-    /// See [`Ledger::push_last`].
+    /// See [`Ledger::push_last`] and [`Ledger::push_retry`].
     pub(super) last: BTreeSet<Owner>,
 }
 
@@ -22,8 +22,27 @@ impl Ledger {
     /// Queues an owner for a plan.
     pub(in crate::publisher) fn push(&mut self, owner: Owner) {
         self.order.first.extend(self.order.preferred.get(&owner).cloned());
-        let has_instances = self.owners.get(&owner).is_some_and(|state| !state.leaves.is_empty());
-        self.queue.push(owner, !has_instances);
+        // Consumers find nothing of an owner without leaves. But an early plan does not help one that is refused.
+        let is_urgent = !self.holds_leaves(&owner) && !self.has_refused_write(&owner);
+        self.queue.push(owner, is_urgent);
+    }
+
+    /// Queues an owner whose backoff has ended. If its write was refused, or it has no leaf to remove, it waits until no
+    /// other one is due. Hundreds may lack capacity at once, and their retries would delay each removal.
+    pub(super) fn push_retry(&mut self, owner: Owner) {
+        if self.has_refused_write(&owner) || !self.holds_leaves(&owner) {
+            self.order.last.insert(owner);
+        } else {
+            self.push(owner);
+        }
+    }
+
+    fn holds_leaves(&self, owner: &Owner) -> bool {
+        self.owners.get(owner).is_some_and(|state| !state.leaves.is_empty())
+    }
+
+    fn has_refused_write(&self, owner: &Owner) -> bool {
+        self.owners.get(owner).is_some_and(|state| !state.written.is_empty())
     }
 
     /// Queues an owner whose plan probably changes nothing, for when no other one is due. One that lacks leaves is

@@ -58,6 +58,32 @@ fn a_refused_write_is_stored_without_its_url_parameters() {
 }
 
 #[test]
+fn a_removal_is_planned_before_the_retries_of_refused_services() {
+    let mut ledger = synced(&[], &["partly-refused", "refused", "waiting", "web"]);
+    publish(&mut ledger, "partly-refused", &[1]);
+    publish(&mut ledger, "web", &[9]);
+    let full = |last| [Refusal::OverBudget { path: leaf(last), reason: "full".to_owned() }].into();
+    for (name, leaves, refusals) in [
+        ("partly-refused", &[1, 2][..], full(2)),
+        ("refused", &[3], full(3)),
+        ("waiting", &[4], BTreeSet::new()),
+    ] {
+        ledger.plan(&key(name), desired(leaves)).unwrap();
+        ledger.written(&key(name), BTreeSet::new(), &BTreeMap::new(), refusals, FAILED, |_| true);
+    }
+    due(&mut ledger);
+    ledger.retry_due(Duration::from_secs(1));
+    ledger.push(key("web"));
+    assert_eq!(due(&mut ledger), ["web", "partly-refused", "refused", "waiting"]);
+
+    // An event of a refused Service takes its turn, and only a new Service overtakes.
+    for name in ["web", "refused", "new"] {
+        ledger.push(key(name));
+    }
+    assert_eq!(due(&mut ledger), ["new", "web", "refused"]);
+}
+
+#[test]
 fn repeated_failures_schedule_only_one_retry() {
     let mut ledger = synced(&[], &["a"]);
     let fail = |ledger: &mut Ledger, now: Duration| {
