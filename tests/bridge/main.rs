@@ -30,6 +30,7 @@ mod other_providers;
 mod policies;
 #[path = "../planner/population.rs"]
 mod population;
+mod refused_sessions;
 mod releases;
 mod removal;
 mod replicas;

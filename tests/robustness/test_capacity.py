@@ -1,10 +1,12 @@
 """Four rows of the table of failures at the stated capacity, beside providers that register themselves.
 
-It asserts what stays published and the memory limits, and prints the times. ZOOBRIDGE_APPLICATIONS sets another size.
+It asserts what stays published, the memory limits and the deadline of a removal, and prints the times.
+ZOOBRIDGE_APPLICATIONS sets another size.
 """
 
 import contextlib
 import functools
+import itertools
 import os
 import re
 import signal
@@ -33,6 +35,7 @@ from framework.zookeeper import connect
 APPLICATIONS = int(os.environ.get("ZOOBRIDGE_APPLICATIONS", "300"))
 CONTROL = "/dubbo/com.acme.Control/providers"
 CUT_SECONDS = 30
+REMOVAL_SECONDS = 2
 
 
 def memory_limits():
@@ -186,21 +189,35 @@ def test_failures_at_the_stated_capacity(network, processes):
 
 
 @pytest.mark.long(name="capacity")
+@pytest.mark.load_sensitive
 @pytest.mark.timeout(1200)
-def test_refused_sessions_at_the_stated_capacity(network, processes):
-    """`maxClientCnxns` is far too low. The leader keeps to its memory limit, and still removes pods."""
-    site = LargeInstallation(processes, APPLICATIONS, max_connections=10)
+@pytest.mark.parametrize("max_connections", [360, 10])
+def test_removals_at_the_stated_capacity(network, processes, max_connections):
+    """With a `maxClientCnxns` that is far too low, the leader keeps to its memory limit, and removes pods as promptly."""
+    site = LargeInstallation(processes, APPLICATIONS, max_connections=max_connections)
     limits = memory_limits()
     cleanup.callback(print_peaks, site, limits)
     site.start("replica-1")
-    eventually("most Services are refused", lambda: site.metric("replica-1", "refused_services") > APPLICATIONS * 0.75, PATIENCE)
-    eventually("it has retried", lambda: processes.log("replica-1").count("cannot open another session") > 3, PATIENCE)
+    if max_connections == 10:
+        refused = functools.partial(site.metric, "replica-1", "refused_services")
+        eventually("most Services are refused", lambda: refused() > APPLICATIONS * 0.75, PATIENCE)
+        eventually("it has retried", lambda: processes.log("replica-1").count("cannot open another session") > 3, PATIENCE)
+    else:
+        site.until_published()
+        site.until_ready()
 
     def is_published(application):
         return all(site.is_published(application, interface) for interface in range(INTERFACES))
 
-    application = next(filter(is_published, site.endpoints))
-    with timed("refused sessions, until a pod is removed"):
-        site.remove_pod(application)
-        eventually("it is removed", lambda: is_published(application), PATIENCE)
+    seconds = []
+    for application in list(itertools.islice(filter(is_published, site.endpoints), 2)):
+        for _ in range(PODS - 1):
+            began = time.monotonic()
+            site.remove_pod(application)
+            eventually("it is removed", functools.partial(is_published, application), PATIENCE)
+            seconds.append(time.monotonic() - began)
+            # Spreads the removals over the attempts to open a session, and over the longest backoff of refused Services.
+            time.sleep(5.3)
+    print(f"maxClientCnxns={max_connections}: the longest of {len(seconds)} removals took {max(seconds):.2f} s", flush=True)
+    assert max(seconds) < REMOVAL_SECONDS
     assert site.peak_bytes["replica-1"] < limits["replica"]

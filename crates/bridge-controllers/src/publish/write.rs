@@ -39,6 +39,7 @@ pub(super) async fn write(sessions: impl Sessions, change: OwnerChange, notes: O
         reserved: BTreeMap::new(),
         blocked: BTreeSet::new(),
         is_complete: true,
+        awaits_session: false,
         outcome: Outcome::default(),
     };
     if let Err(stop) = writer.run(steps_with_server_sets(changes, &server_sets)).await {
@@ -60,6 +61,9 @@ struct Writer<S> {
     blocked: BTreeSet<ZnodePath>,
     /// Whether all ops so far were applied.
     is_complete: bool,
+    /// Whether a create was left out because its session is still being opened. That is no refusal, so the deletes wait
+    /// for the retry too.
+    awaits_session: bool,
     outcome: Outcome,
 }
 
@@ -137,6 +141,9 @@ impl<S: Sessions> Writer<S> {
         let has_deletes = matches!(ops.last(), Some(Op::Delete(_)));
         for op in ops {
             let op = self.in_its_kind(op);
+            if self.awaits_session && matches!(op, Op::Delete(_)) {
+                continue;
+            }
             if let Op::Set(path, _) = &op
                 && self.is_blocked(path)
             {
@@ -221,12 +228,21 @@ impl<S: Sessions> Writer<S> {
             self.is_complete = false;
             return None;
         }
-        let placed =
-            if self.statics.contains(path) { Ok(SessionId::NONE) } else { self.sessions.place(path).await };
+        let placed = if self.statics.contains(path) {
+            Ok(Some(SessionId::NONE))
+        } else {
+            self.sessions.place_promptly(path).await
+        };
         match placed {
-            Ok(session) => {
+            Ok(Some(session)) => {
                 self.reserved.insert(path.clone(), session);
                 Some(session)
+            }
+            Ok(None) => {
+                self.awaits_session = true;
+                self.is_complete = false;
+                self.outcome.end = End::Again;
+                None
             }
             Err(error) => {
                 let path = path.clone();

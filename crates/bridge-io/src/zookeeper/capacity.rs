@@ -84,7 +84,7 @@ impl Shared {
 
     fn possible_sessions(&self) -> usize {
         // The servers may accept fewer connections than `sessions.limit`.
-        let limit = if lock(&self.not_opened).is_some() { 1 } else { self.config.limit };
+        let limit = if self.attempts.borrow().has_failed() { 1 } else { self.config.limit };
         lock(&self.slots).len().max(limit)
     }
 

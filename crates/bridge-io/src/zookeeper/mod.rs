@@ -39,6 +39,7 @@ mod directory_index;
 mod end;
 mod error;
 mod expired;
+mod growth;
 mod locked;
 mod metrics;
 mod pool;

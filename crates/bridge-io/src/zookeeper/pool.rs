@@ -31,6 +31,7 @@ use super::ensemble::Ensemble;
 use super::error::{PlaceError, PoolError, WriteError};
 use super::exposure::Exposure;
 use super::failures::FailureList;
+use super::growth::{Growth, Need};
 use super::locked::lock;
 use super::metrics::{Kinds, SessionMetrics};
 use super::own::OwnZnodes;
@@ -92,6 +93,16 @@ pub trait Sessions {
     /// See [`PlaceError`].
     fn place(&self, path: &ZnodePath) -> impl Future<Output = Result<SessionId, PlaceError>> + Send;
 
+    /// Like [`Sessions::place`], but waits only briefly for a new session. `None` if that is still being opened.
+    #[doc(hidden)]
+    fn place_promptly(
+        &self,
+        path: &ZnodePath,
+    ) -> impl Future<Output = Result<Option<SessionId>, PlaceError>> + Send {
+        let placed = self.place(path);
+        async move { placed.await.map(Some) }
+    }
+
     /// Releases the capacity of an ephemeral that is gone or was never created.
     fn release(&self, session: SessionId, path: &ZnodePath);
 
@@ -138,14 +149,8 @@ pub struct Pool(pub(super) Arc<Shared>);
 const EVENTS: usize = 1024;
 /// How many directories all writers list at a time. A server holds those responses in memory.
 const MAX_LISTS: usize = 64;
-/// How long placing an ephemeral may wait for a new session.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// After a failure to open a session, how long to wait before the next attempt.
+/// The pause after a failure to read who else may change the bridge's znodes.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
-/// How long a path waits for a new session if it also fits in an open one.
-const OPTIONAL_WAIT: Duration = Duration::from_millis(500);
-/// The delay after such an attempt has failed. Other clients need a free connection more urgently.
-const OPTIONAL_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 impl Pool {
     /// Runs as a standby until this replica has taken over the fence. Then resumes the sessions of the previous leader,
@@ -202,8 +207,7 @@ impl Pool {
             slots: Mutex::default(),
             vacancies: Mutex::default(),
             filling: AtomicUsize::default(),
-            opening: tokio::sync::Mutex::default(),
-            not_opened: Mutex::default(),
+            attempts: watch::Sender::default(),
             credentials_changed: Notify::new(),
             watched: Mutex::default(),
             lister: Lister::default(),
@@ -428,43 +432,16 @@ impl Pool {
         self.0.tasks.wait().await;
     }
 
-    /// Opens a session that only the number of znodes asks for. After a short wait, that continues in the background.
-    async fn open_optional(&self) {
-        if lock(&self.0.not_opened).is_some_and(|at| at.elapsed() < OPTIONAL_RETRY_DELAY) {
-            return;
+    /// Asks for a session beyond the `known` number, since none has room for this path within its preferred limits.
+    async fn grow_for(&self, path: &ZnodePath, known: usize) -> (Need, Growth) {
+        let cost = cost(path.as_str().len(), self.0.chroot());
+        let rooms: Vec<_> = self.0.slots().iter().take(known).map(|slot| slot.room()).collect();
+        let need =
+            if rooms.iter().any(|room| room.fits_bytes(cost, known)) { Need::Znodes } else { Need::Bytes };
+        if need == Need::Bytes && rooms.iter().any(|room| room.znodes == 0) {
+            return (need, Growth::Failed("a new session has no capacity for it".to_owned()));
         }
-        // It counts as failed until it succeeds, so that no other placement waits or opens a second one.
-        *lock(&self.0.not_opened) = Some(Instant::now());
-        let shared = Arc::clone(&self.0);
-        let attempt = async move {
-            match tokio::time::timeout(OPEN_TIMEOUT, shared.open_another()).await {
-                Ok(Ok(())) => *lock(&shared.not_opened) = None,
-                _ => tracing::warn!(
-                    "cannot open another session, so the others get more znodes; check maxClientCnxns"
-                ),
-            }
-        };
-        let _ = tokio::time::timeout(OPTIONAL_WAIT, self.0.tasks.spawn(attempt.in_current_span())).await;
-    }
-
-    /// Opens a session and reserves capacity for this path, or returns why that failed. Other writers can fill the
-    /// session first. That is no failure, and another one is opened.
-    async fn open_for(&self, path: &ZnodePath) -> Result<SessionId, String> {
-        loop {
-            tokio::time::timeout(OPEN_TIMEOUT, self.0.open_another())
-                .await
-                .map_err(|_| {
-                    format!("no server accepted it within {OPEN_TIMEOUT:?}; is maxClientCnxns reached?")
-                })?
-                .map_err(|error| format!("{:#}", anyhow::Error::from(error)))?;
-            *lock(&self.0.not_opened) = None;
-            let is_used = || self.0.slots().last().is_some_and(|slot| slot.room().znodes > 0);
-            match self.try_place(path, self.0.config.limit) {
-                Ok(session) => return Ok(session),
-                Err(placement) if !matches!(placement, Placement::Nowhere) && is_used() => {}
-                Err(_) => return Err("the new session has no capacity for it".to_owned()),
-            }
-        }
+        (need, self.0.grow(known, need).await)
     }
 
     /// Reserves capacity without opening a session. The session of the last leaf is preferred, so that the leaves of
@@ -505,50 +482,33 @@ impl Pool {
 
 impl Sessions for Pool {
     async fn place(&self, path: &ZnodePath) -> Result<SessionId, PlaceError> {
-        let limit = self.0.config.limit;
-        let full = || OverBudget { sessions: lock(&self.0.slots).len() };
-        match self.try_place(path, limit) {
-            Ok(session) => return Ok(session),
-            Err(Placement::Nowhere) => return Err(full().into()),
-            Err(_) => {}
-        }
-        let _one_at_a_time = self.0.opening.lock().await;
-        // A concurrent call may have opened one meanwhile.
-        match self.try_place(path, limit) {
-            Ok(session) => return Ok(session),
-            Err(Placement::Nowhere) => return Err(full().into()),
-            Err(_) => {}
-        }
-        let cost = cost(path.as_str().len(), self.0.chroot());
-        let slots = self.0.slots();
-        if slots.iter().any(|slot| slot.room().fits_bytes(cost, slots.len())) {
-            self.open_optional().await;
-            let open = lock(&self.0.slots).len();
-            if let Ok(session) = self.try_place(path, open) {
+        loop {
+            if let Some(session) = self.place_promptly(path).await? {
                 return Ok(session);
             }
+            self.0.await_attempt().await;
         }
-        let failed_lately = lock(&self.0.not_opened).is_some_and(|at| at.elapsed() < RETRY_DELAY);
-        let mut reason = "backing off after a failed attempt".to_owned();
-        if !failed_lately {
-            match self.open_for(path).await {
-                Ok(session) => return Ok(session),
-                Err(why) => reason = why,
+    }
+
+    async fn place_promptly(&self, path: &ZnodePath) -> Result<Option<SessionId>, PlaceError> {
+        loop {
+            let known = lock(&self.0.slots).len();
+            match self.try_place(path, self.0.config.limit) {
+                Ok(session) => return Ok(Some(session)),
+                Err(Placement::Nowhere) => return Err(OverBudget { sessions: known }.into()),
+                Err(_) => {}
             }
-        }
-        // Use any capacity that was freed meanwhile. Otherwise fill the existing sessions further.
-        match self.try_place(path, limit) {
-            Ok(session) => return Ok(session),
-            Err(Placement::Nowhere) => return Err(full().into()),
-            Err(_) => {
-                if !failed_lately {
-                    tracing::warn!("cannot open another session: {reason}");
-                    *lock(&self.0.not_opened) = Some(Instant::now());
+            // With `known` as the limit, a path may exceed the preferred limits of the open sessions.
+            match self.grow_for(path, known).await {
+                // Other writers can fill it first. That is no failure, and another one is opened.
+                (_, Growth::Opened) => {}
+                (Need::Znodes, Growth::Pending) => return Ok(self.try_place(path, known).ok()),
+                (Need::Bytes, Growth::Pending) => return Ok(None),
+                (_, Growth::Failed(reason)) => {
+                    return self.try_place(path, known).map(Some).map_err(|_| PlaceError::NotOpened(reason));
                 }
             }
         }
-        let open = lock(&self.0.slots).len();
-        self.try_place(path, open).map_err(|_| PlaceError::NotOpened(reason))
     }
 
     fn release(&self, session: SessionId, path: &ZnodePath) {

@@ -6,7 +6,7 @@
 //!
 //! | | lock | held together with later ones to |
 //! |---|---|---|
-//! | 1 | [`Shared::opening`] | open one session at a time. It is held across `.await` |
+//! | 1 | an update of [`Shared::attempts`] | open one session at a time |
 //! | 2 | [`Shared::vacancies`] | move capacity between a session and the reservations in one step |
 //! | 3 | [`Shared::slots`] | find or choose a slot by its tenant |
 //! | 4 | [`Slot::tenant`], of one slot at a time | read a session's budget together with whether it is attached |
@@ -17,7 +17,7 @@
 //!
 //! The remaining locks:
 //!
-//! - `not_opened`, `watched`, `statics`, `ever` and the lock in `history` are held alone, or under 1.
+//! - `watched`, `statics`, `ever` and the lock in `history` are taken last.
 //! - The locks in `index` and `failures` come before the one in `state`, where they store their records.
 //! - A list takes a permit of [`Shared::listing`], then [`Lister::alone`], then [`Lister::session`]. These are held across
 //!   `.await`, and come before all others.
@@ -46,6 +46,7 @@ use super::directory_index::DirectoryIndex;
 use super::end::PoolEnd;
 use super::error::{PoolError, WriteError};
 use super::failures::FailureList;
+use super::growth::Attempts;
 use super::holds::ActiveHolds;
 use super::locked::lock;
 use super::metrics::SessionMetrics;
@@ -83,10 +84,8 @@ pub(super) struct Shared {
     pub(super) vacancies: Mutex<Vacancies>,
     /// The position of the slot that got the last leaf.
     pub(super) filling: AtomicUsize,
-    /// Held while a session is opened, so that two concurrent placements open only one.
-    pub(super) opening: tokio::sync::Mutex<()>,
-    /// When opening a session last failed, unless one was opened since.
-    pub(super) not_opened: Mutex<Option<Instant>>,
+    /// The attempts to open another session.
+    pub(super) attempts: watch::Sender<Attempts>,
     /// Signals that the Secret must be written.
     pub(super) credentials_changed: Notify,
     /// The paths that the first session watches, also after a reconnect.

@@ -25,6 +25,8 @@ struct Script {
     stats: BTreeMap<ZnodePath, Stat>,
     refused: BTreeSet<SharedZnode>,
     full: bool,
+    /// The new leaves whose session is still being opened.
+    without_session: BTreeSet<ZnodePath>,
     /// How long each shared znode takes.
     delay: Duration,
     /// The session that cannot read.
@@ -43,6 +45,10 @@ impl Sessions for &Script {
     async fn place(&self, path: &ZnodePath) -> Result<SessionId, PlaceError> {
         let session = self.placements.get(path).copied().unwrap_or(A);
         if self.full { Err(OverBudget { sessions: 1 }.into()) } else { Ok(session) }
+    }
+
+    async fn place_promptly(&self, path: &ZnodePath) -> Result<Option<SessionId>, PlaceError> {
+        if self.without_session.contains(path) { Ok(None) } else { self.place(path).await.map(Some) }
     }
 
     fn release(&self, _: SessionId, path: &ZnodePath) {
@@ -205,6 +211,18 @@ async fn a_server_set_loses_a_member_together_with_its_last_create_in_any_sessio
         assert_eq!(multis, expected);
         assert_eq!((outcome.end, &outcome.settled[&path("g")]), (End::Done, &Settled::Gone));
     }
+}
+
+#[tokio::test]
+async fn a_session_that_is_being_opened_is_no_refusal_and_lets_no_delete_overtake_a_create() {
+    let change = change(&["b", "c"], &[], &["g"], &["r"]);
+    let script = Script { without_session: [path("c")].into(), ..script(&change) };
+    let (calls, outcome) = run_change(&script, change).await;
+    assert_eq!(calls, ["ensure /s", "multi +/s/b"]);
+    assert_eq!((outcome.end, outcome.refusals.len()), (End::Again, 0));
+
+    let (multis, _) = replace_member(|script| script.without_session = [path("c")].into()).await;
+    assert_eq!(multis, ["+/s/b"]);
 }
 
 #[tokio::test]
