@@ -272,6 +272,7 @@ def test_manual_on_real_nodes(nodes, network, page, processes, major):
     follow_the_manual(guide)
     for node in nodes.all:
         node.create_volume()
+    guide.run_block("yaml", "values.yaml", yaml.safe_dump(first_steps.recommended_values(first_steps.NEW_ENSEMBLE)))
     guide.run_block("sh", "", install_command)
     guide.run_block("sh", "retry", "zoobridge verify")
     guide.check_output(f"{ORDERS} 2 ok")
