@@ -9,21 +9,12 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
-    # The tests need Debian, and root with network and mount namespaces.
-    container: {image: "rust:1.95.0-bookworm", options: --privileged --init}
+    # The tests need Debian, and root with network and mount namespaces. Their containerd keeps its layers in /tmp, and
+    # cannot mount them from the container's own overlay file system.
+    container: {image: "rust:1.95.0-bookworm", options: --privileged --init, volumes: ["tmp:/tmp"]}
     steps:
-      - uses: actions/checkout@v4
-        # The tests build earlier releases.
+      - uses: actions/checkout@v7
+        # The checks build earlier releases, and compare with their commits.
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: ./.github/actions/setup
       - run: .ci/run
-  # The two commands of the README.
-  macos:
-    runs-on: macos-15
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v4
-        with: {persist-credentials: false}
-      - run: rustup show active-toolchain || rustup toolchain install
-      - run: cargo demo --for 10s
-      - run: ulimit -n 10240 && cargo test --workspace

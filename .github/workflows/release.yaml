@@ -7,17 +7,21 @@ jobs:
     uses: ./.github/workflows/ci.yaml
   macos:
     runs-on: macos-15
+    # Otherwise a published release would show as failed, and repeating the failed jobs would publish it again.
+    continue-on-error: true
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {persist-credentials: false}
       - run: rustup show active-toolchain || rustup toolchain install
       - run: cargo build --release --locked --bin zoobridge && target/release/zoobridge version
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: macos, path: target/release/zoobridge, if-no-files-found: error}
   # tests/e2e/test_image.py runs the named steps against its own registry.
   release:
     needs: [checks, macos]
+    # It waits for the macOS job, but runs however that has ended.
+    if: ${{ !cancelled() && needs.checks.result == 'success' }}
     runs-on: ubuntu-24.04
     # The programs need at least this container's C library, glibc 2.35.
     container: ubuntu:22.04
@@ -34,11 +38,12 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           curl --proto '=https' -fsS https://sh.rustup.rs | sh -s -- -y --default-toolchain none
           echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {persist-credentials: false}
-      - uses: mamba-org/setup-micromamba@v2
-      - uses: actions/download-artifact@v4
-        with: {name: macos, path: "${{ runner.temp }}/macos"}
+      - uses: mamba-org/setup-micromamba@v3
+      - uses: actions/download-artifact@v8
+        # Unlike a name, a pattern may match no artifact.
+        with: {pattern: macos, merge-multiple: true, path: "${{ runner.temp }}/macos"}
       - run: |
           micromamba create -yq -p "$RUNNER_TEMP/tools" -c conda-forge gh kubernetes-helm=4.2.0
           ln -s "$RUNNER_TEMP"/tools/bin/{gh,helm} /usr/local/bin
@@ -52,9 +57,15 @@ jobs:
         run: |
           version=${GITHUB_REF_NAME#v}
           IMAGE=$REGISTRY/${GITHUB_REPOSITORY_OWNER,,}/zoobridge:$version deploy/release amd64 arm64
-          cd target/dist
-          install -m 755 "$RUNNER_TEMP/macos/zoobridge" "zoobridge-$version-darwin-arm64"
-          sha256sum zoobridge-*-darwin-* >> SHA256SUMS
+      - name: Add the program for macOS
+        run: |
+          if [ -f "$RUNNER_TEMP/macos/zoobridge" ]; then
+            cd target/dist
+            install -m 755 "$RUNNER_TEMP/macos/zoobridge" "zoobridge-${GITHUB_REF_NAME#v}-darwin-arm64"
+            sha256sum zoobridge-*-darwin-* >> SHA256SUMS
+          else
+            echo "::warning::The release has no program for macOS, because the job macos has not built one."
+          fi
       - name: Publish
         env:
           GH_TOKEN: ${{ github.token }}
@@ -62,5 +73,10 @@ jobs:
           skopeo login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<< "$GH_TOKEN"
           helm registry login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<< "$GH_TOKEN"
           command=$(deploy/publish "$REGISTRY/${GITHUB_REPOSITORY_OWNER,,}" target/dist/*-linux-*)
-          printf 'See CHANGELOG.md. To install:\n\n    %s\n' "$command" > "$RUNNER_TEMP/notes.md"
+          files=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME
+          cat > "$RUNNER_TEMP/notes.md" << NOTES
+          See the [changelog]($files/CHANGELOG.md). To install, write a [values file]($files/docs/getting-started/install.md), and run:
+
+              $command
+          NOTES
           gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file "$RUNNER_TEMP/notes.md" target/dist/*

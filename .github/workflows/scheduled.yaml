@@ -7,9 +7,9 @@ jobs:
   advisories:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {persist-credentials: false}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: rustup show active-toolchain || rustup toolchain install
       - run: .ci/tool cargo-deny --locked check --config .ci/deny.toml advisories
   list:
@@ -17,7 +17,7 @@ jobs:
     outputs:
       names: ${{ steps.list.outputs.names }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {persist-credentials: false}
       - id: list
         run: echo "names=$(grep -oP '^check_\K[^(]+' .ci/long-checks.sh | jq -Rnc '[inputs]')" >> "$GITHUB_OUTPUT"
@@ -30,10 +30,11 @@ jobs:
         name: ${{ fromJSON(needs.list.outputs.names) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 360
-    container: {image: "rust:1.95.0-bookworm", options: --privileged --init}
+    # As in ci.yaml.
+    container: {image: "rust:1.95.0-bookworm", options: --privileged --init, volumes: ["tmp:/tmp"]}
     steps:
-      - uses: actions/checkout@v4
-        # The tests build earlier releases.
+      - uses: actions/checkout@v7
+        # The checks build earlier releases, and compare with their commits.
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: ./.github/actions/setup
       # Fresh seeds and new packages can fail a check on unchanged inputs.

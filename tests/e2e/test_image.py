@@ -4,20 +4,25 @@ import json
 import os
 import re
 import shutil
+import tempfile
 from pathlib import Path
 
 import pytest
 import yaml
 
+from e2e import pages
+from e2e.first_steps import recommended_values
 from framework import oci
+from framework.name_server import NameServer
 from framework.network import free_port
+from framework.pages import BLOCK
 from framework.process import attempt, eventually, run
 from framework.programs import ROOT, build, kubernetes_program, need
 
 IMAGE = ROOT / "target/image"
 CONFIGURATION = """
 cluster: image
-zookeeper: {connect: "127.0.0.1:PORT"}
+zookeeper: {connect: "zookeeper.example:PORT"}
 http: {address: "127.0.0.1:0"}
 leaderElection: {lease: image}
 sessions: {secret: image}
@@ -35,25 +40,39 @@ def path_with_helm():
 
 
 def images_of(install_command, environment):
-    manifests = run(*install_command.replace("install", "template", 1).split(), env=environment)
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory, "values.yaml").write_text(yaml.safe_dump(recommended_values()))
+        manifests = run(*install_command.replace("install", "template", 1).split(), env=environment, cwd=directory)
     return set(re.findall(r"\bimage: (\S+)", manifests))
 
 
+def release_steps():
+    """The scripts of the release job's named steps."""
+    steps = yaml.safe_load((ROOT / ".github/workflows/release.yaml").read_text())["jobs"]["release"]["steps"]
+    return {step["name"]: step["run"] for step in steps if "name" in step}
+
+
+def install_command_of_the_manual(registry):
+    [script] = [text for _, _, text in BLOCK.findall((ROOT / pages.INSTALL).read_text()) if text.startswith("helm install")]
+    return script.replace("\\\n", "").replace(oci.NAME, registry)
+
+
 @pytest.mark.long(name="release-build")
-def test_image_is_reproducible_runs_and_can_be_pushed(zoobridge, processes, tmp_path):
+def test_image_is_reproducible_runs_and_can_be_pushed(zoobridge, network, processes, tmp_path):
     for program in ("umoci", "skopeo", "docker-registry"):
         need(program)
+    environment = {**os.environ, "PATH": path_with_helm()}
     run(ROOT / "deploy/image/build", zoobridge)
     built = digest(f"oci:{IMAGE}")
     assert sum(map(os.path.getsize, IMAGE.rglob("*"))) < 50_000_000
 
     run("umoci", "unpack", "--image", f"{IMAGE}:latest", tmp_path / "bundle")
+    NameServer(network, "127.0.0.1", {"zookeeper.example": "127.0.0.1"})
     programs_run_in_the_image(processes, tmp_path / "bundle")
 
     port = free_port()
     oci.start_registry(processes, "127.0.0.1", port)
     registry = f"127.0.0.1:{port}/team"
-    environment = {**os.environ, "PATH": path_with_helm()}
     # This builds it again.
     command = run(ROOT / "deploy/publish", registry, zoobridge, env=environment)
     [image] = images_of(command, environment)
@@ -80,6 +99,8 @@ def test_release_workflow_with_a_prebuilt_program(zoobridge, network, processes,
         "RUNNER_TEMP": tmp_path,
         "GITHUB_REF_NAME": f"v{version}",
         "GITHUB_REPOSITORY_OWNER": "Team",
+        "GITHUB_SERVER_URL": "https://github.example",
+        "GITHUB_REPOSITORY": "Team/zoobridge",
         "GITHUB_ACTOR": "maintainer",
         "GH_TOKEN": "token",
     }
@@ -88,13 +109,16 @@ def test_release_workflow_with_a_prebuilt_program(zoobridge, network, processes,
         build(ROOT / ".ci/tool", program, "--help")
     build("cargo", "fetch", "--locked")
     environment = {**os.environ, **variables}
-    steps = yaml.safe_load((ROOT / ".github/workflows/release.yaml").read_text())["jobs"]["release"]["steps"]
-    for script in (step["run"] for step in steps if "name" in step):
+    for script in release_steps().values():
         output = run("bash", "-ec", script.replace("amd64 arm64", f"{architecture}={zoobridge}"), cwd=ROOT, env=environment)
     assert all(path.name in output for path in dist.iterdir())
     name = f"{oci.NAME}/team/zoobridge:{version}"
     pushed = run("skopeo", "inspect", "--format", "{{.Digest}}", f"docker://{name}", env=environment).strip()
-    assert images_of((tmp_path / "notes.md").read_text().splitlines()[-1], environment) == {f"{name}@{pushed}"}
+    notes = (tmp_path / "notes.md").read_text()
+    assert f"https://github.example/Team/zoobridge/blob/v{version}/{pages.INSTALL}" in notes
+    command = notes.splitlines()[-1]
+    assert command.split() == install_command_of_the_manual(f"{oci.NAME}/team").split()
+    assert images_of(command, environment) == {f"{name}@{pushed}"}
     assert images_of(f"helm install zoobridge {dist}/zoobridge-{version}.tgz", environment) == {name}
     assert run("sha256sum", "--check", "SHA256SUMS", cwd=dist).count(": OK") == len(list(dist.iterdir())) - 1 == 7
     [image], [manifests], [sbom] = (dist.glob(pattern) for pattern in ("*-image.tar", "*.yaml", "*.cdx.json"))
@@ -103,6 +127,11 @@ def test_release_workflow_with_a_prebuilt_program(zoobridge, network, processes,
     assert {"tokio", "ring"} <= {component["name"] for component in json.loads(sbom.read_text())["components"]}
     other = "arm64" if architecture == "amd64" else "amd64"
     assert f"is not a program for {other}" in attempt(ROOT / "deploy/release", f"{other}={zoobridge}").stderr
+
+
+def test_release_continues_without_a_program_for_macos(tmp_path):
+    script = release_steps()["Add the program for macOS"]
+    assert run("bash", "-ec", script, cwd=tmp_path, env={**os.environ, "RUNNER_TEMP": tmp_path}).startswith("::warning::")
 
 
 def programs_run_in_the_image(processes, bundle):
@@ -122,6 +151,8 @@ def programs_run_in_the_image(processes, bundle):
     start("server", port, "--set", "dataDir=/tmp/data", "--set", f"clientPort={port}", "--set", "clientPortAddress=127.0.0.1")
     # The bridge publishes the demo's Services on that server.
     (bundle / "rootfs/etc/zoobridge").mkdir()
+    # A kubelet writes this file.
+    shutil.copy("/etc/resolv.conf", bundle / "rootfs/etc")
     (bundle / "rootfs/etc/zoobridge/zoobridge.yaml").write_text(CONFIGURATION.replace("PORT", port))
     environment["KUBECONFIG"] = re.search(r"KUBECONFIG=(\S+)", processes.log("demo"))[1]
     start("run", "http")

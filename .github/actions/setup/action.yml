@@ -3,10 +3,10 @@ description: Installs the tools that the scripts in .ci expect, and restores the
 runs:
   using: composite
   steps:
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v7
       with: {go-version-file: tests/controlplane/go.mod, cache: false}
-    - uses: mamba-org/setup-micromamba@v2
-    - uses: actions/cache@v4
+    - uses: mamba-org/setup-micromamba@v3
+    - uses: actions/cache@v6
       with:
         path: ~/.cache/zoobridge
         key: ci-${{ hashFiles('Cargo.lock', 'tests/requirements.txt', 'tests/controlplane/*') }}
@@ -14,5 +14,5 @@ runs:
     - shell: bash
       run: |
         apt-get update
-        apt-get install -y python3-venv iproute2
+        apt-get install -y python3-dev python3-venv iproute2
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
