@@ -39,7 +39,7 @@ zoobridge:
     version: ""
     # The protocols that the application registers, such as [dubbo, tri]. One that is missing is not registered. With a
     # list, the pods stay in the `consumers` directories, and no dynamic rule makes them register themselves. It needs
-    # Dubbo 2.7.5. See docs/reference/manifest.md.
+    # Dubbo 2.7.5, and Triple needs a JVM option with it; see docs/reference/manifest.md.
     accepts: []
     # The application's dubbo.protocol.port, if consumers must reach it at the node's address.
     hostPort: 0

@@ -27,6 +27,8 @@ def registry(server):
         registry.dubbo_instance(name, host)
     registry.provide("users", "[fd00::6]", "a.users", "&release=2.7.23")
     registry.provide("grouped", "10.0.0.7", "a.Grouped", "&release=3.3.6", root="/prod")
+    registry.url("a.Triple", "providers", "tri://10.0.0.9:20880/a.Triple?application=triple&release=3.3.6")
+    registry.dubbo_instance("triple", "10.0.0.9")
     payload = {"@class": SPRING, "metadata": {"zone": "west", "user.password": "SECRET", "instance_status": "UP"}}
     uri_spec = {"parts": [{"value": URI_SPEC, "variable": False}]}
     registry.instance("stock", "10.0.0.8", payload=payload, sslPort=8443, uriSpec=uri_spec)
@@ -45,6 +47,8 @@ def test_the_values_render_the_printed_objects(manifest):
         ["invoices", "--address", "zookeeper://shop:SECRET@a:1?backup=b:2", "--host-ports"],
         ["orders", "--staging-root", "/moved"],
         ["carts"],
+        ["triple", "--host-ports"],
+        ["triple", "--address", "zookeeper://shop:SECRET@a:1"],
         ["users"],
         ["grouped", "--bridge-root", "dubbo=/prod"],
         ["stock"],
@@ -56,6 +60,7 @@ def test_the_values_render_the_printed_objects(manifest):
         del deployment["spec"]["replicas"]
         assert [service, deployment] == list(yaml.safe_load_all(objects.stdout)), options
         assert re.findall("WARNING: (.*)", rendered) == [] or "--old-kubernetes" in options
+        assert ("service-name-mapping=true" in rendered) == (name == "triple")
 
 
 def test_the_chart_refuses_accepts_where_the_pod_would_register_itself_or_nowhere():

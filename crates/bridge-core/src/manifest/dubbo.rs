@@ -23,7 +23,13 @@ const STAGES_INSTANCES: Release = Release([3, 1, 11]);
 const USUAL_PROTOCOLS: [&str; 6] = ["dubbo", "tri", "rest", "grpc", "hessian", "http"];
 /// Unlike `JAVA_TOOL_OPTIONS`, it overrides the command line, and images rarely set it.
 const JAVA_OPTIONS: &str = "_JAVA_OPTIONS";
+const OWN_JAVA_OPTIONS: &str = "OWN_JAVA_OPTIONS";
 const ADDRESS_VARIABLE: &str = "DUBBO_REGISTRY_ADDRESS";
+/// The protocols that Dubbo 3.3 serves with Triple.
+const TRIPLE_PROTOCOLS: [&str; 3] = ["tri", "grpc", "rest"];
+/// Dubbo exports a service once for each distinct URL, and adds this parameter only from the registry of instances on,
+/// which is the second one here. Triple refuses a second export with a version or a group, and the JVM exits.
+const EXPORT_ONCE: &str = "-Ddubbo.provider.parameters.service-name-mapping=true";
 
 /// What all providers register.
 #[derive(Default)]
@@ -79,7 +85,7 @@ pub(super) fn workload(
         workload.annotations.insert(ADDRESS_ANNOTATION.to_owned(), "node".to_owned());
         workload.chart_values["dubbo"]["hostPort"] = json!(ports.first());
         let host_ip = json!({"name": "DUBBO_IP_TO_REGISTRY", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}});
-        workload.variables.push(Variable { entry: host_ip, is_marked: false, is_in_values: false });
+        workload.variables.push(Variable { entry: host_ip, is_marked: false, in_values: None });
         workload.ports = ports.iter().map(|port| (format!("tcp-{port}"), *port)).collect();
         workload.host_ports = ports;
     } else {
@@ -90,7 +96,7 @@ pub(super) fn workload(
     Ok(workload)
 }
 
-/// The variable with the new address. Adds the chart's values for it to `workload`, and the password that it refers to.
+/// The variable with the new address. Adds the chart's values for it to `workload`, and the variables that precede it.
 fn address_variable(
     name: &str,
     providers: &Providers<'_>,
@@ -130,17 +136,30 @@ fn address_variable(
     };
     let address = address.map_err(Obstacle::Address)?;
 
+    let has_triple = providers.protocols.iter().any(|protocol| TRIPLE_PROTOCOLS.contains(protocol));
+    let option = (stages_instances && has_triple).then(|| Variable::marked(JAVA_OPTIONS, EXPORT_ONCE));
+    notes.extend(option.is_some().then_some(Note::Triple));
     if current.has_password {
         notes.extend([Note::Password(name.to_owned()), Note::AddressVariable]);
         values["addressVariable"] = ADDRESS_VARIABLE.into();
         let password = json!({"name": PASSWORD, "valueFrom": {"secretKeyRef": {"name": name, "key": "zookeeper-password"}}});
-        workload.variables.push(Variable { entry: password, is_marked: false, is_in_values: true });
+        workload
+            .variables
+            .push(Variable { entry: password, is_marked: false, in_values: None }.also_in_values());
+        workload.variables.extend(option.map(Variable::also_in_values));
         return Ok(Variable::marked(ADDRESS_VARIABLE, &address));
     }
     let property = providers.property(options, notes)?;
     notes.push(Note::JavaOptions);
     values["property"] = property.as_str().into();
-    Ok(Variable::marked(JAVA_OPTIONS, &format!("-D{property}={address}")))
+    let mut java_options = format!("-D{property}={address}");
+    if let Some(option) = option {
+        // The chart renames the variable of its `env`, and refers to it.
+        let renamed = Variable::marked(OWN_JAVA_OPTIONS, EXPORT_ONCE);
+        workload.variables.push(Variable { in_values: Some(option.entry), ..renamed });
+        java_options = format!("$({OWN_JAVA_OPTIONS}) {java_options}");
+    }
+    Ok(Variable::marked(JAVA_OPTIONS, &java_options))
 }
 
 impl<'r> Providers<'r> {

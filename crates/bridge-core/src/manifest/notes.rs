@@ -58,6 +58,11 @@ pub enum Note {
     /// The list in `accepts`.
     #[error("Pods register only the protocols {0}. Add any other to the last `accepts` in the address.")]
     Protocols(String),
+    /// The option that precedes the address.
+    #[error(
+        "Keep the option `service-name-mapping`. Without it, Dubbo exports a Triple service twice, and may exit."
+    )]
+    Triple,
     /// The oldest provider lacks `accepts`.
     #[error(
         "A provider runs a release of Dubbo before 2.7.5, so the pods will be missing from the `consumers` directories."

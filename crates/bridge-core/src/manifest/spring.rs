@@ -63,7 +63,7 @@ pub(super) fn workload(
     // Without a registration, the application learns its own port only from this variable.
     let own_port = Variable::marked("SPRING_CLOUD_ZOOKEEPER_DISCOVERY_INSTANCEPORT", &port.to_string());
     workload.variables = vec![
-        Variable { is_in_values: true, ..own_port },
+        own_port.also_in_values(),
         Variable::marked("SPRING_APPLICATION_NAME", application),
         Variable::marked("SPRING_CLOUD_ZOOKEEPER_DISCOVERY_REGISTER", "false"),
     ];

@@ -34,8 +34,8 @@ pub(super) struct Variable {
     pub(super) entry: Value,
     /// Whether a rollback removes it.
     pub(super) is_marked: bool,
-    /// Whether the chart's `env` has it. The chart adds the others itself.
-    pub(super) is_in_values: bool,
+    /// The entry of the chart's `env` that yields it. The chart adds the others itself.
+    pub(super) in_values: Option<Value>,
 }
 
 /// The end of the lines that a rollback removes.
@@ -52,7 +52,12 @@ const KEEP: [&str; 3] = [
 
 impl Variable {
     pub(super) fn marked(name: &str, value: &str) -> Self {
-        Variable { entry: json!({"name": name, "value": value}), is_marked: true, is_in_values: false }
+        Variable { entry: json!({"name": name, "value": value}), is_marked: true, in_values: None }
+    }
+
+    /// The same variable, which the chart's `env` has as it is.
+    pub(super) fn also_in_values(self) -> Self {
+        Variable { in_values: Some(self.entry.clone()), ..self }
     }
 }
 
@@ -87,8 +92,7 @@ impl Workload {
         if !self.further_annotations.is_empty() {
             zoobridge["serviceAnnotations"] = prefixed(&self.further_annotations);
         }
-        let variables = self.variables.iter().filter(|variable| variable.is_in_values);
-        let variables = Vec::from_iter(variables.map(|variable| &variable.entry));
+        let variables = Vec::from_iter(self.variables.iter().flat_map(|variable| &variable.in_values));
         let image = options.image.as_deref().unwrap_or(IMAGE);
         Some(document(
             &json!({"image": image, "readinessProbe": self.probe, "env": variables, "zoobridge": zoobridge}),

@@ -153,6 +153,7 @@ export const MESSAGES = {
   "Put the registry's password into the key `zookeeper-password` of the Secret {0}. The bridge needs that password too.": "请把注册中心的密码写入 Secret {0} 的 `zookeeper-password` 键。zoobridge 也需要该密码。",
   "The JVM would log a password in its options, so the address is in `DUBBO_REGISTRY_ADDRESS`. With Dubbo 2.6, Spring XML or a named registry, the application's configuration must refer to that variable.": "JVM 会把选项中的密码写入日志，因此地址放在 `DUBBO_REGISTRY_ADDRESS` 中。使用 Dubbo 2.6、Spring XML 或带 ID 的注册中心时，应用配置必须引用该变量。",
   "Pods register only the protocols {0}. Add any other to the last `accepts` in the address.": "Pod 只注册协议 {0}。其他协议请加入地址中最后一个 `accepts`。",
+  "Keep the option `service-name-mapping`. Without it, Dubbo exports a Triple service twice, and may exit.": "请保留 `service-name-mapping` 选项。否则 Dubbo 会把 Triple 服务导出两次，并可能退出。",
   "A provider runs a release of Dubbo before 2.7.5, so the pods will be missing from the `consumers` directories.": "有提供者使用 2.7.5 之前的 Dubbo，因此 Pod 不会出现在 `consumers` 目录中。",
   "An instance names no release, so this is written for Dubbo 3.0. With Dubbo 2.7, keep self-registration.": "有实例未标明版本，因此按 Dubbo 3.0 生成。如果是 Dubbo 2.7，请保留自注册。",
   "A provider runs a release of Dubbo before 3.1.11, so the bridge builds the instances. Consumers can use those only if they run Java, and their metadata center is this registry.": "有提供者使用 3.1.11 之前的 Dubbo，因此实例由 zoobridge 生成。只有元数据中心为该注册中心的 Java 消费者才能使用这些实例。",
