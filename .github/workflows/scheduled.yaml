@@ -37,7 +37,7 @@ jobs:
         # The checks build earlier releases, and compare with their commits.
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: ./.github/actions/setup
-      # Fresh seeds and new packages can fail a check on unchanged inputs.
+      # Fresh seeds and new packages can fail a check on an unchanged commit.
       - run: .ci/long --full "$NAME"
         env:
           NAME: ${{ matrix.name }}

@@ -15,7 +15,7 @@
 //! [`Slot::id`] and [`Slot::room`] lock the tenant, and [`Shared::slot`] locks the slots and each tenant. So none of them
 //! may be called while a tenant is locked.
 //!
-//! The remaining locks:
+//! Other locks that nest:
 //!
 //! - `watched`, `statics`, `ever` and the lock in `history` are taken last.
 //! - The locks in `index` and `failures` come before the one in `state`, where they store their records.

@@ -47,6 +47,8 @@ pub(in crate::exports) struct Absence {
 }
 
 /// ```text
+///        ┌─────────────────────────┐
+///        │                         ▼
 ///   Unreported ──▶ Reported ◀──▶ Held
 ///        └────────────┴───────────┴────▶ Withdrawn
 /// ```

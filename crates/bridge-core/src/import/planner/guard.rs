@@ -6,7 +6,7 @@
 //! | evidence | state | a Service that would be empty keeps | the accident that this prevents |
 //! |---|---|---|---|
 //! | ZooKeeper has lost data | [`DataLosses`] | its endpoints from before | A wipe or a restore empties all Services, although their providers run. |
-//! | most hosts of an import vanish together | [`HostCounts`] | the endpoints that it has just lost | A partition expires the sessions of providers that run. |
+//! | at least 3 hosts of several applications vanish together, and outnumber the remaining ones even without the application that lost most | [`HostCounts`] | the endpoints that it has just lost | A partition expires the sessions of providers that run. |
 //! | an import with more than [`SMALL_IMPORT`] endpoints is removed | [`HostCounts`] | its last endpoints | A mistake in the values deletes all its Services. |
 //! | a changed import excludes most of its endpoints | [`Reviews`] | its last endpoints | A typo in `root` or `names` empties its Services. |
 //! | the previous leader had a hold | [`Reviews`] | its last endpoints, until that hold expires | A failover ends the hold, or extends it. |
@@ -441,6 +441,7 @@ impl ImportPlanner {
         let cause = self.guard_state.guard.protection(key).map(|protection| protection.cause);
         let Some(HoldCause::DataLoss { backup }) = cause else { return false };
         let mut claims = self.claims.of(key).keys().chain(self.claims.published(key).keys());
+        // After a wipe there is no backup, so every instance is new.
         backup != Zxid::ZERO
             && !claims
                 .any(|claim| has_registered_since(&self.registries[claim.import], &claim.source, backup))

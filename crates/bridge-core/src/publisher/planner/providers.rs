@@ -130,6 +130,8 @@ impl Planner {
         let mut annotations = store.pods_of(key).flatten().flatten().map(|pod| store.pod_annotations(*pod));
         let first = annotations.next();
         let is_uniform = !self.exports.has_unknown(key) && annotations.all(|other| Some(other) == first);
+        // A complete plan proves that all pods are found only if they all ask for the same, and no node port, load
+        // balancer or external name may be missing.
         !(is_complete && is_uniform && service.r#type == ServiceType::ClusterIp)
             && self.requests_publication(service)
     }

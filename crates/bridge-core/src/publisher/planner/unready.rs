@@ -11,6 +11,7 @@
 //! | its directory has a ready endpoint of any Service, or a foreign instance | is deleted | Consumers call a dead pod although they have a live one. |
 //! | its directory would be empty, and it is not known yet who has marked it | stays, if its host was published when the directory emptied | The directory is empty until the list of pods arrives; or a pod that failed long ago returns. |
 //! | its directory would be empty, and only the node controller has marked it | stays, or is published again | Nodes are marked one by one, so the pods of the last one would get all calls. |
+//! | its directory would be empty, and the bridge may not list pods | stays only if another application emptied at about the same time; otherwise is deleted after 1 s | One application that fails its probes keeps its dead pods for the whole hold. |
 //! | its kubelet has marked it | is deleted | Consumers call a pod that fails its probe. |
 //! | another pod has its address | is deleted | Consumers call another application. |
 //! | its Service is being deleted | is deleted | The hold delays a deletion that a user has asked for. |
@@ -176,6 +177,10 @@ impl Planner {
 
     /// The slices of a Service in which the pods that are kept, or are about to be, count as ready. `None` if there are
     /// no such pods.
+    ///
+    /// The exports and the count of a rule change use them, so that a kept pod keeps its exports and counts as published.
+    /// They run before the plan begins the outage, so all unready pods count if none is ready and the Service may have
+    /// leaves.
     pub(super) fn slices_with_kept(
         &self,
         store: &impl StoreView,
