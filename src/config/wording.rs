@@ -32,7 +32,9 @@ pub(super) fn reason(reason: &str, value: Option<&Value>, may_be_secret: bool) -
         return format!("unknown {what} `{word}`; did you mean `{near}`?");
     }
     if value == Some(&Value::Null) && reason.starts_with("invalid type: null") {
-        return "missing value; set one, or remove the key".to_owned();
+        // YAML reads an unquoted `!mock` as a tag without a value. Removing that entry would grant the parameter.
+        return "missing value; set one, or remove the key. A text that begins with `!` needs quotes"
+            .to_owned();
     }
     let text = value.and_then(Value::as_str).unwrap_or_default();
     let mut reason = match reason.split_once(", expected ") {
@@ -80,7 +82,7 @@ mod tests {
             (
                 "invalid type: null, expected a string",
                 Some(Value::Null),
-                "missing value; set one, or remove the key",
+                "missing value; set one, or remove the key. A text that begins with `!` needs quotes",
             ),
             (
                 "invalid type: string \"shop\", expected a sequence",

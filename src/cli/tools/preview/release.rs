@@ -31,6 +31,8 @@ pub(super) const RENDER: &str = "pipe `helm template` with all values into `zoob
 
 /// The fields that distinguish manifests. A patch may omit some.
 const IDENTITY: [&str; 3] = ["/kind", "/metadata/namespace", "/metadata/name"];
+/// A whole HelmRelease or Application has one of these fields, and a patch of its values has none.
+const TARGETS: [&str; 3] = ["/spec/chart", "/spec/chartRef", "/spec/destination"];
 /// The keys under which Argo CD and Flux have the values of a release.
 const VALUES_KEYS: [&str; 2] = ["valuesObject", "values"];
 /// The keys beside those that refer to files or objects with further values.
@@ -76,6 +78,12 @@ impl Release {
 
 /// The documents of the one release that has values at these keys, with its patches.
 fn of_one_release(mut documents: Vec<Value>, keys: &[&str]) -> anyhow::Result<Vec<Value>> {
+    // Kustomize chooses the object of a patch by its `target`, so the patch itself can have any name. That matters only if
+    // there are several objects to choose from.
+    let is_whole = |document: &&Value| TARGETS.iter().any(|pointer| document.pointer(pointer).is_some());
+    if documents.iter().filter(is_whole).count() == 1 {
+        return Ok(documents);
+    }
     for pointer in IDENTITY {
         let with_values = documents.iter().filter(|document| has_values(document, keys));
         let found: BTreeSet<_> = with_values.filter_map(|document| identity(document, pointer)).collect();

@@ -89,6 +89,16 @@ fn different_releases_are_refused_and_patches_are_merged() {
 }
 
 #[test]
+fn a_patch_of_the_only_release_can_have_any_name() {
+    let whole = |name: &str| helm_release(name, &format!("chartRef: {{name: zoobridge}}, values: {VALUES}"));
+    let patch = helm_release("name: not-important", "values: {config: {cluster: us}}");
+    let patched = read(&[&whole("name: a"), &patch], "spec.values").unwrap();
+    assert_eq!(patched.values["config"]["cluster"], "us");
+    let error = read(&[&whole("name: a"), &whole("name: b")], "spec.values").unwrap_err();
+    assert!(error.contains("two different releases"), "{error}");
+}
+
+#[test]
 fn only_a_parent_chart_can_disable_the_chart() {
     let subchart = format!("{ARGO_CD}.bridge");
     let with = |value: &str, parameter: &str| {
