@@ -21,7 +21,7 @@ int main(int count, char **words) {
 """
 CARGO = """case $1 in
   pkgid) echo zoobridge@1.0.0 ;;
-  build) touch compiled; echo '{"executable":null}'; echo "{\\"executable\\":\\"$PWD/program\\",\\"fresh\\":true}" ;;
+  build) echo "$*" > compiled; echo '{"executable":null}'; echo "{\\"executable\\":\\"$PWD/program\\",\\"fresh\\":true}" ;;
 esac"""
 
 
@@ -112,6 +112,22 @@ def test_ca_bundle_is_required_before_compiling_and_found_in_other_places(machin
     Path("/etc/ssl/ca-bundle.pem").write_text("certificates")
     machine.build_image()
     assert (machine.image / "etc/ssl/certs/ca-certificates.crt").read_text() == "certificates"
+
+
+@pytest.mark.parametrize("has_compiler", [False, True])
+def test_musl_target_is_used_only_with_a_c_compiler_for_it(machine, tmp_path, has_compiler):
+    target = f"{os.uname().machine}-unknown-linux-musl"
+    (tmp_path / "lib/rustlib" / target).mkdir(parents=True)
+    machine.install("rustc", f"echo {tmp_path}")
+    for name in ("musl-gcc", f"{os.uname().machine}-linux-musl-gcc"):
+        if installed := shutil.which(name):
+            run("mount", "--bind", "/dev/null", installed)
+    machine.environment = {name: value for name, value in machine.environment.items() if "CC" not in name.split("_")}
+    if has_compiler:
+        machine.install("musl-gcc", "")
+    machine.compile()
+    machine.build_image()
+    assert (target in (machine.clone / "compiled").read_text()) == has_compiler
 
 
 def test_library_outside_the_default_directories(machine, tmp_path):
