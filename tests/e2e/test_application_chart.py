@@ -91,9 +91,14 @@ def test_annotations_reach_the_pod_and_the_service_as_text():
     assert service_while_off == service and "annotations" not in deployment["spec"]["template"]["metadata"]
 
 
-@pytest.mark.parametrize("seconds", [0, 500])
+def test_chart_renders_without_the_key_zoobridge():
+    (deployment,) = yaml.safe_load_all(helm("template", "orders", APPLICATION_CHART, values=ORDERS | {"zoobridge": None}))
+    assert deployment["spec"]["minReadySeconds"] == 10
+
+
+@pytest.mark.parametrize("seconds", [0, 500, "30"])
 def test_min_ready_seconds_can_be_set(seconds):
-    assert render(STOCK | {"minReadySeconds": seconds})[1]["spec"]["minReadySeconds"] == seconds
+    assert render(STOCK | {"minReadySeconds": seconds})[1]["spec"]["minReadySeconds"] == int(seconds)
 
 
 def test_host_ports_are_those_of_the_tutorial_and_outlast_the_switch():
@@ -215,6 +220,9 @@ PLACEHOLDER = "zookeeper://${ZK_HOST:127.0.0.1}:2181"
         (ORDERS | {"replicaCount": 4}, '"replicaCount" is ignored'),
         (ORDERS | {"two\nlines": 4}, '"two\\nlines" is ignored'),
         (with_dubbo(version=3.0), "is read as 3.0"),
+        (with_dubbo(version="3.1.11"), "builds the instances"),
+        (with_dubbo(address="zookeeper://a:1?group=test"), "registry group"),
+        (with_dubbo(address=PLACEHOLDER, property="dubbo.zk.url"), "write $(NAME)"),
         (with_dubbo(address=PLACEHOLDER, property="zk.address"), "write $(NAME)"),
         (with_dubbo(address="zookeeper://a:1?owner=${TEAM:shop}"), "write $(NAME)"),
         (ORDERS | {"env": [{"name": "JAVA_OPTS", "value": "-Ddubbo.registries.old.address=zookeeper://b"}]}, "named registries"),
@@ -234,6 +242,7 @@ def test_questionable_values_cause_a_warning(values, expected):
         (merged(STOCK, {"zoobridge": {"formats": ["dubbo"]}}), "cannot be combined"),
         (ORDERS | {"zoobridge": {"enabled": True}}, "zoobridge.formats"),
         (with_dubbo(version="2.7"), "only for Dubbo 3"),
+        (merged(STOCK, {"zoobridge": {"serviceAnnotations": {"zoobridge.io/address": "node"}}}), "zoobridge.spring.serviceType"),
         (with_dubbo(version=30), "only for Dubbo 3"),
         (with_dubbo(address=PLACEHOLDER), "Dubbo 3 cannot start"),
         (ORDERS | {"image": {"repository": "orders", "tag": "1"}}, "as one string"),

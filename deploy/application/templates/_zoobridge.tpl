@@ -141,7 +141,7 @@ The result begins with a comment for each warning. */}}
   {{- $dubbo := .values.dubbo }}
   {{- $isDubbo3 := or (has "dubbo3" .values.formats) (regexMatch `^3\b` (toString $dubbo.version)) }}
   {{- /* Another property or variable reaches Dubbo through the application's configuration, where Spring resolves placeholders. */}}
-  {{- $isReadByDubbo := and (not $dubbo.addressVariable) (hasPrefix "dubbo." $dubbo.property) }}
+  {{- $isReadByDubbo := and (not $dubbo.addressVariable) (regexMatch `^dubbo\.registr(y|ies)\.` $dubbo.property) }}
   {{- $placeholder := `\$\{[^}]*:` }}
   {{- $remedy := "put NAME into env, and write $(NAME)" }}
   {{- if and $isDubbo3 $isReadByDubbo (regexMatch $placeholder (splitn "?" 2 $dubbo.address)._0) }}
@@ -152,6 +152,14 @@ The result begins with a comment for each warning. */}}
   {{- $isForAllRegistries := or (eq $dubbo.addressVariable "DUBBO_REGISTRY_ADDRESS") (and (not $dubbo.addressVariable) (eq $dubbo.property "dubbo.registry.address")) }}
   {{- if and $isForAllRegistries (regexMatch `(?i)dubbo[._]registries[._]` (toJson .container)) }}
     {{- include "zoobridge.application.warn" "the application has named registries, and the new address may replace them all; set zoobridge.dubbo.property: dubbo.registries.ID.address, for the one that the bridge serves" }}
+  {{- end }}
+  {{- $group := regexFind `[?&]group=[^&]*` $dubbo.address }}
+  {{- if and $group (not (regexMatch `=/?dubbo$` $group)) }}
+    {{- include "zoobridge.application.warn" "zoobridge.dubbo.address: it has a registry group, and the bridge publishes every pod in its own; unless the platform team confirms that both are the same, your consumers lose the application" }}
+  {{- end }}
+  {{- $release := regexFind `^3\.1\.\d+` (toString $dubbo.version) | default "0" }}
+  {{- if and (has "dubbo3" .values.formats) (semverCompare ">=3.1.11" $release) (not $dubbo.accepts) }}
+    {{- include "zoobridge.application.warn" "the bridge builds the instances of this Dubbo 3.1, which consumers with another metadata centre cannot use; set zoobridge.dubbo.accepts to have them copied" }}
   {{- end }}
   {{- if and (has "dubbo3" .values.formats) (eq (toString $dubbo.version) "3") }}
     {{- include "zoobridge.application.warn" "zoobridge.dubbo.version: 3 is read as 3.0; write the release in quotes, such as \"3.0\" or \"3.3\"" }}
@@ -183,7 +191,7 @@ The result begins with a comment for each warning. */}}
     {{- if not $version }}
       {{- fail "zoobridge.dubbo.version: the format dubbo3 is only for Dubbo 3; set the application's release, such as \"3.3\", or remove that format" }}
     {{- end }}
-    {{- /* Earlier releases cannot register an instance below the staging root, so the bridge builds one. */}}
+    {{- /* Otherwise the bridge builds the instance, since not every earlier release can register one below the staging root. */}}
     {{- if semverCompare ">=3.2" $version }}{{ $mode = "all" }}{{ end }}
   {{- end }}
   {{- $discovers := "register=false" }}

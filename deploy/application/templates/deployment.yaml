@@ -29,7 +29,7 @@ spec:
   # An old pod stays until consumers know its successor. In a rollback, that one has no gate, and must register meanwhile.
   {{- if not (kindIs "invalid" .Values.minReadySeconds) }}
   minReadySeconds: {{ int .Values.minReadySeconds }}
-  {{- else if has "spring" .Values.zoobridge.formats }}
+  {{- else if has "spring" ((.Values.zoobridge).formats | default list) }}
   minReadySeconds: 40
   {{- else }}
   minReadySeconds: 10

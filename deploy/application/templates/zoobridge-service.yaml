@@ -26,6 +26,10 @@
   {{- end }}
 {{- end }}
 {{- include "zoobridge.application.annotate" (list $annotations $values.serviceAnnotations) }}
+{{- $address := get $annotations "zoobridge.io/address" }}
+{{- if or (and (eq $address "node") (not $type)) (and (eq $address "load-balancer") (ne $type "LoadBalancer")) }}
+  {{- fail (printf "zoobridge.serviceAnnotations: this Service has no address of the kind %s; for Spring Cloud set zoobridge.spring.serviceType, and for Dubbo use zoobridge.dubbo.hostPort instead" $address) }}
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
