@@ -51,7 +51,7 @@ pub enum Note {
     Password(String),
     /// The JVM logs `_JAVA_OPTIONS`.
     #[error(
-        "The JVM would log a password in its options, so the address is in `DUBBO_REGISTRY_ADDRESS`. With Dubbo 2.6, \
+        "The JVM would log a password in its options, so the address is in `DUBBO_REGISTRY_ADDRESS`. With Dubbo 2, \
          Spring XML or a named registry, the application's configuration must refer to that variable."
     )]
     AddressVariable,

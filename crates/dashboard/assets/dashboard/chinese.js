@@ -151,7 +151,7 @@ export const MESSAGES = {
   "With Spring XML, Dubbo 2.7 needs `--registry` too. A registry without an ID is `org.apache.dubbo.config.RegistryConfig`.": "使用 Spring XML 时，Dubbo 2.7 也需要 `--registry`。没有 ID 的注册中心是 `org.apache.dubbo.config.RegistryConfig`。",
   "If the image or the pod sets `_JAVA_OPTIONS`, repeat its options in that variable.": "如果镜像或 Pod 设置了 `_JAVA_OPTIONS`，请在该变量中重复原有选项。",
   "Put the registry's password into the key `zookeeper-password` of the Secret {0}. The bridge needs that password too.": "请把注册中心的密码写入 Secret {0} 的 `zookeeper-password` 键。zoobridge 也需要该密码。",
-  "The JVM would log a password in its options, so the address is in `DUBBO_REGISTRY_ADDRESS`. With Dubbo 2.6, Spring XML or a named registry, the application's configuration must refer to that variable.": "JVM 会把选项中的密码写入日志，因此地址放在 `DUBBO_REGISTRY_ADDRESS` 中。使用 Dubbo 2.6、Spring XML 或带 ID 的注册中心时，应用配置必须引用该变量。",
+  "The JVM would log a password in its options, so the address is in `DUBBO_REGISTRY_ADDRESS`. With Dubbo 2, Spring XML or a named registry, the application's configuration must refer to that variable.": "JVM 会把选项中的密码写入日志，因此地址放在 `DUBBO_REGISTRY_ADDRESS` 中。使用 Dubbo 2、Spring XML 或带 ID 的注册中心时，应用配置必须引用该变量。",
   "Pods register only the protocols {0}. Add any other to the last `accepts` in the address.": "Pod 只注册协议 {0}。其他协议请加入地址中最后一个 `accepts`。",
   "Keep the option `service-name-mapping`. Without it, Dubbo exports a Triple service twice, and may exit.": "请保留 `service-name-mapping` 选项。否则 Dubbo 会把 Triple 服务导出两次，并可能退出。",
   "A provider runs a release of Dubbo before 2.7.5, so the pods will be missing from the `consumers` directories.": "有提供者使用 2.7.5 之前的 Dubbo，因此 Pod 不会出现在 `consumers` 目录中。",
