@@ -101,6 +101,7 @@ check_accidents() { marked -n 4; } # bridge: typos, restores and mass failures, 
 check_first-steps() { marked -n 2; } # installation: from the image, by the chart, to a consumer and the dashboards
 check_tutorials() { marked -n 2; } # installation: the tutorials for Dubbo, Spring Cloud and VMs end in real calls
 check_exports() { marked -n 3; } # bridge: Dubbo, Spring and Curator use exports from pod annotations and staged registrations
+check_manifests() { marked; } # bridge: fourteen Dubbo and Spring Cloud applications move with their printed manifests
 check_later-releases() { marked -s; } # bridge: moved Dubbo and Spring Cloud applications fail no longer than self-registered ones
 check_imports() { marked -n 3; } # bridge: two minutes without writes, and calls through a real kube-proxy
 check_bindings() { marked -n 3; } # bridge: Dubbo, Spring and kazoo read ConfigMaps, while leaders are killed; teams bind their own

@@ -1,0 +1,289 @@
+"""Real applications move from machines to pods with the output of `zoobridge manifest`, and no edit.
+
+The stand-in API runs no pods, so the test is their kubelet and the EndpointSlice controller. Each JVM has a network
+namespace.
+"""
+
+import dataclasses
+import http.client
+import json
+import os
+import re
+
+import pytest
+import yaml
+
+from e2e import dubbo_shop, moving
+from e2e.applications import NO_DNS, ZOOKEEPER, Calls, start_zookeeper
+from e2e.dubbo_shop import ADDRESS, DUBBO_2, DUBBO_3
+from e2e.moving import poll
+from e2e.team import GATE
+from framework.network import listens
+from framework.process import TIMEOUT, run
+from framework.programs import java, zoobridge
+from framework.zookeeper import children, connect
+
+pytestmark = pytest.mark.long(name="manifests")
+
+BACKUP = f"{ADDRESS}?backup=second.example:2181&timeout=60000"
+PASSWORD = "open-sesame"
+# How many applications move together.
+BATCH = 3
+
+
+@dataclasses.dataclass
+class Application:
+    name: str
+    # A module of compat/consumers/java, "spring", or a style of Shop.java and its release.
+    program: str
+    has_instances: bool = False
+    # Its own configuration.
+    properties: tuple[str, ...] = ()
+    address: str = ADDRESS
+    # What its team tells `zoobridge manifest`, apart from that address.
+    options: tuple[str, ...] = ()
+
+    @property
+    def family(self):
+        """Applications of one family can call each other."""
+        return "shop" if " " in self.program else "spring" if self.program == "spring" else "plain"
+
+    def key(self, interface="Order"):
+        return {
+            "shop": f"{self.name}/com.acme.api.{'Orders' if interface == 'Order' else interface}",
+            "plain": f"com.acme.{interface}Service:{self.name}",
+            "spring": self.name,
+        }[self.family]
+
+    def command(self, directory, ip, calls, provides="Order"):
+        """The command, and its variables."""
+        options = (f"-Duser.home={directory / ip}", "-XX:-BytecodeVerificationRemote")
+        if self.family == "spring":
+            variables = {"PROVIDES": self.name, "CALLS": " ".join(calls), "SPRING_CLOUD_ZOOKEEPER_DISCOVERY_INSTANCEHOST": ip}
+            return moving.command("spring", self.name, *options, *(f"-D{line}" for line in self.properties)), variables
+        variables = {"DUBBO_IP_TO_BIND": ip, "DUBBO_IP_TO_REGISTRY": ip}
+        registry = "dubbo.registries.main" if "main" in self.options else "dubbo.registry"
+        properties = (f"{registry}.address={self.address}", *self.properties)
+        if self.family == "shop":
+            style, release = self.program.split()
+            own = dubbo_shop.Application(self.name, release, style, () if style == "xml" else properties)
+            program, *words = own.command(directory, calls)
+            return [program, "-XX:+UnlockDiagnosticVMOptions", *options, *words], variables
+        settings = (
+            f"dubbo.application.name={self.name}",
+            f"DUBBO_IP_TO_REGISTRY={ip}",
+            "dubbo.consumer.timeout=60000",
+            *properties,
+        )
+        keys = (f"provide={self.key(provides)}", *(f"call={key}" for key in calls))
+        words = (NO_DNS, *(f"-D{line}" for line in settings), "Application", *keys)
+        return java(self.program, *words, home=directory / ip, level="error"), variables
+
+
+class Shop:
+    def __init__(self, network, processes, api, paths, login=""):
+        self.network, self.processes, self.api = network, processes, api
+        self.directory = processes.directory
+        self.client = connect(start_zookeeper(network, processes).address, auth_data=[("digest", login)] if login else [])
+        network.add_host("second.example", "10.244.0.1")
+        self.paths = {"dubbo": "/dubbo", "dubbo3": "/services", "staging": "/staging", **paths}
+        zookeeper = {"connect": ZOOKEEPER, "sessionTimeout": "40s"}
+        if login:
+            (self.directory / "digest").write_text(login)
+            zookeeper["digestFile"] = str(self.directory / "digest")
+        rule = {"formats": ["dubbo", "dubbo3", "spring"], "names": ["*"], "parameters": ["*", "dubbo3Instance"], "shared": True}
+        config = {"zookeeper": zookeeper, "paths": self.paths, "readinessGates": True, "podAnnotations": True, "rules": [rule]}
+        (self.directory / "zoobridge.yaml").write_text(json.dumps(config | {"http": {"address": "127.0.0.1:0"}}))
+        processes.start("bridge", zoobridge(), "run", "--config", self.directory / "zoobridge.yaml")
+        self.hosts = 0
+
+    def start(self, name, application, calls, provides="Order", **variables):
+        """Starts a JVM on a new host, and returns its address."""
+        self.hosts += 1
+        ip = f"10.244.1.{self.hosts}"
+        self.network.add_machine(name, f"{ip}/16", "zb-pods")
+        command, own = application.command(self.directory, ip, calls, provides)
+        self.processes.start(name, "ip", "netns", "exec", name, *command, env={**os.environ, **own, **variables})
+        return ip
+
+    def poll(self, name, what, condition):
+        """Waits, unless the JVM of this name has failed."""
+
+        def check():
+            assert 'Exception in thread "main"' not in self.processes.log(name), f"{name} has failed before: {what}"
+            return condition()
+
+        return poll(f"{name}: {what}", check)
+
+    def wait_for_answer(self, caller, key, ip):
+        calls = Calls(self.processes, caller)
+        earlier = len(calls.results(key))
+
+        def answers():
+            return [result.split()[-1] for result in calls.results(key)[earlier:][-3:]] == [ip] * 3
+
+        self.poll(caller, f"it calls {key} at {ip}", answers)
+
+    def manifest(self, application):
+        roots = [f"--bridge-root={name}={self.paths[name]}" for name in ("dubbo", "dubbo3")]
+        command = (zoobridge(), "manifest", application.name, "--server", application.address, *roots, *application.options)
+        text = run(*command, "--namespace", self.api.namespace, "--image", "registry.example/app:1")
+        assert PASSWORD not in text
+        return list(yaml.safe_load_all(text))
+
+    def apply(self, collection, body, subresource=""):
+        group = "api" if body["apiVersion"] == "v1" else "apis"
+        path = f"{group}/{body['apiVersion']}/namespaces/{self.api.namespace}/{collection}/{body['metadata']['name']}{subresource}"
+        return self.api.request("PATCH", f"{path}?fieldManager=tests&force=true", json.dumps(body).encode())
+
+    def report(self, service, template, ip, gate=None):
+        """Reports a pod whose probe passes, and its endpoint. With its open gate, it is ready."""
+        head = {"apiVersion": "v1", "kind": "Pod", "metadata": {**template["metadata"], "name": f"pod-{ip}"}}
+        uid = self.apply("pods", head | {"spec": template["spec"]})["metadata"]["uid"]
+        conditions = [{"type": "ContainersReady", "status": "True"}, {"type": "Ready", "status": str(bool(gate))}]
+        status = {"phase": "Running", "podIP": ip, "podIPs": [{"ip": ip}], "conditions": conditions + ([gate] if gate else [])}
+        self.apply("pods", head | {"status": status}, "/status")
+        name = service["metadata"]["name"]
+        labels = {"kubernetes.io/service-name": name, "endpointslice.kubernetes.io/managed-by": self.api.manager}
+        target = {"kind": "Pod", "namespace": self.api.namespace, "name": f"pod-{ip}", "uid": uid}
+        endpoint = {"addresses": [ip], "conditions": {"ready": bool(gate), "serving": bool(gate)}, "targetRef": target}
+        ports = [{"name": "", "protocol": "TCP", **port} for port in service["spec"].get("ports", [])]
+        head = {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": {"name": name, "labels": labels}}
+        self.apply("endpointslices", head | {"addressType": "IPv4", "endpoints": [endpoint], "ports": ports})
+
+    def open_gate(self, ip):
+        status = self.api.request("GET", f"api/v1/namespaces/{self.api.namespace}/pods/pod-{ip}")["status"]
+        return next((one for one in status["conditions"] if (one["type"], one["status"]) == (GATE, "True")), None)
+
+    def move(self, machine, applications):
+        """`machine` calls the applications, and they call it."""
+        called = machine.key("Stock")
+        machine_ip = self.start(machine.name, machine, [one.key() for one in applications], "Stock")
+        for first in range(0, len(applications), BATCH):
+            batch = applications[first : first + BATCH]
+            old = [self.start(f"old-{one.name}", one, [called]) for one in batch]
+            pods = [self.start_pod(one, machine, ip) for one, ip in zip(batch, old)]
+            for application, pod in zip(batch, pods):
+                self.wait_for_gate(f"pod-{application.name}", *pod)
+                self.processes.running[f"old-{application.name}"].terminate()
+            for application, (*_, ip) in zip(batch, pods):
+                self.wait_for_answer(machine.name, application.key(), ip)
+                self.wait_for_answer(f"pod-{application.name}", called, machine_ip)
+                # Dubbo 2.6 needs the address without `accepts`.
+                if application.family != "spring" and application.program != "dubbo26":
+                    interface = re.search(r"com\.acme\.[\w.]+", called)[0]
+                    assert any(
+                        f"%2F{ip}%2F" in url for url in children(self.client, f"{self.paths['dubbo']}/{interface}/consumers")
+                    )
+                for name in ("old", "pod"):
+                    self.processes.running[f"{name}-{application.name}"].kill()
+        self.processes.running[machine.name].kill()
+        events = self.api.request("GET", f"api/v1/namespaces/{self.api.namespace}/events")["items"]
+        assert [event["message"] for event in events if event["reason"] in ("RegistrationDiffers", "SelfRegistered")] == []
+
+    def start_pod(self, application, machine, old_ip):
+        """Applies the manifest of an application that runs at `old_ip`, and starts the container that it describes."""
+        self.poll(f"old-{application.name}", "it runs", lambda: "call " in self.processes.log(f"old-{application.name}"))
+        self.wait_for_answer(machine.name, application.key(), old_ip)
+        if application.has_instances:
+            poll("it has an instance", lambda: children(self.client, f"{self.paths['dubbo3']}/{application.name}"))
+        service, deployment = self.manifest(application)
+        assert ("zoobridge.io/dubbo3" in service["metadata"]["annotations"]) == application.has_instances
+        self.apply("services", service)
+        template = deployment["spec"]["template"]
+        variables = {}
+        for variable in template["spec"]["containers"][0]["env"]:
+            value = PASSWORD if "valueFrom" in variable else variable["value"]
+            variables[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda found: variables[found[1]], value)
+        return service, template, self.start(f"pod-{application.name}", application, [machine.key("Stock")], **variables)
+
+    def wait_for_gate(self, name, service, template, ip):
+        self.poll(name, "its probe passes", lambda: passes(template["spec"]["containers"][0]["readinessProbe"], ip))
+        self.report(service, template, ip)
+        gate = self.poll(name, "its gate opens", lambda: self.open_gate(ip))
+        assert "are in ZooKeeper beside " in gate["message"], gate
+        self.report(service, template, ip, gate)
+
+
+def passes(probe, ip):
+    if "tcpSocket" in probe:
+        return listens(probe["tcpSocket"]["port"], ip)
+    request = probe["httpGet"]
+    if not listens(request["port"], ip):
+        return False
+    assert request.get("scheme", "HTTP") == "HTTP"
+    connection = http.client.HTTPConnection(ip, request["port"], TIMEOUT)
+    connection.request("GET", request["path"])
+    return connection.getresponse().status == 200
+
+
+def tls_properties(directory):
+    """One certificate for the first hosts, which they also trust."""
+    store = directory / "store.p12"
+    names = ",".join(f"ip:10.244.1.{last}" for last in range(1, 10))
+    run(
+        "keytool",
+        "-genkeypair",
+        "-keyalg",
+        "EC",
+        "-dname",
+        "CN=shop",
+        "-ext",
+        f"san={names}",
+        "-keystore",
+        store,
+        "-storepass",
+        PASSWORD,
+    )
+    return tuple(f"javax.net.ssl.{kind}Store{rest}" for kind in ("key", "trust") for rest in (f"={store}", f"Password={PASSWORD}"))
+
+
+def mode(name):
+    return (f"dubbo.application.register-mode={name}",)
+
+
+def test_dubbo_without_spring(network, api, processes):
+    applications = [
+        Application("v26", "dubbo26", properties=("dubbo.protocol.port=20880",)),
+        Application("v27-backup", "dubbo2", address=BACKUP),
+        Application("v33-triple", "dubbo3", True, ("dubbo.protocol.name=tri", "dubbo.protocol.port=50051")),
+        Application("v33-interface", "dubbo3", properties=mode("interface")),
+    ]
+    Shop(network, processes, api, {}).move(Application("vm", "dubbo3"), applications)
+
+
+def test_dubbo_with_spring(network, api, processes):
+    applications = [
+        Application("v27-xml", f"xml {DUBBO_2}", options=("--registry", "org.apache.dubbo.config.RegistryConfig")),
+        Application("v27-named", f"boot {DUBBO_2}", options=("--registry", "main")),
+        Application("v31-boot", "boot 3.1.11", True),
+        Application("v33-xml", f"xml {DUBBO_3}", True),
+        Application("v33-backup", f"boot {DUBBO_3}", True, address=BACKUP),
+        Application("v33-instance", f"properties {DUBBO_3}", True, mode("instance")),
+    ]
+    Shop(network, processes, api, {}).move(Application("vm", f"stock {DUBBO_3}"), applications)
+
+
+def test_dubbo_with_a_registry_group_and_a_password(network, api, processes):
+    address = f"zookeeper://shop:{PASSWORD}@{ZOOKEEPER}?group=prod"
+    # As a note of the manifest asks, since Dubbo 2 does not read the variable itself.
+    placeholder = f"dubbo.registry.address=${{DUBBO_REGISTRY_ADDRESS:{address}}}"
+    applications = [
+        Application("v27-group", f"boot {DUBBO_2}", properties=(placeholder,), address=address),
+        Application("v33-group", f"boot {DUBBO_3}", True, address=address),
+    ]
+    shop = Shop(network, processes, api, {"dubbo": "/prod", "dubbo3": "/prod"}, f"shop:{PASSWORD}")
+    shop.move(Application("vm", f"stock {DUBBO_3}", address=address), applications)
+
+
+def test_spring_cloud(network, api, processes):
+    tls = tls_properties(processes.directory)
+    discovery = "spring.cloud.zookeeper.discovery"
+    secure = (f"{discovery}.instance-ssl-port=8443", f"{discovery}.uri-spec={{scheme}}://{{address}}:{{ssl-port}}/shop")
+    applications = [
+        Application("plain", "spring", properties=(f"{discovery}.metadata.version=v1",)),
+        Application("secure", "spring", properties=(*tls, *secure, "server.servlet.context-path=/shop")),
+    ]
+    # Its cache would delay each step by 35 s.
+    machine = Application("vm", "spring", properties=(*tls, "spring.cloud.loadbalancer.cache.ttl=2s"))
+    Shop(network, processes, api, {}).move(machine, applications)
