@@ -59,7 +59,9 @@ def test_the_values_render_the_printed_objects(manifest):
         service, deployment = yaml.safe_load_all(rendered)
         del deployment["spec"]["replicas"]
         assert [service, deployment] == list(yaml.safe_load_all(objects.stdout)), options
-        assert re.findall("WARNING: (.*)", rendered) == [] or "--old-kubernetes" in options
+        # The chart cannot know that the group is the bridge's.
+        warnings = ["has a registry group" in warning for warning in re.findall("WARNING: (.*)", rendered)]
+        assert warnings == ([True] if name == "grouped" else []) or "--old-kubernetes" in options
         assert ("service-name-mapping=true" in rendered) == (name == "triple")
 
 
