@@ -170,7 +170,7 @@ mod tests {
 
     fn profile(path: &str, data: &str) -> Profile {
         let root = |format: Format| (format, ZnodePath::new(format.default_root()).unwrap());
-        let roots = Roots(Format::ALL.map(root).into());
+        let roots = Roots(Format::BUILT_IN.map(root).into());
         Profile::read(&roots, &ZnodePath::new(path).unwrap(), data.as_bytes()).unwrap().1
     }
 

@@ -62,7 +62,7 @@ fn path(text: &str) -> ZnodePath {
 }
 
 fn defaults() -> ManifestOptions {
-    let roots = Roots(Format::ALL.map(|format| (format, path(format.default_root()))).into());
+    let roots = Roots(Format::BUILT_IN.map(|format| (format, path(format.default_root()))).into());
     ManifestOptions {
         connect: "zk:2181".to_owned(),
         roots,
