@@ -9,6 +9,7 @@
 //!
 //! A plan computes the *desired* znodes (`service.rs`), *diffs* them with the ledger, *limits* the changes
 //! (`limit.rs`), and *records* them in the ledger. Each step that keeps a znode gives it a [`KeepReason`].
+//! One other path deletes published znodes, without a plan: see `early_removal.rs`.
 //!
 //! Two callers in `zoobridge-controllers` carry out its decisions: the leader, and the dry run, which simulates writes.
 
