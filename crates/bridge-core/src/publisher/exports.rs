@@ -276,11 +276,18 @@ impl Exports {
     }
 
     /// Whether the exports of such an endpoint may be below the staging root, which has never been read completely.
-    pub(super) fn awaits_staging_root(&self, key: &ServiceKey) -> bool {
+    pub(super) fn awaits_staging_root(&self, key: &ServiceKey, now: Duration) -> bool {
         self.sources.staging.is_some()
             && !self.tracker.registrations.is_complete()
             && self.tracker.has_service(key)
-            && self.has_unknown(key)
+            && self.has_unreported_unknown(key, now)
+    }
+
+    /// Whether such an endpoint is not due for its Event yet. That ends the wait for a staging root that cannot be read,
+    /// which would otherwise keep dead pods without a limit.
+    fn has_unreported_unknown(&self, key: &ServiceKey, now: Duration) -> bool {
+        let mut pods = self.unknown.get(key).into_iter().flat_map(BTreeMap::values);
+        pods.any(|since| now < *since + self.report_after)
     }
 
     /// See [`Tracker::is_registering`].
@@ -316,4 +323,20 @@ pub(super) fn with_pods<'a>(
     slices: &[&'a Slice],
 ) -> Vec<PodSlice<'a>> {
     slices.iter().copied().zip(store.pods_of(key)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wait_for_unknown_exports_ends_with_their_event() {
+        let key = ServiceKey::new("shop", "orders");
+        let since = Duration::from_secs(5);
+        let mut exports = Exports { report_after: REPORT_AFTER, ..Exports::default() };
+        assert!(!exports.has_unreported_unknown(&key, since));
+        exports.unknown.insert(key.clone(), [(IpAddr::from([10, 0, 0, 1]), since)].into());
+        assert!(exports.has_unreported_unknown(&key, REPORT_AFTER));
+        assert!(!exports.has_unreported_unknown(&key, since + REPORT_AFTER));
+    }
 }

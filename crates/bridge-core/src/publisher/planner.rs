@@ -540,7 +540,7 @@ impl Planner {
         // Leaves that wait for slices, or for a takeover, are undetermined for a more specific reason.
         if owner.service().is_some_and(|key| self.guard.slices.is_waiting(key, now)) {
             draft.kept.values_mut().for_each(|reason| *reason = KeepReason::NoSlices);
-        } else if owner.service().is_some_and(|key| self.awaits_staging_root(key)) {
+        } else if owner.service().is_some_and(|key| self.awaits_staging_root(key, now)) {
             draft.kept.values_mut().for_each(|reason| *reason = KeepReason::PendingCreate);
         }
         self.limits.apply(&mut draft, &self.ledger, now);

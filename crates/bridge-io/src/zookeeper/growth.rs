@@ -1,7 +1,8 @@
 //! Opens further sessions in the background, one at a time.
 //!
 //! Only a limited number of writes is in flight. If they all waited for a session that the servers refuse, as at
-//! `maxClientCnxns`, no removal could begin. So a write waits only briefly, and not at all after a failure.
+//! `maxClientCnxns`, no removal could begin. So a write waits only briefly. After a failure, only the one that
+//! begins the next attempt does.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,11 +68,14 @@ impl Attempts {
 impl Shared {
     /// Asks for one more session than the `known` number, and waits for at most [`WAIT`].
     pub(super) async fn grow(self: &Arc<Self>, known: usize, need: Need) -> Growth {
-        if self.begin_attempt(known, need) {
+        let has_begun = self.begin_attempt(known, need);
+        if has_begun {
             self.tasks.spawn(Arc::clone(self).run_attempt(need).in_current_span());
         }
         let awaited = match &*self.attempts.borrow() {
             Attempts { running_since, failure: None } => *running_since,
+            // If the servers accept connections again, this write must not be refused for the old reason.
+            Attempts { running_since, .. } if has_begun => *running_since,
             // The next attempt probably fails too.
             Attempts { failure: Some(_), .. } => None,
         };

@@ -47,7 +47,7 @@ impl Planner {
         }
         // While the exports of its pods are unknown, a plan may lack directories in which leaves stay.
         let lacks_slices = source != ExportSource::Service && !plan.without_slices.is_empty();
-        if !lacks_slices && !self.awaits_staging_root(key) {
+        if !lacks_slices && !self.awaits_staging_root(key, now) {
             self.record_directories(key, &recorded, &plan.desired);
         }
         let (mut desired, kept) = self.record_plan(key, plan, now);

@@ -66,7 +66,7 @@ impl Planner {
         };
         let silent_hosts = silent.kept.keys().filter_map(host_of).collect::<BTreeSet<_>>().len();
         kept.extend(silent.kept);
-        if self.awaits_staging_root(&service.key) {
+        if self.awaits_staging_root(&service.key, now) {
             self.keep_predecessors(&service.key, slices, &serving, &mut desired);
         }
 

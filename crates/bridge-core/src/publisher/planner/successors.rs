@@ -3,7 +3,7 @@
 //! A pod is deleted only after its successor is published. But a new leader plans before it has read the staging root,
 //! and until then a new staged pod has no exports, and so no create that a deletion could wait for.
 //!
-//! This applies only until that read is complete, and only while the Service has such a pod:
+//! This applies only until that read is complete, and only for the first 30 s of such a pod of the Service:
 //!
 //! | the pod of a leaf in a directory without a ready endpoint | the leaf | the accident that this prevents |
 //! |---|---|---|
@@ -13,6 +13,7 @@
 //! | does not serve | is deleted | Consumers call a dead pod. |
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::time::Duration;
 
 use super::Planner;
 use super::unready::directories;
@@ -21,12 +22,12 @@ use crate::publish::Desired;
 
 impl Planner {
     /// Whether this leader has not read the staging root yet, and so lacks the exports of a ready pod of this Service.
-    pub(super) fn awaits_staging_root(&self, key: &ServiceKey) -> bool {
+    pub(super) fn awaits_staging_root(&self, key: &ServiceKey, now: Duration) -> bool {
         if failpoints::is_active("ignores-unread-successor") {
             return false;
         }
         let is_leader = self.began_ms.is_some();
-        is_leader && self.exports.awaits_staging_root(key)
+        is_leader && self.exports.awaits_staging_root(key, now)
     }
 
     /// Adds the hosts that wait for their successors to the undetermined ones, whose leaves stay. `serving` has the
