@@ -16,7 +16,10 @@ impl DigestLog {
             let is_number = digest.parse::<i128>().is_ok();
             is_number.then_some((u64::from_str_radix(zxid, 16).ok()?, digest.to_owned()))
         });
-        entries.collect::<Option<_>>().map(DigestLog)
+        let mut log: BTreeMap<_, _> = entries.collect::<Option<_>>()?;
+        // Apache ZooKeeper with `digest.enabled=false` reports 0, which says nothing about its data.
+        log.retain(|_, digest| digest != "0");
+        Some(DigestLog(log))
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -87,6 +90,7 @@ mod tests {
         let log = DigestLog::parse("80: 12\n100: -13\r\n").unwrap();
         assert_eq!(Vec::from_iter(log.0), [(0x80, "12".to_owned()), (0x100, "-13".to_owned())]);
         assert!(DigestLog::parse("").unwrap().is_empty());
+        assert!(DigestLog::parse("80: 0\n100: 0\n").unwrap().is_empty());
         for response in [
             "hash is not executed because it is not in the whitelist.\n",
             "This ZooKeeper instance is not currently serving requests\n",
