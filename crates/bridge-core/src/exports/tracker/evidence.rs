@@ -77,15 +77,16 @@ impl Tracker {
     }
 
     /// An address of no endpoint at which a granted name is staged, with that name. It may be another address of a pod
-    /// that seems to have no registration. The application after which the Service is named comes first.
+    /// that seems to have no registration. Only the application after which the Service is named counts, because a wide rule
+    /// also grants the names of other teams.
     pub(crate) fn stray(&self, grants: &Grants<'_>) -> Option<(IpAddr, String)> {
         let name = grants.application();
         let is_own = |export: &Export| [name, name.trim_end_matches("-zk")].contains(&application(export));
         let addresses = self.registrations.addresses().filter(|ip| self.services_at(*ip).next().is_none());
         let exports =
             addresses.flat_map(|ip| self.registrations.at(ip).iter().map(move |one| (ip, &*one.export)));
-        let granted = exports.filter(|(_, export)| grants.has_name(export, false));
-        let (_, ip, claim) = granted.map(|(ip, export)| (!is_own(export), ip, export.claim())).min()?;
+        let granted = exports.filter(|(_, export)| is_own(export) && grants.has_name(export, false));
+        let (ip, claim) = granted.map(|(ip, export)| (ip, export.claim())).min()?;
         Some((ip, shortened(claim)))
     }
 

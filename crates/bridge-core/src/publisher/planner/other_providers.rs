@@ -184,8 +184,11 @@ impl Planner {
         wanted: &mut BTreeSet<ZnodePath>,
     ) -> Option<Difference> {
         let root = self.roots.0.get(&Format::Dubbo3)?;
-        let applications: BTreeSet<_> =
-            directory.others.iter().filter_map(|(_, theirs)| theirs.application.as_deref()).collect();
+        // The instances of another application that has the same interface are no reason to publish one for this.
+        let is_ours =
+            |name: &&str| directory.ours.iter().any(|ours| ours.application.as_deref() == Some(*name));
+        let others = directory.others.iter().filter_map(|(_, theirs)| theirs.application.as_deref());
+        let applications: BTreeSet<_> = others.filter(is_ours).collect();
         let mut found = None;
         for application in applications {
             let Ok(instances) = root.child(application) else { continue };
