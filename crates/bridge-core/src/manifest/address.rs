@@ -23,7 +23,8 @@ impl CurrentAddress {
         notes: &mut Vec<Note>,
     ) -> Result<Self, Obstacle> {
         if let Some(address) = &options.address {
-            return CurrentAddress::parse(address, group);
+            // It may be copied from XML.
+            return CurrentAddress::parse(&address.replace("&amp;", "&"), group);
         }
         let servers = Vec::from_iter(options.servers_and_chroot().0.split(',').map(str::to_owned));
         let current = CurrentAddress::parse(&of_servers(&servers, true).unwrap_or_default(), group)?;

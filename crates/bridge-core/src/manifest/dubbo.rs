@@ -140,7 +140,14 @@ fn address_variable(
     let option = (stages_instances && has_triple).then(|| Variable::marked(JAVA_OPTIONS, EXPORT_ONCE));
     notes.extend(option.is_some().then_some(Note::Triple));
     if current.has_password {
-        notes.extend([Note::Password(name.to_owned()), Note::AddressVariable]);
+        if options.registry.is_some() {
+            return Err(Obstacle::Address(
+                "its password needs a variable that would replace all registries; set the properties `username` and \
+                 `password` of this registry instead, and pass the address without them",
+            ));
+        }
+        notes.extend([Note::Password(name.to_owned()), Note::AddressVariable, Note::OneRegistry]);
+        notes.extend(option.is_some().then_some(Note::JavaOptions));
         values["addressVariable"] = ADDRESS_VARIABLE.into();
         let password = json!({"name": PASSWORD, "valueFrom": {"secretKeyRef": {"name": name, "key": "zookeeper-password"}}});
         workload
@@ -195,7 +202,14 @@ impl<'r> Providers<'r> {
     fn ports_of_pods(&self, options: &ManifestOptions) -> Result<Vec<u16>, Obstacle> {
         let all: BTreeSet<u16> = self.ports.values().flatten().copied().collect();
         if let Some(port) = options.port {
-            Ok(vec![port])
+            // A further port that all providers have is that of another protocol, which needs its host port too.
+            let is_common =
+                |other: &u16| self.ports.values().all(|ports| ports.len() > 1 && ports.contains(other));
+            let further = all
+                .iter()
+                .copied()
+                .filter(|other| options.has_host_ports && *other != port && is_common(other));
+            Ok(std::iter::once(port).chain(further).collect())
         } else if options.has_host_ports && self.ports.values().any(|ports| *ports != all) {
             Err(Obstacle::Ports(Vec::from_iter(all.iter().take(2).map(u16::to_string)).join(", ")))
         } else {

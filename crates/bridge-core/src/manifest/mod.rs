@@ -128,9 +128,11 @@ fn served<'r>(
     if movable.is_empty() {
         return Err(if registrations.is_empty() { Obstacle::NotRegistered } else { Obstacle::Unsupported });
     }
-    // A persistent znode may be that of a provider that stopped long ago.
-    if movable.iter().any(|one| !one.is_persistent) {
-        movable.retain(|one| !one.is_persistent);
+    // A persistent znode may be that of a provider that stopped long ago. An ephemeral one at its address shows that it runs.
+    let ephemeral = movable.iter().filter(|one| !one.is_persistent);
+    let running: BTreeSet<_> = ephemeral.map(|one| (one.host, one.port)).collect();
+    if !running.is_empty() {
+        movable.retain(|one| running.contains(&(one.host, one.port)));
     }
     let root_of_bridge = |one: &Registration<'_>| options.roots.0.get(&one.kind.format()?);
     let (served, elsewhere): (Vec<_>, Vec<_>) =
@@ -165,5 +167,7 @@ fn kubernetes_name(application: &str) -> String {
 fn may_name_a_credential(name: &str) -> bool {
     let letters: String = name.chars().filter(char::is_ascii_alphabetic).collect();
     let letters = letters.to_ascii_lowercase();
-    CREDENTIALS.iter().any(|part| letters.contains(part))
+    // Within a word, as in `author`, these mean something else.
+    let has_ending = ["pass", "auth", "digest"].iter().any(|ending| letters.ends_with(ending));
+    has_ending || CREDENTIALS.iter().any(|part| letters.contains(part))
 }

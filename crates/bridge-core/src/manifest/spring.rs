@@ -102,7 +102,8 @@ fn common_export(
             return Err(Obstacle::InstancesDiffer(shortened(setting)));
         }
     }
-    if first.setting("uri-spec").is_some_and(may_have_a_credential) {
+    // Any parameter may be a key, and the dashboard shows the template without a login.
+    if first.setting("uri-spec").is_some_and(|uri| uri.contains('?') || may_have_a_credential(uri)) {
         return Err(Obstacle::CredentialInUri);
     }
     let granted =
@@ -114,11 +115,13 @@ fn common_export(
     Ok(first)
 }
 
-/// Whether a value has a login or a parameter with a credential, as a URL can.
+/// Whether a value has a login or a setting with a credential, as a URL, a list of options or JSON can.
 fn may_have_a_credential(value: &str) -> bool {
-    let after_scheme = value.split_once("://").map_or("", |(_, rest)| rest);
-    let mut assignments = value.split(['?', '&', ';', ',']).filter_map(|part| part.split_once(['=', ':']));
-    after_scheme.contains('@') || assignments.any(|(name, _)| may_name_a_credential(name))
+    let has_login = value.rsplit_once('@').is_some_and(|(before, _)| before.contains(':'));
+    let is_authorization = value.starts_with("Bearer ") || value.starts_with("Basic ");
+    // A name precedes a separator, so the last part is only a value.
+    let mut names = value.rsplit(['=', ':']).skip(1);
+    has_login || is_authorization || names.any(may_name_a_credential)
 }
 
 /// The metadata without credentials.

@@ -136,6 +136,11 @@ fn the_oldest_provider_decides_the_address_and_any_instance_the_formats() {
             "dubbo dubbo3",
             new("interface"),
         ),
+        (
+            vec![Znode { is_persistent: true, ..interface(Some("3.3.6")) }, instance_of_dubbo_3()],
+            "dubbo dubbo3",
+            new("all"),
+        ),
         (vec![instance(own_metadata)], "dubbo3", new("all")),
         (vec![instance_of_dubbo_3()], "dubbo3", new("interface")),
     ] {
@@ -174,6 +179,8 @@ fn no_password_is_printed() {
         ("zookeeper://user:HIDDEN?x=HIDDEN@a:1", false),
         ("zookeeper://user:HIDDEN;x@a:1", false),
         ("zookeeper://a:1?secretKey=HIDDEN", false),
+        ("zookeeper://a:1?digest=user:HIDDEN", false),
+        ("zookeeper://a:1?timeout=1&amp;password=HIDDEN", true),
         ("user:HIDDEN@a:1", false),
     ] {
         let result = write(&[interface(Some("3.3.6"))], &with_address(address));
@@ -187,8 +194,16 @@ fn no_password_is_printed() {
         assert_eq!(variables[1]["name"], "DUBBO_REGISTRY_ADDRESS");
         assert_eq!(variables[1]["value"].as_str().unwrap().matches("$(ZOOKEEPER_PASSWORD)").count(), 2);
     }
-    let metadata =
-        json!({"user.password": "HIDDEN", "API_KEY": "HIDDEN", "db": "mysql://a:HIDDEN@b", "zone": "west"});
+    let named =
+        ManifestOptions { registry: Some("main".to_owned()), ..with_address("zookeeper://user:HIDDEN@a:1") };
+    assert!(matches!(write(&[interface(Some("3.3.6"))], &named), Err(Obstacle::Address(_))));
+    let with_key = json!({"uriSpec": template("https://{address}/shop?sig=HIDDEN")});
+    assert_eq!(write(&[spring(json!({}), with_key)], &defaults()).unwrap_err(), Obstacle::CredentialInUri);
+    let metadata = json!({
+        "user.password": "HIDDEN", "API_KEY": "HIDDEN", "user.pass": "HIDDEN", "db": "mysql://a:HIDDEN@b", "zone": "west",
+        "json": r#"{"db":{"password":"HIDDEN"}}"#, "options": "-Duser=a -Dpassword=HIDDEN", "header": "Bearer HIDDEN",
+        "db2": "jdbc:db2://h:1/d:password=HIDDEN;", "go": "root:HIDDEN@tcp(db:3306)/x",
+    });
     let znodes = [spring(metadata, json!({}))];
     let shown = write(&znodes, &defaults()).unwrap();
     assert_eq!(
@@ -324,4 +339,9 @@ fn each_protocol_gets_a_host_port() {
     assert_eq!(manifest.values, None);
     let different = write(&[interface(Some("3.3.6")), triple().at("10.0.0.2")], &options);
     assert_eq!(different.unwrap_err(), Obstacle::Ports("20880, 50051".to_owned()));
+
+    let second = Znode { port: 20881, ..interface(Some("3.3.6")).at("10.0.0.2") };
+    let znodes = [interface(Some("3.3.6")), triple(), second, triple().at("10.0.0.2")];
+    let chosen = write(&znodes, &ManifestOptions { port: Some(20880), ..options }).unwrap();
+    assert_eq!(objects(&chosen).0["spec"]["ports"], service["spec"]["ports"]);
 }
