@@ -261,5 +261,10 @@ def test_an_application_has_the_warnings_of_a_service_whose_pods_never_registere
     api.name = "orders-zk"
     api.service({"exports": "misspelled", "dubbo": ""})
     dashboard = start_bridge(zoobridge, processes, server, rules=[])
-    warnings = eventually("it has a Warning", lambda: dashboard.get("details", kind="application", name="orders")["warnings"])
-    assert "misspelled" in str(warnings) and dashboard.get("details", kind="application", name="stock")["warnings"] == []
+
+    def warnings(name):
+        return dashboard.get("details", kind="application", name=name)["warnings"]
+
+    # Each of the two annotations gets an Event, and the other one can arrive first.
+    eventually("it has the Warning", lambda: "misspelled" in str(warnings("orders")))
+    assert warnings("stock") == []
