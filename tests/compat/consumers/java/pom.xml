@@ -10,11 +10,13 @@
     <module>curator5</module>
     <module>curator2</module>
     <module>dubbo3</module>
+    <module>dubbo337</module>
     <module>dubbo32</module>
     <module>dubbo2</module>
     <module>dubbo26</module>
     <module>http</module>
     <module>spring</module>
+    <module>spring5</module>
     <module>spring-config</module>
     <module>spring-web</module>
     <module>armeria</module>
@@ -26,12 +28,16 @@
     <curator5.version>5.9.0</curator5.version>
     <curator2.version>2.13.0</curator2.version>
     <dubbo3.version>3.3.6</dubbo3.version>
+    <dubbo337.version>3.3.7</dubbo337.version>
+    <mcp.version>0.11.2</mcp.version>
     <dubbo32.version>3.2.16</dubbo32.version>
     <dubbo2.version>2.7.23</dubbo2.version>
     <dubbo26.version>2.6.12</dubbo26.version>
     <netty.version>4.1.51.Final</netty.version>
     <spring-boot.version>3.5.7</spring-boot.version>
     <spring-cloud.version>2025.0.0</spring-cloud.version>
+    <spring-boot4.version>4.2.1</spring-boot4.version>
+    <spring-cloud-zookeeper5.version>5.1.1</spring-cloud-zookeeper5.version>
     <armeria.version>1.32.5</armeria.version>
     <finagle.version>24.2.0</finagle.version>
     <sofarpc.version>5.13.2</sofarpc.version>

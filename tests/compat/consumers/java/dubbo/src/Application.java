@@ -15,17 +15,18 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BinaryOperator;
+import java.util.stream.Stream;
 
 /**
  * Application [provide=KEY | call=KEY]…: a Dubbo application whose name, registries and protocol come only from system
  * properties. It uses the packages of Dubbo 2.6, which later releases still have. A KEY is INTERFACE:VERSION[?SETTINGS].
  *
  * <p>A provider answers with its address, from the property DUBBO_IP_TO_REGISTRY, and listens on port 8080 once it has
- * exported everything. Its settings are timeout, retries, token, tag, weight and create.timeout.
+ * exported everything. Its settings are timeout, retries, token, tag, weight, warmup and create.timeout.
  *
  * <p>A consumer calls `get` ten times a second, and prints "call KEY ANSWER" or "call KEY failed REASON". Its
  * settings are tag and generic. A line "KEY METHOD ARGUMENT" on standard input makes one more call, and prints
- * "reply ANSWER".
+ * "reply ANSWER". After "KEY repeat COUNT", the reply has the answers of so many calls of `get`, separated by tabs.
  */
 public class Application {
     private static final Map<String, BinaryOperator<String>> CALLERS = new ConcurrentHashMap<>();
@@ -73,7 +74,12 @@ public class Application {
         BufferedReader lines = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = lines.readLine()) != null; ) {
             String[] words = line.split(" ");
-            System.out.println("reply " + call(words[0], words[1], words[2]));
+            if (words[1].equals("repeat")) {
+                Stream<String> answers = Stream.generate(() -> call(words[0], "get", "order"));
+                System.out.println("reply " + String.join("\t", answers.limit(Long.parseLong(words[2])).toList()));
+            } else {
+                System.out.println("reply " + call(words[0], words[1], words[2]));
+            }
         }
     }
 
@@ -93,6 +99,7 @@ public class Application {
                 case "timeout" -> service.setTimeout(Integer.valueOf(value));
                 case "retries" -> service.setRetries(Integer.valueOf(value));
                 case "weight" -> service.setWeight(Integer.valueOf(value));
+                case "warmup" -> service.setWarmup(Integer.valueOf(value));
                 case "token" -> service.setToken(value);
                 case "tag" -> service.setTag(value);
                 case "create.timeout" -> {
