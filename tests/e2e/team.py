@@ -4,6 +4,7 @@ import json
 
 import yaml
 
+from e2e import pages
 from e2e.applications import NAMESPACE
 from framework.kubernetes import kubectl
 from framework.pages import BLOCK
@@ -35,6 +36,12 @@ def become_team(guide):
 
 def yaml_blocks(page):
     return [text for language, _, text in BLOCK.findall((ROOT / page).read_text()) if language == "yaml"]
+
+
+def address_with_backup_servers():
+    """The Dubbo address that the manual shows for three servers."""
+    (address,) = [line for line in (ROOT / pages.MANIFEST).read_text().splitlines() if line.startswith("zookeeper://zk1")]
+    return address
 
 
 def before_the_move(manifest):

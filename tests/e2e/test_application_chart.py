@@ -9,9 +9,8 @@ import yaml
 
 from e2e import pages
 from e2e.chart import RELEASE_0_6, chart_at, helm, try_helm
-from e2e.team import APPLICATION_CHART, GATE, before_the_move, yaml_blocks
-from framework.pages import BLOCK, merged
-from framework.programs import ROOT
+from e2e.team import APPLICATION_CHART, GATE, address_with_backup_servers, before_the_move, yaml_blocks
+from framework.pages import merged
 
 ORDERS = {
     "image": "registry.example/orders:1",
@@ -27,6 +26,7 @@ ORDERS = {
 }
 INVOICES, STOCK, SECURE_NODE_PORT = map(yaml.safe_load, yaml_blocks(pages.APPLICATION_CHART))
 OFF = "--set=zoobridge.enabled=false"
+PROTOCOLS = ["dubbo", "tri", "rest", "grpc", "hessian", "http"]
 
 
 def render(values, *options, name="orders", chart=APPLICATION_CHART):
@@ -44,7 +44,8 @@ def with_dubbo(**settings):
 
 
 @pytest.mark.parametrize(
-    ("name", "values", "page"), [("orders", ORDERS, pages.DUBBO), ("stock", STOCK, pages.SPRING_CLOUD_MIGRATION)]
+    ("name", "values", "page"),
+    [("orders", with_dubbo(accepts=PROTOCOLS), pages.DUBBO), ("stock", STOCK, pages.SPRING_CLOUD_MIGRATION)],
 )
 def test_chart_renders_the_tutorial_and_the_switch_leaves_the_service(name, values, page):
     manifest = yaml_blocks(page)[0]
@@ -57,9 +58,9 @@ def test_chart_renders_the_tutorial_and_the_switch_leaves_the_service(name, valu
     assert render(values, OFF, name=name) == [shown[0], before]
 
 
-def test_address_with_backup_servers_is_that_of_the_tutorial():
-    (shown,) = [text.strip() for _, _, text in BLOCK.findall((ROOT / pages.DUBBO).read_text()) if text.startswith("zookeeper://")]
-    _, deployment = render(with_dubbo(address="zookeeper://zk1:2181?backup=zk2:2181,zk3:2181"))
+def test_address_with_backup_servers_is_that_of_the_manual():
+    shown = address_with_backup_servers()
+    _, deployment = render(with_dubbo(address="zookeeper://zk1:2181?backup=zk2:2181,zk3:2181", accepts=PROTOCOLS))
     assert container(deployment)["env"][-1]["value"] == f"-Ddubbo.registry.address={shown}"
 
 

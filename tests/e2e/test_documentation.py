@@ -78,7 +78,14 @@ def test_recovery_from_a_lost_majority(page):
 
 @pytest.mark.parametrize(("translation", "original"), pages.TRANSLATIONS.items())
 def test_translation_has_the_tested_blocks(translation, original):
-    assert BLOCK.findall((ROOT / translation).read_text()) == BLOCK.findall((ROOT / original).read_text())
+    def blocks(path):
+        """Only the quoted labels of a picture may be translated."""
+        return [
+            (language, directive, re.sub('".*?"', "", text) if language == "mermaid" else text)
+            for language, directive, text in BLOCK.findall((ROOT / path).read_text())
+        ]
+
+    assert blocks(translation) == blocks(original)
 
 
 OUTPUT = """\

@@ -7,7 +7,9 @@ import pytest
 import yaml
 
 from e2e import pages
+from e2e.applications import ZOOKEEPER
 from e2e.chart import rendered
+from e2e.dashboard import Registry
 from e2e.first_steps import NEW_ENSEMBLE, recommended_values
 from e2e.team import yaml_blocks
 from framework.kubernetes import kubectl
@@ -51,6 +53,25 @@ def test_readme_shows_excerpts_of_the_tested_manifest():
     shown_service, shown_template = map(yaml.safe_load, yaml_blocks("README.md"))
     assert is_part_of(shown_service, service)
     assert is_part_of(shown_template, deployment["spec"]["template"])
+
+
+@pytest.mark.parametrize(("path", "name"), [(pages.DUBBO, "orders"), (pages.SPRING_CLOUD_MIGRATION, "stock")])
+def test_first_command_of_a_tutorial_prints_its_example(zoobridge, server, tmp_path, path, name):
+    registry = Registry(server.address)
+    registry.provide("orders", "10.0.0.1", "com.acme.Orders", "&release=3.3.6")
+    registry.dubbo_instance("orders", "10.0.0.1")
+    payload = {"@class": "org.springframework.cloud.zookeeper.discovery.ZookeeperInstance", "metadata": {"version": "v1"}}
+    registry.instance("stock", "10.0.0.2", payload=payload)
+    _, _, script = BLOCK.findall((ROOT / path).read_text())[0]
+    run("sh", "-c", script.replace("zoobridge", '"$0"').replace(ZOOKEEPER, server.address), zoobridge, cwd=tmp_path)
+    printed = list(yaml.safe_load_all((tmp_path / f"{name}-printed.yaml").read_text().replace(server.address, ZOOKEEPER)))
+    assert [one["metadata"].pop("namespace") for one in printed] == ["shop", "shop"]
+    if name == "orders":
+        # The tutorial says that the team has kept these from its own Deployment.
+        (container,) = printed[1]["spec"]["template"]["spec"]["containers"]
+        container["readinessProbe"] = {"tcpSocket": {"port": 8080}}
+        container["env"].insert(0, {"name": "JAVA_TOOL_OPTIONS", "value": "-Xss512k"})
+    assert printed == documents(path, f"{name}.yaml")
 
 
 def test_values_are_applied_with_the_printed_command():

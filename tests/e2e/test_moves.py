@@ -24,15 +24,14 @@ from e2e.applications import NAMESPACE, NO_DNS, ZOOKEEPER, has_failed
 from e2e.chart import RELEASE, helm
 from e2e.first_steps import OWN_ZOOKEEPER, install
 from e2e.moving import Caller, command, condition, poll
-from e2e.team import GATE, become_team, before_the_move, yaml_blocks
+from e2e.team import GATE, address_with_backup_servers, become_team, before_the_move, yaml_blocks
 from framework.aged_registry import AgedRegistry
 from framework.images import Image, copy_libraries
 from framework.kubernetes import items, kubectl
 from framework.network import free_port, ip
 from framework.nodes import GATEWAY, Nodes
-from framework.pages import BLOCK
 from framework.process import run
-from framework.programs import ROOT, need, need_java, zoobridge
+from framework.programs import need, need_java, zoobridge
 from framework.zookeeper import Server, children, connect
 
 pytestmark = pytest.mark.long(name="moves")
@@ -45,7 +44,7 @@ REFUNDS = "com.acme.ownrefunds.Invoices"
 APPLICATIONS = {"invoices": ("dubbo2", INVOICES), "orders": ("dubbo3", ORDERS), "stock": ("spring-web", "stock")}
 # Only `consumer` and `refunds` have a route to the pods.
 MACHINES = {"consumer": "10.244.0.50", "office": "10.244.0.51", "vm": "10.244.0.52", "refunds": "10.244.0.53"}
-# The servers of the ensemble, by their addresses in the Dubbo tutorial.
+# The servers of the ensemble, by their addresses in the manual.
 SERVERS = {f"zk{myid}:2181": f"zookeeper.example:{2180 + myid}" for myid in (1, 2, 3)}
 REGISTRY = f"dubbo.registry.address=zookeeper://{ZOOKEEPER}?timeout=60000"
 # The timeouts of the consumers for connecting and for reading.
@@ -202,7 +201,7 @@ class Application:
 
     def check_route(self, machine):
         """Whether the tutorial's first check succeeds on this machine."""
-        ((_, _, script),) = self.guide.open(pages.DUBBO).blocks("Before you begin")
+        ((_, _, script),) = self.guide.open(pages.DUBBO).blocks("Before you release")
         script = script.replace("POD_IP PORT", f"{self.pod()['status']['podIP']} 8080")
         return self.guide.attempt(script, self.guide.directory, "ip", "netns", "exec", machine) == 0
 
@@ -269,8 +268,8 @@ def follow_tutorial(application, page, manifest, directories, modules, check_mov
 
 
 def move_dubbo_3(orders):
-    """With the tutorial's address for three servers."""
-    (address,) = [text.strip() for _, _, text in BLOCK.findall((ROOT / pages.DUBBO).read_text()) if text.startswith("zookeeper://")]
+    """With the manual's address for three servers."""
+    address = address_with_backup_servers()
     for shown, server in SERVERS.items():
         address = address.replace(shown, server)
     manifest, count = re.subn(r"zookeeper://\S+", address, yaml_blocks(pages.DUBBO)[0])
