@@ -27,4 +27,5 @@ pub mod queue;
 pub mod read_scope;
 pub mod record;
 pub mod rules;
+pub mod traffic;
 pub mod verdict;

@@ -92,7 +92,7 @@ const PARAMETERS: &str = "dubbo3-parameters";
 const PROTOCOL: &str = "dubbo3-protocol";
 
 const ENDPOINTS: &str = "dubbo.endpoints";
-const REVISION: &str = "dubbo.metadata.revision";
+pub(super) const REVISION: &str = "dubbo.metadata.revision";
 pub(super) const CLASS: &str = "org.apache.dubbo.registry.zookeeper.ZookeeperInstance";
 /// Parameters that Dubbo omits from the metadata (`DefaultMetadataParamsFilter`).
 const NOT_IN_METADATA: [&str; 3] = ["anyhost", "pid", "timestamp"];

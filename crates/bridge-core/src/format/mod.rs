@@ -27,6 +27,7 @@ pub mod dubbo_routing;
 mod dubbo_stripping;
 mod dubbo_text;
 mod dubbo_url;
+pub(crate) mod dubbo_weight_rule;
 mod export;
 mod hostport;
 mod instance;
@@ -37,6 +38,7 @@ mod option_name;
 mod registered;
 mod serverset;
 mod spring;
+pub(crate) mod weighting;
 
 use std::collections::BTreeMap;
 
