@@ -170,7 +170,7 @@ ROUTING = {
     "drained": ("", "", override("weight=0"), "limited", True, False, 0),
     "ruled": ("", "", traffic_rule(disabled=True), "no", False, False, 0),
     "avoided": ("", "", traffic_rule(weight=0), "limited", False, False, 0),
-    "routed": ("", "", route("=> host != 10.0.0.2"), "no", True, True, 3),
+    "routed": ("", "", route("=> host != 10.0.0.2"), "unknown", False, True, 0),
     "conditional": ("", "", route("method = get => host != 10.0.0.2"), "unknown", False, True, 0),
 }
 
@@ -199,7 +199,7 @@ def test_imports_verify_and_the_page_on_weights_tags_overrides_and_rules(zoobrid
     registry.url("a.plain", *route("=> host != 10.0.0.1"))
     registry.url("a.routed", *override("weight=0"))
     registry.client.delete("/dubbo/a.routed/routers", recursive=True)
-    dashboard.has_providers("a.plain", "offered", {FIRST: "no", SECOND: "yes"})
+    dashboard.has_providers("a.plain", "offered", {FIRST: "unknown", SECOND: "unknown"})
     dashboard.has_providers("a.routed", "offered", {FIRST: "yes", SECOND: "limited"})
 
 

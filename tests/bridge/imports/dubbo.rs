@@ -236,6 +236,9 @@ async fn verify_fails_where_consumers_of_dubbo_call_other_providers() {
     };
     world.provide("dubbo", 1, "%26weight%3D0").await;
     verifies(&["10.1.0.1:80 unready"], 3, "missing: 10.1.0.1:80").await;
+    let of_a_share = "absent%3A%2F%2F0.0.0.0%2Fa.B%3Ftimestamp%3D1%26zoobridge.service%3Dshop.orders";
+    world.put(&format!("/legacy-dubbo/a.B/configurators/{of_a_share}"), "").await;
+    verifies(&["10.1.0.1:80 unready"], 3, "missing: 10.1.0.1:80").await;
     world.provide("dubbo", 2, "").await;
     world.provide("dubbo", 3, "").await;
     let all = ["10.1.0.1:80 unready", "10.1.0.2:80", "10.1.0.3:80"];
@@ -243,7 +246,7 @@ async fn verify_fails_where_consumers_of_dubbo_call_other_providers() {
 
     let route = "route%3A%2F%2F0.0.0.0%2Fa.B%3Frule%3D%2B%253D%253E%2Bhost%2B%2521%253D%2B10.1.0.3";
     world.put(&format!("/legacy-dubbo/a.B/routers/{route}"), "").await;
-    verifies(&all, 3, "stale: 10.1.0.3:80").await;
+    verifies(&all, 0, "is not evaluated, and the import ignores it").await;
     let disabled = "override%3A%2F%2F10.1.0.3%3A80%2Fa.B%3Fdisabled%3Dtrue";
     world.put(&format!("/legacy-dubbo/a.B/configurators/{disabled}"), "").await;
     world.put("/dubbo/config/dubbo/a.B::.condition-router", "conditions: ['method=a => region=b']").await;

@@ -1,10 +1,9 @@
-//! Routes of Dubbo up to 2.6: `<root>/<interface>/routers/<encoded URL>`. Consumers of later releases read them too.
-//! Only a route that keeps all consumers away from some hosts is evaluated.
-
-use std::net::Ipv4Addr;
+//! Routes of Dubbo up to 2.6: `<root>/<interface>/routers/<encoded URL>`.
+//!
+//! None is evaluated, because its effect depends on the consumer: Dubbo 2.7 applies a condition route, and releases
+//! since 3.0.5 ignore it. The tools only report that a route exists.
 
 use super::dubbo_url::{Url, decoded, form_decode};
-use crate::model::Host;
 
 /// The sibling of `providers` that has the routes.
 pub const ROUTERS: &str = "routers";
@@ -16,7 +15,6 @@ pub struct AdminRoute {
     pub rule: String,
     version: String,
     group: String,
-    is_forced: bool,
 }
 
 impl AdminRoute {
@@ -31,7 +29,6 @@ impl AdminRoute {
             rule: form_decode(value("rule")).unwrap_or_default().trim().to_owned(),
             version: value("version").to_owned(),
             group: value("group").to_owned(),
-            is_forced: value("force") == "true",
         })
     }
 
@@ -39,19 +36,5 @@ impl AdminRoute {
     #[must_use]
     pub fn applies_to(&self, version: &str, group: &str) -> bool {
         self.version == version && self.group == group
-    }
-
-    /// For the host of each available provider, whether the route excludes it. `None` if it is not evaluated.
-    #[must_use]
-    pub fn excludes(&self, available: &[&Host]) -> Option<Vec<bool>> {
-        let (key, list) = self.rule.strip_prefix("=>")?.split_once("!=")?;
-        if !matches!(key.trim(), "host" | "provider.host") {
-            return None;
-        }
-        let parse = |text: &str| Some(Host::Ip(text.trim().parse::<Ipv4Addr>().ok()?.into()));
-        let listed: Vec<Host> = list.split(',').map(parse).collect::<Option<_>>()?;
-        // Consumers ignore a route that leaves no provider, unless it is forced.
-        let has_effect = self.is_forced || available.iter().any(|host| !listed.contains(host));
-        Some(available.iter().map(|host| has_effect && listed.contains(host)).collect())
     }
 }

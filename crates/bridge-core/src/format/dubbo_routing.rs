@@ -13,7 +13,7 @@ const URL_PARAMETERS: &str = "dubbo.metadata-service.url-params";
 const REVISION: &str = "dubbo.metadata.revision";
 const WEIGHT: &str = "weight";
 
-/// What a registration says, after the overrides and routes beside it. Traffic rules are not included.
+/// What a registration says, after the overrides beside it. Traffic rules are not included.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct ProviderSettings {
     /// Whether it is disabled or out of service.
@@ -24,8 +24,6 @@ pub struct ProviderSettings {
     pub has_zero_weight: bool,
     /// Whether it has a static tag.
     pub has_tag: bool,
-    /// Whether an [`AdminRoute`](super::dubbo_routes::AdminRoute) excludes it. The reader of the routes sets this.
-    pub is_excluded_by_route: bool,
 }
 
 impl ProviderSettings {

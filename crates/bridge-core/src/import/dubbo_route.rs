@@ -24,8 +24,6 @@ pub enum RoutingReason {
     DisabledByOverride,
     /// A traffic rule disables it.
     DisabledByRule,
-    /// A route of Dubbo 2.6 excludes its host. Imports do not read routes.
-    ExcludedByRoute,
     /// Its registration or a rule gives it a tag.
     Tagged,
     /// Its registration or an override gives it weight 0. Imports take that for draining.
@@ -45,7 +43,6 @@ pub fn route(settings: ProviderSettings, rules: &DubboRules, provider: &RuleTarg
     let by_rules = rules.verdict(provider).with_tag(settings.has_tag);
     let (routing, reason) = match by_rules {
         Routing::Excluded => (by_rules, Some(RoutingReason::DisabledByRule)),
-        _ if settings.is_excluded_by_route => (Routing::Excluded, Some(RoutingReason::ExcludedByRoute)),
         Routing::Tagged if settings.has_zero_weight => {
             (Routing::TaggedAndAvoided, Some(RoutingReason::Tagged))
         }

@@ -109,9 +109,9 @@ impl<'m> View<'m> {
         let reason = self.route(name, provider).reason;
         let has_instance = self.also_registers(process, Registers::Instance);
         let routed = reason.map(|reason| match reason {
-            RoutingReason::DisabledByOverride | RoutingReason::ExcludedByRoute if has_instance => (
+            RoutingReason::DisabledByOverride if has_instance => (
                 Offered::Unknown,
-                "an override or a route excludes its interface, but consumers of its instance may call it",
+                "an override excludes its interface, but consumers of its instance may call it",
             ),
             // A provider that a rule disables registers again, as disabled.
             RoutingReason::Disabled | RoutingReason::DisabledByOverride | RoutingReason::DisabledByRule
@@ -125,7 +125,6 @@ impl<'m> View<'m> {
             }
             RoutingReason::DisabledByOverride => (Offered::No, "a Dubbo override disables it"),
             RoutingReason::DisabledByRule => (Offered::No, "a Dubbo rule disables it"),
-            RoutingReason::ExcludedByRoute => (Offered::No, "a Dubbo route excludes its host"),
             RoutingReason::Tagged => (Offered::Limited, "it has a tag, so only calls with that tag reach it"),
             RoutingReason::ZeroWeight => {
                 (Offered::Limited, "it has weight 0, so other providers are called first")
@@ -157,9 +156,7 @@ impl<'m> View<'m> {
         let is_imported = imported.is_some_and(|imported| imported != Routing::Excluded);
         match routing {
             _ if self.registry.is_published(&provider.process) => None,
-            Routing::Excluded => {
-                is_imported.then_some("Imports ignore routes, so the imported Service may still reach it.")
-            }
+            Routing::Excluded => None,
             _ if !is_imported => {
                 Some("Its endpoint in the imported Service is not ready, even if there is no other.")
             }

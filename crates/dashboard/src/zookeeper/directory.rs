@@ -278,7 +278,7 @@ impl Round<'_> {
     }
 }
 
-/// Marks the providers that the routes with these znode names exclude, or may exclude.
+/// Marks the providers that the routes with these znode names may exclude.
 fn apply_routes(directory: &mut Directory, names: &[String]) {
     if directory.hides_routes || names.len() > MAX_ROUTES {
         for provider in &mut directory.providers {
@@ -287,17 +287,10 @@ fn apply_routes(directory: &mut Directory, names: &[String]) {
         return;
     }
     for route in names.iter().filter_map(|name| AdminRoute::read(name)) {
-        let available = Vec::from_iter(directory.providers.iter_mut().filter(|provider| {
+        for provider in &mut directory.providers {
             let Offer { settings, version, group, .. } = &*provider.offer;
-            !settings.is_disabled && !settings.is_excluded_by_route && route.applies_to(version, group)
-        }));
-        let excluded =
-            route.excludes(&Vec::from_iter(available.iter().map(|provider| &provider.process.host)));
-        for (index, provider) in available.into_iter().enumerate() {
-            let offer = Arc::make_mut(&mut provider.offer);
-            match &excluded {
-                Some(excluded) => offer.settings.is_excluded_by_route = excluded[index],
-                None => offer.caveat = Some(UNKNOWN_ROUTE),
+            if !settings.is_disabled && route.applies_to(version, group) {
+                Arc::make_mut(&mut provider.offer).caveat = Some(UNKNOWN_ROUTE);
             }
         }
     }

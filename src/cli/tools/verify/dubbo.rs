@@ -1,12 +1,11 @@
-//! Where Dubbo's consumers call other providers than an import makes ready: routes of Dubbo 2.6, and providers that all
-//! have weight 0.
+//! Where Dubbo's consumers call other providers than an import makes ready. They do if all providers have weight 0,
+//! and may do so if a route of Dubbo 2.6 applies.
 
 use registry_reader::Reader;
 use zoobridge_core::format::dubbo_routes::{AdminRoute, ROUTERS};
 use zoobridge_core::format::dubbo_routing::ProviderSettings;
 use zoobridge_core::format::{Format, Overrides, Registered};
 use zoobridge_core::import::{DubboRules, Route, Routing, RuleTarget, route};
-use zoobridge_core::model::Host;
 
 use super::Verified;
 
@@ -36,27 +35,20 @@ impl AdminRules {
         let overrides = reader.children(&format!("{interface}configurators")).await?;
         Ok(AdminRules {
             routes: routes.keys().filter_map(|name| AdminRoute::read(name)).collect(),
-            has_overrides: !overrides.is_empty(),
+            has_overrides: overrides.keys().any(|name| !is_rule_of_a_share(name)),
         })
     }
 
     /// Adds the differences of one Service.
     pub(super) fn compare(&self, providers: &[Provider<'_>], result: &mut Verified) {
-        let reached: Vec<_> = providers.iter().filter(|provider| provider.is_reached).collect();
-        let Some(first) = reached.first() else { return self.compare_weights(providers, result) };
-        let [_, version, group] = Format::Dubbo.identity(&first.registered.service);
-        let hosts = Vec::from_iter(reached.iter().map(|provider| provider.host()));
+        let Some(reached) = providers.iter().find(|provider| provider.is_reached) else {
+            return self.compare_weights(providers, result);
+        };
+        let [_, version, group] = Format::Dubbo.identity(&reached.registered.service);
         for route in self.routes.iter().filter(|route| route.applies_to(version, group)) {
-            let rule = &route.rule;
-            let Some(excluded) = route.excludes(&Vec::from_iter(&hosts)) else {
-                result.notes.push(format!("the route {rule:?} is not evaluated"));
-                continue;
-            };
-            let stale = reached.iter().zip(&excluded).filter(|(_, is_excluded)| **is_excluded);
-            result.stale.extend(stale.map(|(provider, _)| provider.address.clone()));
-            if excluded.contains(&true) {
-                result.notes.push(format!("imports ignore the route {rule:?}, so disable those providers"));
-            }
+            result
+                .notes
+                .push(format!("the route {:?} is not evaluated, and the import ignores it", route.rule));
         }
     }
 
@@ -83,11 +75,11 @@ impl Provider<'_> {
         let target = RuleTarget { service: Some(service), application: None, host, port: *port };
         route(settings, &DubboRules::default(), &target)
     }
+}
 
-    /// The IP address of its endpoint, also if it has registered a hostname.
-    fn host(&self) -> Host {
-        Host::parse_with_port(&self.address).map_or_else(|| self.registered.host.clone(), |(host, _)| host)
-    }
+/// Whether this znode below `configurators` is the rule that a bridge writes for a share. It disables no provider.
+fn is_rule_of_a_share(name: &str) -> bool {
+    name.starts_with("absent%3A") && name.contains("zoobridge.service%3D")
 }
 
 #[cfg(test)]
@@ -114,22 +106,18 @@ mod tests {
     }
 
     #[test]
-    fn only_a_route_that_keeps_all_consumers_from_a_provider_is_a_difference() {
-        for (rule, more, stale, notes) in [
-            (" => provider.host != 10.0.0.2", "", 1, 1),
-            ("=>host!=10.0.0.2,10.0.0.9", "", 1, 1),
-            ("=> host != 10.0.0.9", "", 0, 0),
-            ("=> host != 10.0.0.2", "enabled=false", 0, 0),
-            ("=> host != 10.0.0.2", "version=2", 0, 0),
-            ("=> host != 10.0.0.1,10.0.0.2", "", 0, 0),
-            ("=> host != 10.0.0.1,10.0.0.2", "force=true", 2, 1),
-            ("method = find => host != 10.0.0.2", "", 0, 1),
-            ("=> host != 10.0.0.*", "", 0, 1),
+    fn a_route_is_a_note_and_no_difference() {
+        for (rule, more, notes) in [
+            (" => provider.host != 10.0.0.2", "", 1),
+            ("=> host != 10.0.0.2", "enabled=false", 0),
+            ("=> host != 10.0.0.2", "version=2", 0),
+            ("=> host != 10.0.0.1,10.0.0.2", "force=true", 1),
+            ("method = find => host != 10.0.0.2", "", 1),
         ] {
             let name = encoded(&format!("route://0.0.0.0/a.B?rule={}&{more}", encoded(rule)));
             let rules = AdminRules { routes: Vec::from_iter(AdminRoute::read(&name)), has_overrides: false };
             let result = compare(&rules, ["", ""], true);
-            assert_eq!((result.stale.len(), result.notes.len()), (stale, notes), "{rule} {more}");
+            assert_eq!((result.differs(), result.notes.len()), (false, notes), "{rule} {more}");
         }
     }
 
