@@ -69,12 +69,14 @@ def dubbo(module, step):
     return lambda server, home: java(module, *options, "Consumer", "20", server, home=home)
 
 
-def consumer(module, *words):
-    return lambda server, home: java(module, "Consumer", server, *words, home=home)
+def consumer(module, *words, options=()):
+    return lambda server, home: java(module, *options, "Consumer", server, *words, home=home)
 
 
 CURATOR = ("/services", "orders-curator")
 SERVERSET = "/twitter/service/orders"
+# With Spring Boot 4, the registration needs the classes of a web server, which this consumer lacks.
+NO_REGISTRATION = "-Dspring.cloud.service-registry.auto-registration.enabled=false"
 # The command of each consumer, and the prefixes of its lines with the addresses that it found or called.
 CONSUMERS = {
     "dubbo27": (dubbo("dubbo2", "none"), ["calls"]),
@@ -82,10 +84,13 @@ CONSUMERS = {
     "dubbo32-application": (dubbo("dubbo32", "FORCE_APPLICATION"), ["calls"]),
     "dubbo33-interface": (dubbo("dubbo3", "FORCE_INTERFACE"), ["calls"]),
     "dubbo33-application": (dubbo("dubbo3", "FORCE_APPLICATION"), ["calls"]),
+    "dubbo337-interface": (dubbo("dubbo337", "FORCE_INTERFACE"), ["calls"]),
+    "dubbo337-application": (dubbo("dubbo337", "FORCE_APPLICATION"), ["calls"]),
     "dubbo2js": (lambda server, _: [*node_consumer(), "20", server, CALL_SECONDS], ["calls"]),
     "curator5": (consumer("curator5", *CURATOR), ["cache", "query"]),
     "curator2": (consumer("curator2", *CURATOR), ["cache", "query"]),
     "spring": (consumer("spring", "orders-spring"), ["spring answered"]),
+    "spring5": (consumer("spring5", "orders-spring", options=[NO_REGISTRATION]), ["spring answered"]),
     "armeria": (
         consumer("armeria", SERVERSET, *CURATOR, "/hosts/orders"),
         ["serverset answered", "curator answered", "legacy answered"],

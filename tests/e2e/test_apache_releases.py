@@ -35,7 +35,7 @@ IN_CI, LONG = [pytest.mark.load_sensitive, pytest.mark.xdist_group("jvms")], pyt
 # Before 3.7.2 and 3.8.2, the results of a multi have no stats. 3.6 also closes the connection after `whoAmI`.
 VERSIONS = [
     pytest.param("3.6.4", marks=IN_CI),
-    *(pytest.param(version, marks=LONG) for version in ("3.7.1", "3.8.0", "3.9.3")),
+    *(pytest.param(version, marks=LONG) for version in ("3.7.1", "3.8.0", "3.9.3", "3.10.0")),
 ]
 
 
@@ -146,7 +146,9 @@ def three_members(processes, version, login):
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_rollout_import_and_binding_without_a_reconnect(cluster, network, processes, login, version):
-    server = start_zookeeper(network, processes, "apache", SASL, version=version, properties=[login])
+    # From 3.9.6 on, the default FIPS mode disables DIGEST-MD5.
+    properties = [login, "zookeeper.fips-mode=false"]
+    server = start_zookeeper(network, processes, "apache", SASL, version=version, properties=properties)
     assert server.fields("srvr")["Zookeeper version"].startswith(version)
     shop = Shop(processes, server.address)
     shop.change_everything()

@@ -99,7 +99,7 @@ class Server:
 
     def start(self, *prefix: str) -> "Server":
         self.launch(*prefix)
-        if self.kind == "apache" and self.version >= "3.6":
+        if self.kind == "apache" and not self.version.startswith(("3.4.", "3.5.")):
             # Until then, a four-letter word causes a NullPointerException, and its connection stays open.
             self.processes.wait(self.name, "Apache loads its data", lambda: self.log().count("Snapshot loaded") >= self.starts)
         # Release 3.5 has the same fault without that log line, so a probe must not use up the whole wait.

@@ -8,6 +8,7 @@
   <packaging>pom</packaging>
   <properties>
     <zookeeper.version>3.9.3</zookeeper.version>
+    <logback.version>1.2.13</logback.version>
   </properties>
   <dependencies>
     <dependency>
@@ -34,7 +35,7 @@
     <dependency>
       <groupId>ch.qos.logback</groupId>
       <artifactId>logback-classic</artifactId>
-      <version>1.2.13</version>
+      <version>${logback.version}</version>
     </dependency>
     <!-- What its AdminServer needs. -->
     <dependency>
@@ -49,12 +50,12 @@
     </dependency>
   </dependencies>
   <profiles>
-    <!-- Its metrics for Prometheus, which no version before 3.9 has in Maven Central. -->
+    <!-- Its metrics for Prometheus, which the tests use only with 3.9. -->
     <profile>
       <id>metrics</id>
       <activation>
         <property>
-          <name>!older</name>
+          <name>!no-metrics</name>
         </property>
       </activation>
       <dependencies>
