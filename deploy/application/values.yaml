@@ -16,6 +16,9 @@ zoobridge:
   enabled: false
   # What the application registers today: [dubbo], [dubbo, dubbo3], [dubbo3] or [spring].
   formats: []
+  # The percentage of the calls that the pods get together, beside the other providers of their names, such as 0 or 5.
+  # With null, each pod gets as many as any other provider. Leave it null while these pods replace self-registered ones.
+  traffic: null
   # Whether the preStop hook is Kubernetes' sleep action. Set it from Kubernetes 1.30 on. Otherwise the hook runs `sleep`,
   # and fails in an image without that program, such as Spring Boot's default one.
   sleepAction: false
@@ -39,7 +42,7 @@ zoobridge:
     version: ""
     # The protocols that the application registers, such as [dubbo, tri]. One that is missing is not registered. With a
     # list, the pods stay in the `consumers` directories, and no dynamic rule makes them register themselves. It needs
-    # Dubbo 2.7.5, and Triple needs a JVM option with it; see docs/reference/manifest.md.
+    # Dubbo 2.7.5. For Triple with the format dubbo3, the chart adds an option to _JAVA_OPTIONS; see docs/reference/manifest.md.
     accepts: []
     # The application's dubbo.protocol.port, if consumers must reach it at the node's address.
     hostPort: 0

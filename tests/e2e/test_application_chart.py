@@ -92,6 +92,36 @@ def test_annotations_reach_the_pod_and_the_service_as_text():
     assert service_while_off == service and "annotations" not in deployment["spec"]["template"]["metadata"]
 
 
+def test_traffic_changes_only_the_service_and_ends_with_the_switch():
+    def share(values, *options):
+        service, deployment = render(values, *options)
+        assert deployment == render(values, *options, "--set=zoobridge.traffic=null")[1]
+        return service["metadata"]["annotations"].get("zoobridge.io/traffic")
+
+    for value, expected in [(None, None), (0, "0%"), ("0%", "0%"), (" 5 %", "5%"), (100, "100%")]:
+        assert share(merged(ORDERS, {"zoobridge": {"traffic": value}})) == expected
+    assert share(STOCK, "--set=zoobridge.traffic=0") == "0%"
+    assert share(ORDERS, "--set=zoobridge.traffic=0", OFF) is None
+    assert "WARNING: zoobridge.traffic" in helm("template", "a", APPLICATION_CHART, "--set=zoobridge.traffic=0", OFF, values=ORDERS)
+    for values, value in [(ORDERS, 0.05), (ORDERS, 101), (ORDERS, -1), (ORDERS, ""), (ORDERS, False), (STOCK, 5)]:
+        done = try_helm("template", "orders", APPLICATION_CHART, values=merged(values, {"zoobridge": {"traffic": value}}))
+        assert done.returncode != 0 and "traffic" in done.stderr, value
+
+
+@pytest.mark.parametrize("variable", ["", "DUBBO_REGISTRY_ADDRESS"])
+def test_triple_with_accepts_gets_the_option_that_prevents_a_second_export(variable):
+    def options(*arguments, **settings):
+        values = with_dubbo(addressVariable=variable) | {"env": [{"name": "_JAVA_OPTIONS", "value": "-Xss512k"}]}
+        values["zoobridge"]["dubbo"] |= settings
+        env = {one["name"]: one["value"] for one in container(render(values, *arguments)[1])["env"]}
+        words = env["_JAVA_OPTIONS"].replace("$(OWN_JAVA_OPTIONS)", env.get("OWN_JAVA_OPTIONS", "")).split()
+        return [word for word in words if not word.startswith("-Ddubbo.registry.address=")]
+
+    assert options(accepts=["dubbo", "tri"]) == ["-Xss512k", "-Ddubbo.provider.parameters.service-name-mapping=true"]
+    assert options(accepts=[]) == options(accepts=["dubbo"]) == ["-Xss512k"]
+    assert options(OFF, accepts=["tri"]) == options("--set=zoobridge.formats={dubbo}", accepts=["tri"]) == ["-Xss512k"]
+
+
 def test_chart_renders_without_the_key_zoobridge():
     (deployment,) = yaml.safe_load_all(helm("template", "orders", APPLICATION_CHART, values=ORDERS | {"zoobridge": None}))
     assert deployment["spec"]["minReadySeconds"] == 10

@@ -8,9 +8,9 @@ import pytest
 import yaml
 
 from e2e.chart import helm, try_helm
-from e2e.dashboard import PRIVATE, Dashboard, Page, Registry
+from e2e.dashboard import PRIVATE, Dashboard, Page, Registry, add_pod
 from e2e.team import APPLICATION_CHART
-from framework.process import attempt, run
+from framework.process import attempt, eventually, run
 from framework.programs import ROOT
 
 SPRING = "org.springframework.cloud.zookeeper.discovery.ZookeeperInstance"
@@ -46,12 +46,13 @@ def test_the_values_render_the_printed_objects(manifest):
         ["invoices", "--registry", "main", "--host-ports"],
         ["invoices", "--address", "zookeeper://shop:SECRET@a:1?backup=b:2", "--host-ports"],
         ["orders", "--staging-root", "/moved"],
-        ["carts"],
+        ["carts", "--outside"],
         ["triple", "--host-ports"],
         ["triple", "--address", "zookeeper://shop:SECRET@a:1"],
         ["users"],
         ["grouped", "--bridge-root", "dubbo=/prod"],
         ["stock"],
+        ["stock", "--outside"],
     ]:
         objects, values = (manifest(name, *options, *more) for more in ([], ["--values"]))
         assert (objects.returncode, objects.stderr) == (0, "") and "SECRET" not in objects.stdout + values.stdout
@@ -62,7 +63,40 @@ def test_the_values_render_the_printed_objects(manifest):
         # The chart cannot know that the group is the bridge's.
         warnings = ["has a registry group" in warning for warning in re.findall("WARNING: (.*)", rendered)]
         assert warnings == ([True] if name == "grouped" else []) or "--old-kubernetes" in options
-        assert ("service-name-mapping=true" in rendered) == (name == "triple")
+        assert ("service-name-mapping=true" in rendered) == (name in ("orders", "carts", "triple"))
+        assert service["metadata"]["annotations"].get("zoobridge.io/traffic") == ("0%" if "--outside" in options else None)
+
+
+def test_it_begins_at_0_percent_only_if_every_provider_is_known_to_be_outside(
+    zoobridge, processes, server, api, registry, manifest
+):
+    assert '\n    # zoobridge.io/traffic: "0%"\n' in manifest("orders").stdout
+    uncommented = manifest("orders", "--values").stdout.replace("# traffic:", "traffic:")
+    assert yaml.safe_load(uncommented) == yaml.safe_load(manifest("orders", "--values", "--outside").stdout)
+    dashboard = Dashboard(zoobridge, processes, "--server", server.address)
+
+    def begins_at(share):
+        card = dashboard.get("details", kind="application", name="orders").get("manifest")
+        if not card:
+            return False
+        annotations = next(yaml.safe_load_all(card["objects"]))["metadata"]["annotations"]
+        return annotations.get("zoobridge.io/traffic") == share and ("--outside" in card["command"]) == bool(share)
+
+    eventually("a VM is the only provider", lambda: begins_at("0%"))
+    add_pod(api, "orders-1", "10.244.0.1")
+    registry.provide("orders", "10.244.0.1", "a.orders", "&release=3.3.6")
+    eventually("a pod registers itself", lambda: begins_at(None))
+
+
+def test_an_announced_instance_that_is_absent_is_the_first_comment(registry, manifest):
+    registry.provide("starting", "10.0.0.10", "a.Starting", "&release=3.3.6&service-name-mapping=true")
+    text = manifest("starting").stdout
+    assert text.startswith("# Check this first: its URLs announce") and "zoobridge.io/dubbo3" not in text
+    registry.dubbo_instance("starting", "10.0.0.10", root="/elsewhere")
+    assert "registers below /elsewhere" in manifest("starting", "--root", "dubbo3=/elsewhere").stderr
+    registry.dubbo_instance("starting", "10.0.0.10")
+    text = manifest("starting").stdout
+    assert "zoobridge.io/dubbo3" in text and "announce" not in text + manifest("invoices").stdout
 
 
 def test_the_chart_refuses_accepts_where_the_pod_would_register_itself_or_nowhere():

@@ -26,6 +26,8 @@ The result begins with a comment for each warning. */}}
     {{- if regexMatch `/actuator/health/?$` ((($container.readinessProbe).httpGet).path | default "") }}
       {{- include "zoobridge.application.warn" "readinessProbe: /actuator/health fails while any dependency is down, and all pods are then withdrawn; use /actuator/health/readiness" }}
     {{- end }}
+  {{- else if not (kindIs "invalid" $values.traffic) }}
+    {{- include "zoobridge.application.warn" "zoobridge.traffic is ignored while zoobridge.enabled is false, so each pod gets a full share of the calls; to return the calls to other providers, keep it enabled and set traffic: 0" }}
   {{- end }}
   {{- toYaml $pod }}
 {{- end }}
@@ -114,26 +116,44 @@ The result begins with a comment for each warning. */}}
   {{- if .values.enabled }}
     {{- $value := include "zoobridge.application.address" .values }}
     {{- include "zoobridge.application.checkAddress" . }}
+    {{- $options := list }}
+    {{- /* With `accepts`, both registries export each service. Without this option their URLs differ, and Triple refuses the second export. */}}
+    {{- $hasTriple := regexMatch `\b(tri|grpc|rest)\b` (join "," $dubbo.accepts) }}
+    {{- if and $hasTriple (contains "&register-mode=all&" $value) }}
+      {{- $options = list "-Ddubbo.provider.parameters.service-name-mapping=true" }}
+    {{- end }}
     {{- if not $dubbo.addressVariable }}
       {{- if regexMatch "@|password=" $value }}
         {{- fail "zoobridge.dubbo.address: the JVM would log its credentials; set zoobridge.dubbo.addressVariable" }}
       {{- end }}
-      {{- $value = printf "-D%s=%s" $dubbo.property $value }}
+      {{- $options = append $options (printf "-D%s=%s" $dubbo.property $value) }}
       {{- range .container.env }}
         {{- if and (.valueFrom).secretKeyRef (contains (printf "$(%s)" .name) $dubbo.address) }}
           {{- fail (printf "zoobridge.dubbo.address: the JVM would log the secret %s; set zoobridge.dubbo.addressVariable" .name) }}
         {{- else if and (eq .name "DUBBO_REGISTRY_ADDRESS") (ne (toString .value) $dubbo.address) }}
           {{- fail "zoobridge.dubbo.address: it would override another address in DUBBO_REGISTRY_ADDRESS; copy that one, with its credentials, and set zoobridge.dubbo.addressVariable: DUBBO_REGISTRY_ADDRESS" }}
-        {{- else if eq .name "_JAVA_OPTIONS" }}
-          {{- $_ := set . "name" "OWN_JAVA_OPTIONS" }}
-          {{- $value = printf "$(OWN_JAVA_OPTIONS) %s" $value }}
         {{- end }}
       {{- end }}
     {{- end }}
-    {{- include "zoobridge.application.setVariable" (list .container (dict "name" ($dubbo.addressVariable | default "_JAVA_OPTIONS") "value" $value)) }}
+    {{- with $options }}{{ include "zoobridge.application.addJavaOptions" (list $.container .) }}{{ end }}
+    {{- with $dubbo.addressVariable }}
+      {{- include "zoobridge.application.setVariable" (list $.container (dict "name" . "value" $value)) }}
+    {{- end }}
   {{- else if and $dubbo.addressVariable $dubbo.address }}
     {{- include "zoobridge.application.setVariable" (list .container (dict "name" $dubbo.addressVariable "value" $dubbo.address)) }}
   {{- end }}
+{{- end }}
+
+{{- /* Takes a container, and a list of options that follow those in its own _JAVA_OPTIONS. */}}
+{{- define "zoobridge.application.addJavaOptions" }}
+  {{- $options := last . }}
+  {{- range (first .).env }}
+    {{- if eq .name "_JAVA_OPTIONS" }}
+      {{- $_ := set . "name" "OWN_JAVA_OPTIONS" }}
+      {{- $options = prepend $options "$(OWN_JAVA_OPTIONS)" }}
+    {{- end }}
+  {{- end }}
+  {{- include "zoobridge.application.setVariable" (list (first .) (dict "name" "_JAVA_OPTIONS" "value" (join " " $options))) }}
 {{- end }}
 
 {{- /* Refuses an address with which the application cannot start, and warns about one that may be a mistake. */}}

@@ -25,6 +25,16 @@
     {{- $ports = list (dict "port" .) }}
   {{- end }}
 {{- end }}
+{{- /* `if` and `with` would skip the number 0. In a rollback, a share would send most calls to the first pod that registers itself. */}}
+{{- if and $values.enabled (not (kindIs "invalid" $values.traffic)) }}
+  {{- $percent := toString $values.traffic | trim | trimSuffix "%" | trim }}
+  {{- if not (regexMatch `^(100|[1-9]?\d)$` $percent) }}
+    {{- fail "zoobridge.traffic: write a whole percentage from 0 to 100, such as 5" }}
+  {{- else if and (has "spring" $values.formats) (not (has $percent (list "0" "100"))) }}
+    {{- fail "zoobridge.traffic: Spring Cloud's consumers ignore weights; set 0, or remove the value for a full share" }}
+  {{- end }}
+  {{- $_ := set $annotations "zoobridge.io/traffic" (printf "%s%%" $percent) }}
+{{- end }}
 {{- include "zoobridge.application.annotate" (list $annotations $values.serviceAnnotations) }}
 {{- $address := get $annotations "zoobridge.io/address" }}
 {{- if or (and (eq $address "node") (not $type)) (and (eq $address "load-balancer") (ne $type "LoadBalancer")) }}

@@ -28,7 +28,7 @@ pub(crate) use comparison::behavior;
 pub use grants::Grants;
 pub use interner::Interner;
 pub use other_providers::Difference;
-pub(crate) use other_providers::{Profile, differences};
+pub(crate) use other_providers::{ANNOUNCEMENT, Profile, differences};
 pub use own_instance::DUBBO3_INSTANCE;
 pub(crate) use partition::{Member, members};
 pub use partition::{Partition, PodSlice};

@@ -74,7 +74,7 @@ pub enum Difference {
 }
 
 /// Dubbo 3 adds it to its URLs if it also registers its application.
-const ANNOUNCEMENT: &str = "service-name-mapping%3Dtrue";
+pub(crate) const ANNOUNCEMENT: &str = "service-name-mapping%3Dtrue";
 
 impl Profile {
     /// Reads a znode below these roots. `None` for other formats, and for a Dubbo 3 instance.

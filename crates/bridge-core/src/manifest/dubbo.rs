@@ -23,10 +23,7 @@ const STAGES_INSTANCES: Release = Release([3, 1, 11]);
 const USUAL_PROTOCOLS: [&str; 6] = ["dubbo", "tri", "rest", "grpc", "hessian", "http"];
 /// Unlike `JAVA_TOOL_OPTIONS`, it overrides the command line, and images rarely set it.
 const JAVA_OPTIONS: &str = "_JAVA_OPTIONS";
-const OWN_JAVA_OPTIONS: &str = "OWN_JAVA_OPTIONS";
 const ADDRESS_VARIABLE: &str = "DUBBO_REGISTRY_ADDRESS";
-/// The protocols that Dubbo 3.3 serves with Triple.
-const TRIPLE_PROTOCOLS: [&str; 3] = ["tri", "grpc", "rest"];
 /// Dubbo exports a service once for each distinct URL, and adds this parameter only from the registry of instances on,
 /// which is the second one here. Triple refuses a second export with a version or a group, and the JVM exits.
 const EXPORT_ONCE: &str = "-Ddubbo.provider.parameters.service-name-mapping=true";
@@ -85,7 +82,7 @@ pub(super) fn workload(
         workload.annotations.insert(ADDRESS_ANNOTATION.to_owned(), "node".to_owned());
         workload.chart_values["dubbo"]["hostPort"] = json!(ports.first());
         let host_ip = json!({"name": "DUBBO_IP_TO_REGISTRY", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}});
-        workload.variables.push(Variable { entry: host_ip, is_marked: false, in_values: None });
+        workload.variables.push(Variable { entry: host_ip, is_marked: false, is_in_values: false });
         workload.ports = ports.iter().map(|port| (format!("tcp-{port}"), *port)).collect();
         workload.host_ports = ports;
     } else {
@@ -136,9 +133,8 @@ fn address_variable(
     };
     let address = address.map_err(Obstacle::Address)?;
 
-    let has_triple = providers.protocols.iter().any(|protocol| TRIPLE_PROTOCOLS.contains(protocol));
-    let option = (stages_instances && has_triple).then(|| Variable::marked(JAVA_OPTIONS, EXPORT_ONCE));
-    notes.extend(option.is_some().then_some(Note::Triple));
+    // The address accepts Triple even if no provider uses it yet.
+    notes.extend(stages_instances.then_some(Note::Triple));
     if current.has_password {
         if options.registry.is_some() {
             return Err(Obstacle::Address(
@@ -147,24 +143,21 @@ fn address_variable(
             ));
         }
         notes.extend([Note::Password(name.to_owned()), Note::AddressVariable, Note::OneRegistry]);
-        notes.extend(option.is_some().then_some(Note::JavaOptions));
         values["addressVariable"] = ADDRESS_VARIABLE.into();
         let password = json!({"name": PASSWORD, "valueFrom": {"secretKeyRef": {"name": name, "key": "zookeeper-password"}}});
-        workload
-            .variables
-            .push(Variable { entry: password, is_marked: false, in_values: None }.also_in_values());
-        workload.variables.extend(option.map(Variable::also_in_values));
+        workload.variables.push(Variable { entry: password, is_marked: false, is_in_values: true });
+        if stages_instances {
+            notes.push(Note::JavaOptions);
+            workload.variables.push(Variable::marked(JAVA_OPTIONS, EXPORT_ONCE));
+        }
         return Ok(Variable::marked(ADDRESS_VARIABLE, &address));
     }
     let property = providers.property(options, notes)?;
     notes.push(Note::JavaOptions);
     values["property"] = property.as_str().into();
     let mut java_options = format!("-D{property}={address}");
-    if let Some(option) = option {
-        // The chart renames the variable of its `env`, and refers to it.
-        let renamed = Variable::marked(OWN_JAVA_OPTIONS, EXPORT_ONCE);
-        workload.variables.push(Variable { in_values: Some(option.entry), ..renamed });
-        java_options = format!("$({OWN_JAVA_OPTIONS}) {java_options}");
+    if stages_instances {
+        java_options = format!("{EXPORT_ONCE} {java_options}");
     }
     Ok(Variable::marked(JAVA_OPTIONS, &java_options))
 }
@@ -172,15 +165,21 @@ fn address_variable(
 impl<'r> Providers<'r> {
     fn of(registrations: &[&Registration<'r>], notes: &mut Vec<Note>) -> Result<Self, Obstacle> {
         let mut providers = Providers::default();
+        let mut is_instance_announced = false;
         let mut releases_of_interfaces = BTreeMap::new();
         for &&Registration { host, port, kind, .. } in registrations {
             providers.formats.extend(kind.format());
             providers.ports.entry(host).or_default().insert(port);
-            if let RegistrationKind::Interface { release, protocol } = kind {
+            if let RegistrationKind::Interface { release, protocol, announces_instance } = kind {
+                is_instance_announced |= *announces_instance;
                 providers.releases.insert(*release);
                 providers.protocols.insert(protocol.as_str());
                 releases_of_interfaces.insert((host, port), *release);
             }
+        }
+        // The instance may be in a second registry. With `dubbo3`, the first pod would then get all calls by application.
+        if is_instance_announced && !providers.formats.contains(&Format::Dubbo3) {
+            notes.insert(0, Note::AbsentInstance);
         }
         let mut has_unknown_release = false;
         for &&Registration { host, port, kind, .. } in registrations {

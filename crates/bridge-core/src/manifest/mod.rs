@@ -52,6 +52,8 @@ pub struct ManifestOptions {
     pub image: Option<String>,
     /// The port of the pods. By default, that of the providers.
     pub port: Option<u16>,
+    /// Whether every provider is known to run outside the cluster. The pods then begin at 0 % of the calls.
+    pub is_outside: bool,
     /// Whether consumers reach only the nodes.
     pub has_host_ports: bool,
     /// Whether Kubernetes is older than 1.30, and so lacks the `sleep` action of a hook.
@@ -105,6 +107,7 @@ pub fn manifest(
     }
 
     notes.extend(unreadable.first().map(|path| Note::Unreadable(shortened(path.as_str()))));
+    notes.push(if options.is_outside { Note::NoShare } else { Note::FullShare });
     notes.push(if options.is_old_kubernetes { Note::SleepProgram } else { Note::SleepAction });
     notes.extend(options.namespace.is_none().then_some(Note::Namespace));
     notes.extend(options.image.is_none().then_some(Note::Image));

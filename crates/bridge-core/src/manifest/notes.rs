@@ -105,6 +105,26 @@ pub enum Note {
     /// The dashboard has no login.
     #[error("The values of the metadata are hidden, so this cannot be applied. The command prints them.")]
     HiddenMetadata,
+    /// A URL has `service-name-mapping=true`, and no instance was found.
+    #[error(
+        "Check this first: its URLs announce a Dubbo 3 instance, but none was found, so `dubbo3` is left out. If a \
+         provider is starting or stopping, get the manifest again. If the instances are below another root, pass \
+         `--root dubbo3=PATH`. If they are in a second registry, keep that one with `--registry`."
+    )]
+    AbsentInstance,
+    /// All providers run outside the cluster.
+    #[error(
+        "The pods begin at 0 % of the calls, and get none while another provider is registered. To shift calls to them, \
+         raise `traffic`; for Spring Cloud, remove it."
+    )]
+    NoShare,
+    /// The default of the share.
+    #[error(
+        "Each ready pod gets a full share of the calls at once. If all providers run outside the cluster, pass \
+         `--outside` to begin at 0 %. Do not if these pods replace others, because the last old pod would get all \
+         calls."
+    )]
+    FullShare,
     /// The default of the hook.
     #[error("The `preStop` hook needs Kubernetes 1.30. For an earlier release, pass `--old-kubernetes`.")]
     SleepAction,

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde_json::Value;
 
+use crate::exports::ANNOUNCEMENT;
 use crate::format::dubbo_routing::revision;
 use crate::format::{Export, Format, MAX_RECORD_BYTES, release_of_instance, shortened};
 use crate::model::{Host, ZnodePath};
@@ -33,6 +34,8 @@ pub enum RegistrationKind {
         release: Option<Release>,
         /// The scheme of its URL.
         protocol: String,
+        /// Whether the URL says that its provider also registers an instance.
+        announces_instance: bool,
     },
     /// An instance of an application of Dubbo for Java.
     Instance {
@@ -58,14 +61,15 @@ pub struct Release(pub [u32; 3]);
 const GO: &str = "dubbo-golang";
 
 impl RegistrationKind {
-    /// A provider's URL, by its scheme and its parameter `release`.
-    pub fn of_url(protocol: &str, release: Option<&str>) -> Self {
+    /// A provider's URL, by the name of its znode and its parameter `release`.
+    pub fn of_url(name: &str, release: Option<&str>) -> Self {
         if release.is_some_and(|release| release.starts_with(GO)) {
             return RegistrationKind::Other;
         }
         RegistrationKind::Interface {
             release: release.and_then(Release::parse),
-            protocol: shortened(protocol),
+            protocol: shortened(name.split('%').next().unwrap_or_default()),
+            announces_instance: name.contains(ANNOUNCEMENT),
         }
     }
 

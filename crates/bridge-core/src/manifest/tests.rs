@@ -116,8 +116,10 @@ fn the_oldest_provider_decides_the_address_and_any_instance_the_formats() {
     let old = "-Ddubbo.registry.address=zookeeper://zk:2181?register=false&subscribe=true|zookeeper://zk:2181?\
                group=staging/dubbo&register=true&subscribe=false&register-mode=interface&registry-type=interface";
     let new = |mode: &str| {
+        let option =
+            if mode == "all" { "-Ddubbo.provider.parameters.service-name-mapping=true " } else { "" };
         format!(
-            "-Ddubbo.registry.address=zookeeper://zk:2181?accepts=consumer&register-mode=interface&subscribe=true|\
+            "{option}-Ddubbo.registry.address=zookeeper://zk:2181?accepts=consumer&register-mode=interface&subscribe=true|\
              zookeeper://zk:2181?group=staging/dubbo&{USUAL}&subscribe=false&register-mode={mode}&registry-type=interface"
         )
     };

@@ -34,8 +34,8 @@ pub(super) struct Variable {
     pub(super) entry: Value,
     /// Whether a rollback removes it.
     pub(super) is_marked: bool,
-    /// The entry of the chart's `env` that yields it. The chart adds the others itself.
-    pub(super) in_values: Option<Value>,
+    /// Whether the chart's `env` has it. The chart adds the others itself.
+    pub(super) is_in_values: bool,
 }
 
 /// The end of the lines that a rollback removes.
@@ -52,12 +52,12 @@ const KEEP: [&str; 3] = [
 
 impl Variable {
     pub(super) fn marked(name: &str, value: &str) -> Self {
-        Variable { entry: json!({"name": name, "value": value}), is_marked: true, in_values: None }
+        Variable { entry: json!({"name": name, "value": value}), is_marked: true, is_in_values: false }
     }
 
     /// The same variable, which the chart's `env` has as it is.
     pub(super) fn also_in_values(self) -> Self {
-        Variable { in_values: Some(self.entry.clone()), ..self }
+        Variable { is_in_values: true, ..self }
     }
 }
 
@@ -66,7 +66,7 @@ impl Workload {
     pub(super) fn objects(&self, name: &str, options: &ManifestOptions) -> String {
         let service = format!("{name}-zk");
         let mut lines = head("v1", "Service", &service, options);
-        lines.extend(self.service(&service));
+        lines.extend(self.service(&service, options));
         lines.push("---".to_owned());
         lines.extend(head("apps/v1", "Deployment", name, options));
         lines.extend([
@@ -92,17 +92,19 @@ impl Workload {
         if !self.further_annotations.is_empty() {
             zoobridge["serviceAnnotations"] = prefixed(&self.further_annotations);
         }
-        let variables = Vec::from_iter(self.variables.iter().flat_map(|variable| &variable.in_values));
+        let variables = self.variables.iter().filter(|variable| variable.is_in_values);
+        let variables = Vec::from_iter(variables.map(|variable| &variable.entry));
         let image = options.image.as_deref().unwrap_or(IMAGE);
-        Some(document(
-            &json!({"image": image, "readinessProbe": self.probe, "env": variables, "zoobridge": zoobridge}),
-        ))
+        let own = document(&json!({"image": image, "readinessProbe": self.probe, "env": variables}));
+        let zoobridge = document(&json!({"zoobridge": zoobridge}));
+        Some(format!("{own}{zoobridge}  {}\n", traffic("", options)))
     }
 
-    fn service(&self, service: &str) -> Vec<String> {
+    fn service(&self, service: &str, options: &ManifestOptions) -> Vec<String> {
         let mut lines = vec!["  annotations:".to_owned()];
         let annotations = self.annotations.iter().chain(&self.further_annotations);
         lines.extend(annotations.map(|(name, value)| format!("    {}", annotation(name, value))));
+        lines.push(format!("    {}", traffic(ANNOTATION_PREFIX, options)));
         lines.extend(KEEP.map(|line| format!("    {line}")));
         lines.extend(["spec:", "  clusterIP: None", "  ipFamilyPolicy: PreferDualStack"].map(str::to_owned));
         lines.push(format!("  selector: {{{SERVICE_LABEL}: {}}}", text(service)));
@@ -157,6 +159,13 @@ impl Workload {
         }
         lines
     }
+}
+
+/// The line with the first share. It is a comment if the new pods may replace the other providers in a rolling update,
+/// because the last old pod would then get all calls.
+fn traffic(prefix: &str, options: &ManifestOptions) -> String {
+    let comment = if options.is_outside { "" } else { "# " };
+    format!("{comment}{prefix}traffic: \"0%\"")
 }
 
 fn annotation(name: &str, value: &str) -> String {

@@ -8,7 +8,7 @@ use zoobridge_core::manifest::{
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publish::Roots;
 
-use super::View;
+use super::{Location, View};
 use crate::registry::{Directory, Hidden, Owner};
 
 /// The manifest on an application's page, with the default of each option.
@@ -55,6 +55,7 @@ impl<'m> View<'m> {
             // The bridge's root of each format comes first, and the last insertion wins.
             roots: Roots(self.sources.roots.iter().rev().cloned().collect()),
             staging: self.sources.staging().cloned(),
+            is_outside: self.runs_only_outside(application),
             ..ManifestOptions::default()
         };
         let command = command(application, &options);
@@ -68,6 +69,18 @@ impl<'m> View<'m> {
                 ManifestCard { command, obstacle, notes: Vec::new(), objects: None, values: None }
             }
         })
+    }
+
+    /// Whether every provider of the application is known to run outside the cluster.
+    fn runs_only_outside(&self, application: &str) -> bool {
+        let directories = || self.registry.names.values().flatten();
+        if self.registry.hides(Hidden::Names) || directories().any(|directory| directory.hides_providers) {
+            return false;
+        }
+        directories()
+            .flat_map(|directory| directory.providers.iter())
+            .filter(|provider| provider.process.application == application)
+            .all(|provider| self.locate(&provider.process).0 == Location::Outside)
     }
 
     fn own_registrations(
@@ -106,6 +119,9 @@ fn command(application: &str, options: &ManifestOptions) -> String {
     }
     if let Some(root) = options.staging.as_ref().filter(|root| root.as_str() != DEFAULT_STAGING) {
         words.extend(["--staging-root".to_owned(), root.to_string()]);
+    }
+    if options.is_outside {
+        words.push("--outside".to_owned());
     }
     words.extend(application.starts_with('-').then(|| "--".to_owned()));
     words.push(application.to_owned());

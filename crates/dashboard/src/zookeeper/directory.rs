@@ -231,7 +231,7 @@ impl Round<'_> {
         let (registers, kind) = if context.name.starts_with(BUILT_IN) {
             (Registers::Other, RegistrationKind::Other)
         } else {
-            (Registers::Interfaces, RegistrationKind::of_url(protocol, release))
+            (Registers::Interfaces, RegistrationKind::of_url(path.name(), release))
         };
         let offer = Offer {
             settings: ProviderSettings::of_url(&context.overrides, &registered, path.name()),

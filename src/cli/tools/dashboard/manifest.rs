@@ -4,7 +4,7 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use zoobridge_core::adopt::yaml;
 use zoobridge_core::format::{Format, printable};
 use zoobridge_core::manifest::{DEFAULT_STAGING, MAX_NAME_LENGTH, Manifest, ManifestOptions, Obstacle};
@@ -49,6 +49,9 @@ pub(in crate::cli) struct Args {
     /// The bridge's `paths.staging`.
     #[arg(long, value_name = "PATH", default_value = DEFAULT_STAGING, value_parser = staging_root)]
     staging_root: ZnodePath,
+    /// All providers run outside the cluster, so let the pods begin at 0 % of the calls. Without it, that line is a comment.
+    #[arg(long)]
+    outside: bool,
     /// Let each Dubbo pod register its node's address, for consumers that cannot reach pods.
     #[arg(long)]
     host_ports: bool,
@@ -88,12 +91,17 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         name: args.name,
         image: args.image,
         port: args.port,
+        is_outside: args.outside,
         has_host_ports: args.host_ports,
         is_old_kubernetes: args.old_kubernetes,
         shows_metadata: true,
     };
     let application = args.application;
     let Manifest { notes, objects, values } = dashboard.query(|view| {
+        ensure!(
+            !options.is_outside || !is_published(view, &application),
+            "omit --outside: a bridge publishes pods of {application} already, and 0 % would take away their calls"
+        );
         view.manifest(&application, &options).map_err(|obstacle| {
             let hint =
                 if obstacle == Obstacle::NotRegistered { hint(view, &application) } else { String::new() };
@@ -112,9 +120,13 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+fn is_published(view: &View<'_>, application: &str) -> bool {
+    view.details(Kind::Application, application).counts.published > 0
+}
+
 /// Further lines for an application without a registration of its own.
 fn hint(view: &View<'_>, application: &str) -> String {
-    if view.details(Kind::Application, application).counts.published > 0 {
+    if is_published(view, application) {
         return "\nA bridge publishes it already.".to_owned();
     }
     let matches = view.search(application).matches.into_iter();
