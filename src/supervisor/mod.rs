@@ -255,7 +255,8 @@ impl Ensemble {
         );
         let sources = self.config.export_sources();
         let bridge = bridge.with_policy(self.config.policy).with_groups(self.config.groups_here());
-        let mut bridge = bridge.with_exports(sources.clone());
+        let mut bridge =
+            bridge.with_exports(sources.clone()).checking_import_requests(self.config.imports.clone());
         if self.config.readiness_gates {
             bridge = bridge.opening_gates(self.registered.clone());
         }

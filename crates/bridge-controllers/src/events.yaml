@@ -11,6 +11,8 @@ services:
     meaning: >-
       An annotation has an invalid value, or the Service has too many views. The last known good request stays
       published. A name with a semicolon is published as it is. On a pod, the Event is about `zoobridge.io/strict`.
+      A `zoobridge.io/import` that [has no effect](../guides/call-a-vm.md#use-a-name-in-your-own-namespace) only raises
+      this Event.
     remedy: Correct the [annotation](annotations.md).
   - reason: UnknownAnnotation
     meaning: There is no such annotation below `zoobridge.io/`.

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use zoobridge_core::exports::{ExportSources, RegistrationRoots};
 use zoobridge_core::groups::Groups;
+use zoobridge_core::import::Import;
 use zoobridge_core::model::AddressKind;
 use zoobridge_core::publish::Roots;
 use zoobridge_core::publisher::{Audit, Exports, Leading, Planner, PublishGuard, REPORT_AFTER};
@@ -36,6 +37,7 @@ pub struct Bridge {
     roots: Roots,
     groups: Groups,
     sources: ExportSources,
+    imports: Option<Vec<Import>>,
     policy: Policy,
     audit: Audit,
     pool: PoolStart,
@@ -87,6 +89,7 @@ impl Bridge {
             roots,
             groups: Groups::default(),
             sources: ExportSources::default(),
+            imports: None,
             policy: Policy::default(),
             audit: Audit::every(audit),
             pool,
@@ -107,6 +110,13 @@ impl Bridge {
     #[must_use]
     pub fn with_exports(self, sources: ExportSources) -> Self {
         Bridge { sources, ..self }
+    }
+
+    /// Warns about each `zoobridge.io/import` that has no effect with these imports, which are those of all ensembles.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn checking_import_requests(self, imports: Vec<Import>) -> Self {
+        Bridge { imports: Some(imports), ..self }
     }
 
     /// Restricts the bridge to what this policy allows.
@@ -155,6 +165,7 @@ impl Bridge {
             roots,
             groups,
             sources,
+            imports,
             policy,
             audit,
             pool,
@@ -214,8 +225,12 @@ impl Bridge {
             exports,
             began_ms,
         });
-        let reporter =
-            Reporter::new(instruments.events(client.clone()), pool.clone(), client.default_namespace());
+        let reporter = Reporter::new(
+            instruments.events(client.clone()),
+            pool.clone(),
+            client.default_namespace(),
+            imports,
+        );
         let gates = Gates::new(client.clone(), instruments.ensemble.clone(), registered.unwrap_or_default());
         let mut leader = WatchingLeader::new(
             standby,

@@ -18,6 +18,7 @@ mod early_removal;
 mod gates;
 mod groups;
 mod history;
+mod import_requests;
 mod in_memory_tree;
 mod metrics;
 mod overview;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use zoobridge_core::exports::UnselectedPods;
 use zoobridge_core::guard::HoldKind;
+use zoobridge_core::import::Import;
 use zoobridge_core::model::{GatedPod, Known, MemberSource, Members, Service, ServiceKey};
 use zoobridge_core::owner::Owner;
 use zoobridge_core::problem::{ObjectReference, Problem, reference};
@@ -16,6 +17,7 @@ use zoobridge_io::replica::pod_name;
 use zoobridge_io::zookeeper::{FailedWrite, Pool};
 
 use super::groups;
+use super::import_requests::ImportRequests;
 use super::warnings::warnings;
 use crate::report::{Events, HoldReporter, Problems};
 
@@ -23,6 +25,8 @@ use crate::report::{Events, HoldReporter, Problems};
 pub(super) struct Reporter {
     pub(super) events: Events,
     pool: Pool,
+    /// `None` if the imports are unknown.
+    import_requests: Option<ImportRequests>,
     holds: [HoldReporter; 2],
     /// The pod of this process, for Events about the bridge itself.
     own_pod: ServiceKey,
@@ -36,7 +40,8 @@ pub(super) struct Reporter {
 
 impl Reporter {
     /// `namespace` is that of this process.
-    pub(super) fn new(events: Events, pool: Pool, namespace: &str) -> Self {
+    pub(super) fn new(events: Events, pool: Pool, namespace: &str, imports: Option<Vec<Import>>) -> Self {
+        let import_requests = imports.map(|imports| ImportRequests::new(imports, &events));
         let name = pod_name();
         let holds =
             [HoldKind::Rules, HoldKind::Endpoints].map(|kind| HoldReporter::new(kind, &pool, &events));
@@ -44,12 +49,25 @@ impl Reporter {
         let failing = Problems::new(&events);
         let unselected = Problems::new(&events);
         let own_pod = ServiceKey::new(namespace, &name);
-        Reporter { events, pool, holds, own_pod, refused, failing, unselected, missing: BTreeSet::new() }
+        Reporter {
+            events,
+            pool,
+            import_requests,
+            holds,
+            own_pod,
+            refused,
+            failing,
+            unselected,
+            missing: BTreeSet::new(),
+        }
     }
 
     /// Reports an owner that was planned. `is_written` is whether nothing of that plan remains to be written. Forgets an
     /// owner that no longer exists.
     pub(super) fn planned(&mut self, owner: &Owner, is_written: bool, planner: &mut Planner, store: &Store) {
+        if let (Some(requests), Some(key)) = (&mut self.import_requests, owner.service()) {
+            requests.check(key, store, planner.rules());
+        }
         let changed = planner.take_refusals(owner);
         if let Some((before, now)) = &changed {
             now.difference(before).for_each(|refusal| self.events.metrics().refusals.inc(refusal.reason()));

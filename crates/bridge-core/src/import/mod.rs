@@ -36,6 +36,7 @@ mod ports;
 mod problem;
 mod reason;
 mod registry;
+mod request;
 mod resolved;
 mod restore;
 mod service;
@@ -65,6 +66,7 @@ pub use loss::{KeptEndpoints, Loss, LossContext, WrittenEndpoint, WrittenEndpoin
 pub use planner::{EmptyImport, ImportPlanner, LeaseCheck};
 pub use pods::PodSlice;
 pub use problem::service_reference;
+pub use request::ineffective_request;
 pub use resolved::Lookup;
 pub use restore::{has_registered_since, revived};
 pub use service_details::{PortDetails, PortOrigin, ServiceDetails};

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use kube::runtime::watcher;
 use litemap::LiteMap;
 use zoobridge_core::exports::{ExportSources, PodOptions, RunningPod};
+use zoobridge_core::import::IMPORT_ANNOTATION;
 use zoobridge_core::model::{
     GatedPod, Kind, Known, MemberSource, Members, Nodes, Origin, PodId, Service, ServiceKey, Slice,
 };
@@ -85,6 +86,8 @@ pub struct Store {
     annotations: Option<PodAnnotations>,
     /// The Services that have a `deletionTimestamp`.
     being_deleted: BTreeSet<ServiceKey>,
+    /// The values of [`IMPORT_ANNOTATION`], which is no part of a [`Service`].
+    requested_imports: HashMap<ServiceKey, String>,
     /// The slices that list each pod as not serving.
     not_serving: BTreeSet<(PodId, ServiceKey)>,
     skipped: u64,
@@ -284,6 +287,13 @@ impl Store {
         self.being_deleted.contains(key)
     }
 
+    /// The import that the Service's annotation names.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn requested_import(&self, key: &ServiceKey) -> Option<&str> {
+        self.requested_imports.get(key).map(String::as_str)
+    }
+
     /// The Service's slices with their versions, as far as the watches have reported them.
     pub fn slices_of(&self, key: &ServiceKey) -> impl Iterator<Item = (&Slice, &Origin)> + use<'_> {
         let slices = self.entries.get(key).into_iter().flat_map(|entry| entry.slices.values());
@@ -329,6 +339,10 @@ impl Store {
                 match object.metadata.known.deletion_timestamp {
                     Some(_) => self.being_deleted.insert(key.clone()),
                     None => self.being_deleted.remove(&key),
+                };
+                match object.metadata.known.annotations.as_ref().and_then(|all| all.get(IMPORT_ANNOTATION)) {
+                    Some(import) => self.requested_imports.insert(key.clone(), import.clone()),
+                    None => self.requested_imports.remove(&key),
                 };
                 match decode::service(&object) {
                     Ok(service) => return Ok(self.service_is(service)),
@@ -539,6 +553,7 @@ impl Store {
 
     fn remove_service(&mut self, key: &ServiceKey) {
         self.being_deleted.remove(key);
+        self.requested_imports.remove(key);
         if let Some(entry) = self.entries.get_mut(key) {
             entry.service = None;
         }
