@@ -110,8 +110,8 @@ enum Command {
     Doctor(tools::SummaryArgs),
     /// Explains for each endpoint of a Service whether and why it is published, and which rule grants it.
     ///
-    /// For an imported Service it explains each instance, and for a binding each key. If ZooKeeper is unavailable, it
-    /// prints what Kubernetes and the rules say.
+    /// It also lists the Service's unready pods. For an imported Service it explains each instance, and for a binding
+    /// each key. If ZooKeeper is unavailable, it prints what Kubernetes and the rules say.
     ///
     /// For an interface, an application or an address, it reads the whole registry, and prints the providers and callers
     /// that `dashboard` shows.
@@ -120,6 +120,7 @@ enum Command {
         "explain com.acme.OrderService",
         "explain 10.0.0.7 --server zk1.example:2181",
         "explain -n shop svc/orders",
+        "explain -n shop deploy/orders",
         "explain -n shop configmap/orders",
     ]))]
     Explain(tools::ExplainArgs),

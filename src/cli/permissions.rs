@@ -30,6 +30,12 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const CONCURRENT_REVIEWS: usize = 16;
 /// Stands for the bridge's namespace while that is unknown. Only a cluster-wide grant then counts.
 const UNKNOWN_NAMESPACE: &str = "";
+const EXEC: &str = "pods/exec";
+/// It precedes the error, because no option or role that the error names can help an application team.
+const FOR_TEAMS: &str = "as an application team, use these commands, which need no access to the bridge:
+  `kubectl describe service NAME` shows what the bridge has published or refused
+  `zoobridge explain APPLICATION --server HOST:2181` shows the providers that consumers find
+For the bridge's administrators: ";
 const GET: &[&str] = &["get"];
 const LIST: &[&str] = &["list"];
 
@@ -51,7 +57,9 @@ impl ToolAccess {
         }
         match tokio::time::timeout(TIMEOUT, self.missing()).await {
             Ok(Ok(missing)) if !missing.is_empty() => {
-                anyhow!("{}\n{}", with_causes(error.as_ref()), describe(&missing))
+                let lacks_relay = missing.iter().any(|permission| permission.resource == EXEC);
+                let for_teams = if lacks_relay { FOR_TEAMS } else { "" };
+                anyhow!("{for_teams}{}\n{}", with_causes(error.as_ref()), describe(&missing))
             }
             _ => error,
         }
@@ -126,7 +134,7 @@ fn list((group, resource): (&'static str, &'static str), namespace: Option<&str>
 fn of_relay(namespace: &str) -> [Permission; 3] {
     let [deployments, pods] =
         [("apps", "deployments"), ("", "pods")].map(|resource| list(resource, Some(namespace)));
-    let exec = Permission { resource: "pods/exec", verbs: &["get", "create"], ..pods.clone() };
+    let exec = Permission { resource: EXEC, verbs: &["get", "create"], ..pods.clone() };
     [deployments, pods, exec]
 }
 
@@ -154,8 +162,7 @@ fn describe(missing: &[Permission]) -> String {
     }
     lines.push(
         "The chart's value rbac.administrator creates roles for the tools; see docs/reference/permissions.md#the-tools. \
-         They are not for application teams, because pods/exec allows writing to ZooKeeper as the bridge. A team finds \
-         the state of its Service with `kubectl describe service`."
+         They are not for application teams, because pods/exec allows writing to ZooKeeper as the bridge."
             .to_owned(),
     );
     lines.join("\n")

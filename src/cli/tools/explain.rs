@@ -1,5 +1,8 @@
 //! `zoobridge explain`: why each endpoint of a Service is published or not, and who provides a registered name.
 
+mod unready;
+mod workload;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
@@ -9,13 +12,15 @@ use kube::Client;
 use serde::Serialize;
 use zoobridge_controllers::publish::{StoredRefusal, Summary};
 use zoobridge_core::format::printable;
+use zoobridge_core::import::ineffective_request;
 use zoobridge_core::model::{Known, MemberSource, ServiceKey, ZnodePath, is_label};
-use zoobridge_core::publish::{EndpointOutcome, Refused, Roots};
+use zoobridge_core::publish::{EndpointOutcome, Refused};
 use zoobridge_core::verdict::Verdict;
 use zoobridge_dashboard::view::Details;
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::zookeeper::{FailedWrite, ForeignZnode, stored_failures};
 
+use self::unready::UnreadyPod;
 use super::bindings::{self, Bound};
 use super::dashboard::{self, RegistryOptions};
 use super::ignored::{self, Ignored};
@@ -24,11 +29,11 @@ use super::kept::KeptZnode;
 use super::members::explain_members;
 use super::observed::ObservedState;
 use super::output::{Output, json};
-use super::selection::{self, BoundObject, Selected};
+use super::selection::{self, BoundObject, Selected, WorkloadKind};
 use super::table::table;
 use super::verdicts::Evidence;
 use super::{ToolOptions, ToolResult, terminal};
-use crate::cli::kubernetes;
+use crate::cli::kubernetes::{current_namespace, kubernetes};
 use crate::config::Config;
 
 // The command line of `explain`.
@@ -38,15 +43,15 @@ pub(in crate::cli) struct Args {
     common: ToolOptions,
     /// `[NAMESPACE/]SERVICE`, an interface, an application or an address. `nodes` and `lease/NAMESPACE/NAME` stand for
     /// the members of groups, `configmap/NAMESPACE/NAME` and `secret/NAMESPACE/NAME` for bindings. With -n, leave out the
-    /// namespace.
+    /// namespace. `pod/NAME` and `deployment/NAME` stand for the Service that selects them.
     #[arg(id = "service", value_name = "NAME", value_parser = name)]
     name: String,
     /// The object that the name can stand for.
     #[arg(skip)]
     selected: Option<Selected>,
-    /// Whether the name has no namespace, so that it can also be an application.
+    /// The value of `-n`.
     #[arg(skip)]
-    is_bare: bool,
+    within_namespace: Option<String>,
     /// Look for the name only in the registry, even if a Service could have it.
     #[arg(long)]
     registered: bool,
@@ -69,7 +74,8 @@ enum Answer {
 #[error("there is no Service {0}")]
 struct NoService(ServiceKey);
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct Explanation {
     pub(super) service: String,
     /// Whether it was imported from ZooKeeper.
@@ -86,6 +92,11 @@ pub(super) struct Explanation {
     /// Whether callers find its providers. Only a published or imported Service has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) verdict: Option<Verdict>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) unready_pods: Vec<UnreadyPod>,
+    /// Why its `zoobridge.io/import` has no effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) ineffective_import: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -125,8 +136,13 @@ impl Args {
         {
             self.selected = Some(selection::resolved(&selected, namespace).await?);
         }
-        self.is_bare = namespace.is_none() && !self.name.contains('/');
+        self.within_namespace = namespace.map(str::to_owned);
         Ok(())
+    }
+
+    /// Whether the name has no namespace, so that it can also be an application.
+    fn is_bare(&self) -> bool {
+        self.within_namespace.is_none() && !self.name.contains('/')
     }
 }
 
@@ -166,19 +182,20 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         Selected::Key(key) => key,
         Selected::Object(object) => return explain_bindings(object, &args.common, &meant, &client).await,
     };
-    let of = async |config: &Config| {
+    let of_key = async |config: &Config, key: &ServiceKey| {
         let (observed, why) = ObservedState::read_about(config, &client, &namespace, key, args.full).await?;
         let result = match MemberSource::of(key) {
             Some(source) => explain_members(&source, config, &observed),
             None => {
                 let verdict = Evidence::about(config, &client, &observed, key).await?;
-                explain(key, &config.roots()?, &observed, verdict)
+                let unready_pods = unready::read(&client, &observed.store, key).await;
+                explain(key, config, &observed, verdict, unready_pods)
             }
         };
         let is_large = observed.is_partial;
         drop(observed);
         match result {
-            Err(error) if args.is_bare && error.is::<NoService>() => {
+            Err(error) if args.is_bare() && error.is::<NoService>() => {
                 if is_large {
                     bail!("{error}; for an application, add --registered, outside the bridge's pod");
                 }
@@ -189,6 +206,17 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
                 let problems = why.iter().map(|why| with_causes(why.as_ref())).collect();
                 Ok(ToolResult { what: Answer::Service(Box::new(what)), differs, problems })
             }
+        }
+    };
+    let of = async |config: &Config| {
+        // A namespace can be named `deploy`, so a Service of that name comes first.
+        let result: anyhow::Result<_> = of_key(config, key).await;
+        match (result, WorkloadKind::parse(&key.namespace)) {
+            (Err(error), Some(kind)) if error.is::<NoService>() && args.name == key.to_string() => {
+                let namespace = args.within_namespace.clone().map_or_else(current_namespace, Ok)?;
+                of_key(config, &workload::service_of(&client, kind, &namespace, &key.name).await?).await
+            }
+            (result, _) => result,
         }
     };
     args.common.each(&meant, of, print).await
@@ -221,10 +249,12 @@ async fn explain_bindings(
 
 fn explain(
     key: &ServiceKey,
-    roots: &Roots,
+    config: &Config,
     observed: &ObservedState,
     verdict: Option<Verdict>,
+    unready_pods: Vec<UnreadyPod>,
 ) -> anyhow::Result<ToolResult<Explanation>> {
+    let roots = config.roots()?;
     let import = Imported::of(key, &observed.imports).map(|import| import.with_hold(&observed.records));
     let explained = observed.dry_run.explain(&observed.store, key);
     let mut kept = KeptZnode::all(observed);
@@ -304,8 +334,21 @@ fn explain(
     let service = key.to_string();
     let publications = publications.collect();
     let ignored = observed.dry_run.ignored(&observed.store, key);
-    let explanation =
-        Explanation { service, imported, publications, refusals, kept, import, ignored, verdict };
+    let requested_import = observed.store.requested_import(key);
+    let ineffective_import =
+        requested_import.and_then(|name| ineffective_request(key, name, &config.imports));
+    let explanation = Explanation {
+        service,
+        imported,
+        publications,
+        refusals,
+        kept,
+        import,
+        ignored,
+        verdict,
+        unready_pods,
+        ineffective_import,
+    };
     Ok(explanation.into())
 }
 
@@ -369,9 +412,12 @@ fn self_registered_state(path: ZnodePath) -> (Option<bool>, String, Option<Strin
     )
 }
 
-fn human(
-    Explanation { service, imported, publications, refusals, kept, import, ignored, verdict }: &Explanation,
-) -> std::io::Result<()> {
+fn human(explanation: &Explanation) -> std::io::Result<()> {
+    let Explanation { service, imported, publications, refusals, kept, import, ignored, verdict, .. } =
+        explanation;
+    if let Some(message) = &explanation.ineffective_import {
+        terminal::line(&printable(message))?;
+    }
     if let Some(import) = import {
         explain_import(import)?;
     } else if *imported {
@@ -379,7 +425,7 @@ fn human(
             "{service} was imported from ZooKeeper; its annotation zoobridge.io/source has the source"
         ))?;
     } else if publications.is_empty() && refusals.is_empty() && kept.is_empty() && ignored.is_empty() {
-        explain_unpublished(service, verdict.is_some())?;
+        explain_unpublished(explanation)?;
     }
     for Publication { format, view, name, directory, rule, endpoints } in publications {
         let directory = printable(directory.as_deref().unwrap_or("no directory: the format has no root"));
@@ -394,7 +440,7 @@ fn human(
             .map(|e| [format!("  {}", e.address), yes(e.published), e.because.clone()])
             .collect();
         table(["  ADDRESS", "PUBLISHED", "BECAUSE"], &rows)?;
-        if rows.is_empty() {
+        if rows.is_empty() && explanation.unready_pods.is_empty() {
             terminal::line("  it has no endpoints: check that the Service's selector matches running pods")?;
         }
     }
@@ -403,6 +449,7 @@ fn human(
     for kept in kept.iter().filter(|kept| !shown.contains(&kept.path)) {
         terminal::line(&format!("{} is {}", printable(&kept.path), kept.describe()))?;
     }
+    unready::print(&explanation.unready_pods)?;
     ignored::print(ignored)?;
     for Refused { reason, message } in refusals {
         terminal::line(&format!("refused ({reason}): {}", printable(message)))?;
@@ -413,8 +460,12 @@ fn human(
 }
 
 /// Explains a Service without any publication or refusal.
-fn explain_unpublished(service: &str, has_verdict: bool) -> std::io::Result<()> {
-    let why = if has_verdict {
+fn explain_unpublished(
+    Explanation { service, verdict, unready_pods, .. }: &Explanation,
+) -> std::io::Result<()> {
+    let why = if verdict.is_some() && !unready_pods.is_empty() {
+        "has pods that are not ready, and publishes nothing. Check them with `kubectl describe pod` and `kubectl logs`:"
+    } else if verdict.is_some() {
         "publishes nothing. With zoobridge.io/exports, check that its selector matches ready pods; otherwise it needs \
          the annotation of a format"
     } else {

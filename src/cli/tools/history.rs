@@ -11,13 +11,13 @@ use serde::Serialize;
 use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
 use zoobridge_controllers::report::{HistoryEntry, HistoryWrite, Verb};
-use zoobridge_core::model::ZnodePath;
+use zoobridge_core::model::{ServiceKey, ZnodePath};
 use zoobridge_core::publish::Cause;
 use zoobridge_io::zookeeper::{Own, ServiceHash, read_last_expiry};
 
 use super::OneArgs;
 use super::observed::session;
-use super::selection::Selected;
+use super::selection::{Selected, advice_for_registered_name};
 use super::table::table;
 use crate::config::Config;
 
@@ -54,13 +54,12 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let Selected::Key(service) = service else {
         anyhow::bail!("bindings have a separate history; run `zoobridge config log BINDING`");
     };
-    let service = service.to_string();
     let since = match since {
         Some(since) => Timestamp::now().checked_sub(since)?,
         None => Timestamp::MIN,
     };
     let about = async |config: &Config| {
-        let mut history = history(&service, since, config).await?;
+        let mut history = history(&service.to_string(), since, config).await?;
         let first = history.len() - last.unwrap_or(usize::MAX).min(history.len());
         Ok(history.split_off(first).into())
     };
@@ -122,10 +121,14 @@ async fn last_expiry_in_history(
     Ok(None)
 }
 
-fn human(service: &str, is_whole: bool, history: &[Entry]) -> std::io::Result<()> {
+fn human(service: &ServiceKey, is_whole: bool, history: &[Entry]) -> std::io::Result<()> {
     if history.is_empty() {
+        if let Some(advice) = advice_for_registered_name(service) {
+            return super::terminal::line(&advice);
+        }
         let why = if is_whole {
-            "the bridge has written nothing for it, or the record has been pruned"
+            "the bridge has written nothing for a Service of that name, or the record has been pruned; `zoobridge \
+             explain` finds the Service of an application, a pod or a Deployment"
         } else {
             "the bridge has written nothing for it in this period"
         };

@@ -76,17 +76,7 @@ pub(super) fn explain_members(
     let refusals = refusals.into_iter().flatten().map(Refused::from);
     let refusals = refusals.chain(super::explain::failing_writes(&key, false, observed));
     let refusals = refusals.chain(missing_holder(source, &observed.store)).collect();
-    Ok(Explanation {
-        service: key.to_string(),
-        imported: false,
-        verdict: None,
-        publications,
-        refusals,
-        kept: Vec::new(),
-        import: None,
-        ignored: Default::default(),
-    }
-    .into())
+    Ok(Explanation { service: key.to_string(), publications, refusals, ..Explanation::default() }.into())
 }
 
 /// Why the groups of a Lease are empty, if it does not exist or has no holder.

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Service;
 use kube::Api;
 use kube::api::ListParams;
 use zoobridge_core::bindings::Binding;
-use zoobridge_core::model::{MemberSource, ServiceKey};
+use zoobridge_core::model::{MemberSource, ServiceKey, is_label};
 
 use super::ToolOptions;
 use super::terminal::error_line;
@@ -55,6 +55,24 @@ pub(super) struct BoundObject {
     name: String,
 }
 
+/// A kind of object that `explain` accepts in place of its Service.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum WorkloadKind {
+    Pod,
+    Deployment,
+}
+
+impl WorkloadKind {
+    /// Reads the names that kubectl accepts and prints.
+    pub(super) fn parse(word: &str) -> Option<Self> {
+        match word {
+            "po" | "pod" | "pods" => Some(WorkloadKind::Pod),
+            "deploy" | "deployment" | "deployments" | "deployment.apps" => Some(WorkloadKind::Deployment),
+            _ => None,
+        }
+    }
+}
+
 impl BoundObject {
     fn new(kind: &str, namespace: &str, name: &str) -> Self {
         BoundObject { kind: kind.to_lowercase(), namespace: namespace.to_owned(), name: name.to_owned() }
@@ -76,6 +94,11 @@ impl SomeArgs {
     pub(in crate::cli) async fn qualify(&mut self, namespace: Option<String>) -> anyhow::Result<()> {
         for selected in &mut self.services {
             *selected = resolved(selected, namespace.as_deref()).await?;
+            if let Selected::Key(key) = selected
+                && let Some(advice) = advice_for_registered_name(key)
+            {
+                error_line(&format!("note: {advice}"))?;
+            }
         }
         self.within_namespace = namespace;
         Ok(())
@@ -136,6 +159,21 @@ impl OneArgs {
         self.service = resolved(&self.service, namespace).await?;
         Ok(())
     }
+}
+
+/// What to run instead, if no Service can have this name. It is then probably an interface or an address.
+pub(super) fn advice_for_registered_name(key: &ServiceKey) -> Option<String> {
+    if is_label(&key.name) || MemberSource::of(key).is_some() {
+        return None;
+    }
+    // The name becomes part of a command that is meant to be copied.
+    let is_plain = key.name.chars().all(|c| c.is_ascii_alphanumeric() || "._-:".contains(c));
+    let argument = if is_plain { &*key.name } else { "NAME" };
+    Some(format!(
+        "run `zoobridge explain {argument}` for the providers, Services and history of a registered name; this command \
+         takes a Service, and none can be named {:?}",
+        key.name
+    ))
 }
 
 /// Parses a name. Without a namespace it must still be [`qualified`].

@@ -1,0 +1,99 @@
+"""What the tools and the Events tell a reader who has asked the wrong way, or whose pods have crashed."""
+
+import json
+
+import pytest
+
+from e2e.dashboard import Registry
+from framework.process import attempt, eventually
+from framework.zookeeper import children
+
+INTERFACE = "com.acme.OrderService"
+PROVIDERS = f"/dubbo/{INTERFACE}/providers"
+
+
+@pytest.fixture
+def tool(zoobridge, processes, server, api):
+    """Runs a command beside a bridge without imports, and returns all that it has printed."""
+    rule = {"formats": ["dubbo", "spring"], "names": ["*"], "parameters": ["*"], "shared": True}
+    config = {"zookeeper": {"connect": server.address}, "paths": {"staging": "/staging"}, "http": {"address": "127.0.0.1:0"}}
+    path = processes.directory / "zoobridge.yaml"
+    path.write_text(json.dumps(config | {"rules": [rule]}))
+    processes.start("bridge", zoobridge, "run", "--config", path)
+
+    def run(*arguments, code=0):
+        done = attempt(zoobridge, *arguments, "--config", path)
+        print(done.stderr + done.stdout)
+        assert done.returncode == code
+        return done.stderr + done.stdout
+
+    return run
+
+
+def add_crashed_pod(api, name, app):
+    path = f"api/v1/namespaces/default/pods/{name}"
+    metadata = {"name": name, "labels": {"app": app}}
+    api.apply(path, "v1", "Pod", metadata, spec={"containers": [{"name": "main"}]})
+    container = {"name": "main", "ready": False, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}
+    api.apply(f"{path}/status", "v1", "Pod", metadata, status={"podIP": "10.244.0.1", "containerStatuses": [container]})
+
+
+def test_explain_lists_crashed_pods_and_finds_their_service(api, tool):
+    api.service({"exports": "registration", "dubbo": ""})
+    assert "check that its selector" in tool("explain", "default/orders")
+    add_crashed_pod(api, "orders-1", "orders")
+    add_crashed_pod(api, "other-1", "other")
+    text = tool("explain", "default/orders")
+    assert "orders-1 10.244.0.1 container main: CrashLoopBackOff" in " ".join(text.split())
+    assert text.startswith("default/orders has pods that are not ready") and "selector" not in text
+    assert [pod["name"] for pod in json.loads(tool("explain", "orders", "-o=json"))["unreadyPods"]] == ["orders-1"]
+
+    assert tool("explain", "pod/orders-1") == f"note: the Service default/orders selects the Pod default/orders-1\n{text}"
+    assert "no Service selects the Pod default/other-1" in tool("explain", "pod/other-1", code=1)
+    assert "there is no Pod shop/orders-1" in tool("explain", "pod/orders-1", "-n=shop", code=1)
+    api.name = "canary"
+    api.service({"dubbo": INTERFACE})
+    assert "explain default/canary\n  zoobridge explain default/orders" in tool("explain", "pod/orders-1", code=1)
+
+    api.apply("api/v1/namespaces/pod", "v1", "Namespace", {"name": "pod"})
+    api.namespace, api.name = "pod", "orders-1"
+    api.service({})
+    assert tool("explain", "pod/orders-1").startswith("pod/orders-1 does not request publication")
+
+
+def test_commands_for_services_send_an_interface_to_explain(api, server, tool):
+    api.service({"dubbo": INTERFACE, "port": "dubbo"})
+    api.ready(["10.244.0.1"])
+    registry = Registry(server.address)
+    eventually("it is published", lambda: children(registry.client, PROVIDERS))
+    advice = f"run `zoobridge explain {INTERFACE}`"
+    history = tool("history", INTERFACE)
+    assert history.startswith(advice) and "has written nothing" not in history
+    assert tool("verify", INTERFACE, "--within=0s", code=3).startswith(f"note: {advice}")
+    explained = tool("explain", INTERFACE)
+    assert "default/orders" in explained and "history" in explained
+
+
+def test_install_names_helm_and_not_uninstall(zoobridge):
+    done = attempt(zoobridge, "install", "--namespace", "zoobridge")
+    assert done.returncode == 2 and done.stderr.startswith("error: use Helm") and "uninstall" not in done.stderr
+    assert "'uninstall'" in attempt(zoobridge, "uninstal").stderr
+
+
+def test_an_import_annotation_without_effect_gets_an_event_and_is_no_refusal(api, tool):
+    def warnings(name):
+        events = api.request("GET", "api/v1/namespaces/default/events")["items"]
+        return [one["message"] for one in events if (one["type"], one["involvedObject"]["name"]) == ("Warning", name)]
+
+    api.service({"dubbo": INTERFACE, "port": "dubbo", "import": "legacy"})
+    api.ready(["10.244.0.1"])
+    (message,) = eventually("the published Service has a Warning", lambda: warnings("orders"))
+    assert "has no effect: this bridge has no imports" in message
+    assert "no differences: 1 endpoint seen" in tool("verify", "orders")
+    assert json.loads(tool("explain", "orders", "-o=json"))["refusals"] == []
+
+    api.name = "billing"
+    api.service({})
+    api.service({"import": "legacy"})
+    assert eventually("a Service that asks for nothing else has it too", lambda: warnings("billing")) == [message]
+    assert tool("explain", "billing").startswith(message)
