@@ -71,6 +71,7 @@ nav:
           - tutorials/spring-cloud-migration.md
           - guides/application-chart.md
           - guides/exports.md
+          - guides/call-a-vm.md
       - On call:
           - operations/troubleshooting.md
           - runbook.md

@@ -62,6 +62,7 @@ UPGRADE_NOTES = "docs/operations/upgrade-notes.md"
 
 # test_guides.py runs these after INSTALL.
 ADDRESSES = "docs/guides/addresses.md"
+CALL_A_VM = "docs/guides/call-a-vm.md"
 CLUSTER_STATE = "docs/guides/cluster-state.md"
 CONFIGMAPS = "docs/guides/configmaps.md"
 CUSTOM_FORMATS = "docs/guides/custom-formats.md"

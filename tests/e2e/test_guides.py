@@ -2,19 +2,23 @@
 
 import base64
 import json
+import os
 import shutil
 
 import pytest
 from kazoo.exceptions import NoAuthError
 
 from e2e import pages
+from e2e.applications import NODE
 from e2e.first_steps import OLD_ZOOKEEPER, grant_the_name
 from e2e.registry import addresses, dubbo_urls, stats
 from e2e.running_chart import ORDERS
+from e2e.team import become_team, yaml_blocks
 from e2e.workloads import NAMESPACE
 from framework.kubernetes import items, kubectl, ready_set
 from framework.network import ip
 from framework.process import eventually
+from framework.programs import zoobridge
 from framework.zookeeper import Server, children, connect
 
 long = pytest.mark.long(name="tutorials")
@@ -86,6 +90,38 @@ def test_import_has_only_the_listed_names(guide, own_zookeeper):
     run_without(guide.open(pages.IMPORT), "Take over a Service")
     eventually("the Service has the VM", lambda: ready_set("legacy", "billing") == {VM})
     assert [service["metadata"]["name"] for service in items("services", "legacy")] == ["billing", "pay-cards"]
+
+
+@long
+def test_with_the_optional_values_a_team_needs_no_administrator(guide, own_zookeeper):
+    guide.run("Optional: let pods call VMs")
+    guide.run("Optional: let teams bind ConfigMaps")
+    become_team(guide)
+    register_vm(own_zookeeper, "/services/billing")
+    eventually("a later provider has a Service", lambda: ready_set("legacy", "billing") == {VM})
+    assert [(one["metadata"]["name"], one["spec"]["ports"][0]["port"]) for one in items("services", "legacy")] == [
+        ("billing", 8080)
+    ]
+
+    guide.open(pages.CALL_A_VM).run()
+    guide.run_block("sh", "", "kubectl -n shop annotate service billing zoobridge.io/import=legacy")
+    guide.run_block("sh", "retry", "kubectl -n shop describe service billing | grep 'BadAnnotation.*as NAME.legacy'")
+
+    guide.run_block("yaml", "orders.yaml", yaml_blocks(pages.CONFIGMAPS)[1])
+    guide.run_block("sh", "", "kubectl apply -f orders.yaml")
+    guide.run_block("sh", "retry", "kubectl -n shop describe configmap orders | grep Synced")
+    assert own_zookeeper.get("/config/shop.orders/orders.limit")[0] == b"20"
+
+    for command in ("status", "explain shop/orders", "verify"):
+        guide.run_block("sh", "exit 1", f"{zoobridge()} {command}")
+        first, describe, explain, *_ = guide.output.splitlines()
+        assert "as an application team" in first and "kubectl describe service" in describe and "--server" in explain
+    guide.run_block("sh", "", f"{zoobridge()} explain billing --server {NODE}:2181")
+    assert VM in guide.output
+
+    guide.environment["KUBECONFIG"] = os.environ["KUBECONFIG"]
+    guide.run_block("sh", "retry", f"{zoobridge()} explain -n shop deploy/orders")
+    guide.check_output("note: the Service shop/orders selects the Deployment shop/orders")
 
 
 @long
