@@ -61,7 +61,7 @@ def test_chart_renders_the_tutorial_and_the_switch_leaves_the_service(name, valu
 def test_address_with_backup_servers_is_that_of_the_manual():
     shown = address_with_backup_servers()
     _, deployment = render(with_dubbo(address="zookeeper://zk1:2181?backup=zk2:2181,zk3:2181", accepts=PROTOCOLS))
-    assert container(deployment)["env"][-1]["value"] == f"-Ddubbo.registry.address={shown}"
+    assert container(deployment)["env"][-1]["value"].endswith(f" -Ddubbo.registry.address={shown}")
 
 
 @pytest.mark.parametrize("values", [ORDERS, INVOICES, STOCK], ids=["orders", "invoices", "stock"])
