@@ -99,6 +99,7 @@ check_partitions() { marked; } # server: faults of five real members, judged by 
 check_outages() { marked; } # bridge: endpoints outlive the bridge, and long sessions delay no failover
 check_accidents() { marked -n 4; } # bridge: typos, restores and mass failures, while a Dubbo consumer calls
 check_first-steps() { marked -n 2; } # installation: from the image, by the chart, to a consumer and the dashboards
+check_dashboard() { marked; } # installation: in a browser, those on call, a team and the lead of a migration do their first tasks
 check_tutorials() { marked -n 2; } # installation: the tutorials for Dubbo, Spring Cloud and VMs end in real calls
 check_exports() { marked -n 3; } # bridge: Dubbo, Spring and Curator use exports from pod annotations and staged registrations
 check_manifests() { marked; } # bridge: fourteen Dubbo and Spring Cloud applications move with their printed manifests

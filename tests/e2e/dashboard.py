@@ -1,5 +1,6 @@
 """For tests of the dashboard. DASHBOARD_PICTURES=DIRECTORY saves screenshots."""
 
+import csv
 import json
 import os
 import re
@@ -23,9 +24,9 @@ class Registry:
     def url(self, interface, category, url, root="/dubbo"):
         return self.client.create(f"{root}/{interface}/{category}/{urllib.parse.quote_plus(url)}", ephemeral=True, makepath=True)
 
-    def provide(self, application, host, interface, more="", root="/dubbo"):
+    def provide(self, application, host, interface, more="", root="/dubbo", port=20880):
         return self.url(
-            interface, "providers", f"dubbo://{host}:20880/{interface}?application={application}&version=1.0.0{more}", root
+            interface, "providers", f"dubbo://{host}:{port}/{interface}?application={application}&version=1.0.0{more}", root
         )
 
     def consume(self, application, host, interface, version="1.0.0"):
@@ -81,13 +82,40 @@ class Page(Browser):
         self.press("/", text, Keys.ENTER)
         eventually(f"{text} opens {title}", lambda: self.text("h1") == title)
 
+    def shows_at_once(self, selector, *texts):
+        """On a laptop, without scrolling."""
+        self.resize(1366, 768)
+        self.shows(selector, *texts)
+        bottom = "return document.querySelector(arguments[0]).getBoundingClientRect().bottom + scrollY"
+        assert self.driver.execute_script(bottom, selector) <= 768, f"{selector} is not on the first screen"
+
+    def paste(self, text, title):
+        self.driver.find_element("id", "find").click()
+        self.driver.execute_cdp_cmd("Input.insertText", {"text": text})
+        self.press(Keys.ENTER)
+        eventually(f"{text} opens {title}", lambda: self.text("h1") == title)
+
+    def download(self, file):
+        """The rows of the page's CSV, which has the name of this file."""
+        self.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(file.parent)})
+        self.click("#csv", "")
+        lines = eventually("the table is saved", lambda: file.exists() and file.read_text("utf-8-sig").splitlines())
+        file.unlink()
+        return list(csv.DictReader(lines))
+
+    def check_both_languages(self, name):
+        for button, state, suffix in [("中文", "实时", "-zh"), ("English", "Live", "")]:
+            self.click("#language", button)
+            self.shows("#news", state)
+            self.check_layout(name + suffix)
+
     def check_layout(self, name):
         overflows = "return [...document.querySelectorAll('html, .card')].filter((one) => one.scrollWidth > one.clientWidth).length"
         for width in (390, 1200):
             self.resize(width, 400)
             assert not self.driver.execute_script(overflows), f"{name} is wider than {width}"
             if directory := os.environ.get("DASHBOARD_PICTURES"):
-                self.resize(width, self.driver.execute_script("return document.documentElement.scrollHeight"), 1.5)
+                self.resize(width, self.driver.execute_script("return Math.min(document.documentElement.scrollHeight, 2000)"), 1.5)
                 for scheme in ("dark", "light"):
                     self.prefer(scheme)
                     self.driver.save_screenshot(f"{directory}/{name}-{width}-{scheme}.png")

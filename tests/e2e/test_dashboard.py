@@ -1,6 +1,5 @@
 """`zoobridge dashboard` in Chromium, as JSON and on the command line."""
 
-import csv
 import json
 import os
 import re
@@ -9,6 +8,7 @@ import urllib.request
 
 import pytest
 from kazoo.security import OPEN_ACL_UNSAFE
+from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select
 
 from e2e import pages
@@ -49,7 +49,7 @@ def test_a_migration_in_a_browser(zoobridge, processes, demo):
     page.driver.get(demo.dashboard)
     page.shows("#applications tbody tr", "orders 1 problem 60% 3 – 2")
     page.shows("#applications", "billing 100% 2 – –", "inventory 40% – 2 3", "ledger 0% – – 2", "storefront Only a consumer")
-    page.shows("#problems", "No provider com.acme.CouponService Called by orders")
+    page.shows("#problems", "No provider", "ago com.acme.CouponService Called by orders")
     page.check_layout("overview")
     page.click("button", "Moving")
     eventually("the filter applies", lambda: "ledger" not in page.text("#applications"))
@@ -102,7 +102,7 @@ def test_a_registry_without_a_cluster_in_a_browser(zoobridge, processes):
     registry.provide(MARKUP, "10.0.0.8", LONG, f"&dubbo.tag={MARKUP}")
     registry.consume("网关", "10.0.0.9", LONG)
     registry.consume("网关", "10.0.0.9", "a.Gone")
-    page.shows("main", "Location unknown 2", "No provider a.Gone Called by 网关")
+    page.shows("main", "Location unknown 2", "No provider", "a.Gone Called by 网关")
     page.check_layout("no-cluster")
     page.click("#applications a", MARKUP)
     page.click("#names a", LONG)
@@ -152,7 +152,7 @@ def test_follows_a_registry_with_one_time_watches(zoobridge, processes, kind):
     registry.url("a.Overridden", "configurators", "override://10.0.0.1:20880/a.Overridden?version=1.0.0&disabled=true")
     rule = b"configs: [{side: provider, parameters: {disabled: true}}]"
     client.create("/dubbo/config/dubbo/a.Ruled:1.0.0:.configurators", rule, makepath=True)
-    dashboard.has_problems(dict.fromkeys(["a.Overridden", "a.Ruled", "eu/carts"], "NoReadyProvider"))
+    dashboard.has_problems(dict.fromkeys(["a.Overridden", "a.Ruled", "eu/carts"], "NoReadyProvider") | {"a.Old": "NoProvider"})
     dashboard.has_providers("a.Mapped", "ready", {"10.0.0.3:8080": True})
     registry.provide("api", "10.0.0.4", "a.Old")
     dashboard.has_providers("a.Old", "ready", {"10.0.0.4:20880": True})
@@ -162,7 +162,8 @@ def test_follows_a_registry_with_one_time_watches(zoobridge, processes, kind):
     server.start()
     Registry(server.address).provide("api", "10.0.0.5", "a.Old")
     dashboard.has_providers("a.Old", "ready", {"10.0.0.5:20880": True})
-    dashboard.has_problems({})
+    lost = ["a.Any", "a.Grouped", "a.Mapped", "a.Overridden", "a.Ruled", "eu/carts", "modern"]
+    dashboard.has_problems(dict.fromkeys(lost, "NoProvider"))
 
 
 def test_shows_no_credentials_and_never_takes_unreadable_for_absent(zoobridge, processes, server, tmp_path):
@@ -310,7 +311,6 @@ def test_a_link_keeps_filters_and_order_and_the_table_downloads_in_either_langua
     dashboard = Dashboard(zoobridge, processes, "--server", server.address)
     dashboard.has_problems({"a.Gone": "NoProvider"})
     page = Page()
-    page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
     page.driver.get(dashboard.url)
 
     def lists(*names):
@@ -318,11 +318,7 @@ def test_a_link_keeps_filters_and_order_and_the_table_downloads_in_either_langua
         eventually(f"the table has {names}", lambda: page.driver.execute_script(script) == list(names))
 
     def downloaded():
-        file = tmp_path / "applications.csv"
-        page.click("#csv", "")
-        rows = eventually("the table is saved", lambda: file.exists() and file.read_text("utf-8-sig").splitlines())
-        file.unlink()
-        return {row["application"]: row["callersOutside"] for row in csv.DictReader(rows)}
+        return {row["application"]: row["callersOutside"] for row in page.download(tmp_path / "applications.csv")}
 
     page.shows("main", "Consumers outside the cluster: 2 of 2", "Not read: /kafka", "Not started 6", "1 problem")
     assert set(downloaded()) == {*texts.values(), "orders", "stock", "web"}
@@ -332,7 +328,7 @@ def test_a_link_keeps_filters_and_order_and_the_table_downloads_in_either_langua
     assert page.driver.current_url.endswith("#/?owner=ann&sort=-callersOutside")
     page.driver.refresh()
     lists("stock", "orders")
-    page.shows("#progress", "50%")
+    page.shows(".omission", "No percentage", "name no owner")
     assert not page.text("#problems") and downloaded() == {"stock": "2", "orders": "1"}
     page.driver.get(f"{dashboard.url}#/?namespace=default")
     lists("orders")
@@ -352,6 +348,42 @@ def test_a_link_keeps_filters_and_order_and_the_table_downloads_in_either_langua
     page.click("#language", "English")
     page.driver.refresh()
     page.shows("#step", "Next step: Check that its callers' machines reach pods")
+    page.check_isolation(dashboard.url)
+
+
+def test_an_outage_and_a_machine_with_the_keyboard(zoobridge, processes, api, server):
+    registry, crashing = Registry(server.address), Registry(server.address)
+    for number in range(30):
+        registry.consume("crm", "10.0.0.9", f"a.Old{number:02}")
+    add_pod(api, "worker-x7k2p", PODS[0])
+    registry.provide("orders", PODS[0], "a.Orders")
+    registry.provide("audit", "10.0.0.1", "a.Audit", port=20881)
+    crashing.provide("pay", "10.0.0.1", "z.Pay", "&owner=payments")
+    dashboard = Dashboard(zoobridge, processes, "--server", server.address)
+    page = Page()
+    page.driver.get(f"{dashboard.url}#/machines")
+    page.shows("#machines", "2 hosts", "10.0.0.1 audit 20881 No pods yet pay 20880", "10.0.0.9 – crm a.Old00")
+    page.click(".tabs a", "Applications")
+    page.shows(":focus", "Overview")
+    page.driver.find_element("css selector", "#problems .more").send_keys(Keys.ENTER)
+    page.shows(":focus", "a.Old04")
+
+    crashing.client.stop()
+    page.shows("#problems tr", "ago z.Pay Last provided by pay")
+    page.shows("#progress", "33%", "Includes 1 provider that left")
+    assert page.text(":focus") == "a.Old04"
+    page.press(Keys.TAB * 25)
+    position = page.driver.execute_script("return scrollY")
+    page.press(Keys.ENTER)
+    page.shows("h1:focus", "a.Old29")
+    page.driver.back()
+    page.shows("a:focus", "a.Old29")
+    assert page.driver.execute_script("return scrollY") == position > 0
+
+    page.paste("No provider available from registry zk:2181 for service z.Pay:1.0.0 on consumer 10.0.0.9", "z.Pay:1.0.0")
+    page.shows("#departed", "pay Owner: payments 10.0.0.1:20880 Outside the cluster")
+    for text, title in [("worker-x7k2p", "orders"), ("A.*dit", "a.Audit"), ("10.0.0.1", "10.0.0.1")]:
+        page.open_match(text, title)
     page.check_isolation(dashboard.url)
 
 

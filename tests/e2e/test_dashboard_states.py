@@ -56,7 +56,7 @@ def test_a_mapping_outlives_an_interface_and_serves_only_dubbo_3(zoobridge, proc
     for path in stock:
         registry.client.delete(path)
     registry.consume("batch", "10.0.0.8", "a.Prices", "1.0.0&dubbo=2.0.2")
-    dashboard.has_problems({"a.Stock": "NoProvider", "a.Prices": "NoProvider"})
+    dashboard.has_problems({"a.Stock": "NoProvider", "a.Prices": "NoProvider", "stock": "NoProvider"})
     assert dashboard.name("a.Prices")["problems"][0]["message"].startswith("Called by batch, but Dubbo 2 does not read instances")
 
 
@@ -224,6 +224,8 @@ def test_the_next_step_follows_a_move(zoobridge, processes, api, server, registr
     api.ready(PODS[:1])
     step_is("completePods")
     registry.client.delete(machine.pop())
+    step_is("fixProblems")
+    registry.provide("refunds", "10.0.0.2", "a.Refunds")
     step_is("stopOutside")
     for only_on_the_machine in (
         lambda: registry.provide("orders", "10.0.0.1", "a.Orders", root="/prod"),

@@ -63,7 +63,12 @@ pub(crate) struct Service {
     pub(crate) requests: Vec<String>,
     /// The application and each interface that its annotations list for Dubbo 3 instances.
     pub(crate) instance_interfaces: Vec<(String, String)>,
+    /// Empty for a headless Service, whose clients connect to the ports of its endpoints.
+    pub(crate) ports: Vec<Port>,
 }
+
+/// The number of a port, and its name, which may be empty.
+pub(crate) type Port = (u16, String);
 
 /// A Warning Event of a bridge.
 #[derive(Debug, Clone, Serialize)]
@@ -86,6 +91,7 @@ pub(crate) struct Slice {
     pub(crate) is_imported: bool,
     /// Each address, and whether it is ready.
     pub(crate) endpoints: Vec<(IpAddr, bool)>,
+    pub(crate) ports: Vec<Port>,
 }
 
 impl<T> Default for Objects<T> {
@@ -99,6 +105,17 @@ impl<T> Objects<T> {
 
     pub(crate) fn is_current(&self) -> bool {
         self.is_listed && self.error.is_none()
+    }
+
+    /// Whether the first list has succeeded or failed.
+    pub(crate) fn was_tried(&self) -> bool {
+        self.is_listed || self.error.is_some()
+    }
+
+    /// An object that exists, or that was deleted recently.
+    pub(crate) fn last_known(&self, key: &str) -> Option<&T> {
+        let deleted = || self.deleted.iter().rfind(|(other, _)| other == key).map(|(_, object)| object);
+        self.all.get(key).or_else(deleted)
     }
 
     pub(crate) fn delete(&mut self, key: &str) {
@@ -165,7 +182,9 @@ impl Service {
         let is_imported = object.labels().get(MANAGER).is_some_and(|manager| manager == OURSELVES);
         let application = or_own_name(annotation("dubbo3-application").unwrap_or_default());
         let listed = interfaces(annotation("dubbo3").unwrap_or_default());
+        let spec = &object.data["spec"];
         Service {
+            ports: if spec["clusterIP"] == "None" { Vec::new() } else { ports(&spec["ports"]) },
             instance_interfaces: listed.map(|interface| (application.clone(), interface)).collect(),
             source: annotation("source").filter(|_| is_imported).map(str::to_owned),
             is_annotated: annotations.keys().any(|key| key.starts_with(ANNOTATION_PREFIX)),
@@ -184,6 +203,7 @@ impl Slice {
             service: format!("{}/{}", object.namespace().unwrap_or_default(), label(SERVICE_NAME)),
             is_imported: label(MANAGED_BY) == OUR_SLICES,
             endpoints: endpoints.collect(),
+            ports: ports(&object.data["ports"]),
         }
     }
 }
@@ -212,6 +232,14 @@ fn interfaces(list: &str) -> impl Iterator<Item = String> {
     let keys = list.split_whitespace().filter_map(|entry| entry.split('?').next());
     let names = keys.flat_map(|keys| keys.split([',', ';'])).filter_map(|key| key.split(':').next());
     names.filter(|name| !name.is_empty() && !name.contains('=')).map(str::to_owned)
+}
+
+fn ports(list: &Value) -> Vec<Port> {
+    let ports = items(list).filter_map(|port| {
+        let number = u16::try_from(port["port"].as_u64()?).ok()?;
+        Some((number, port["name"].as_str().unwrap_or_default().to_owned()))
+    });
+    ports.collect()
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {

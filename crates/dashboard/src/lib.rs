@@ -5,27 +5,38 @@
 //!   kubernetes.rs ──▶ Cluster ──┴─▶ view/ ──┴─▶ the command line
 //! ```
 //!
-//! Nothing here writes to either side. `registry.rs`, `cluster.rs` and `view/` do no I/O.
+//! Nothing here writes to either side. `timeline.rs` remembers what has changed. Only the readers and `web.rs` do I/O.
 
 mod cluster;
+mod departures;
 mod kubernetes;
 pub mod metrics;
 mod registry;
+mod timeline;
 pub mod view;
 pub mod web;
 mod zookeeper;
 
 use std::num::NonZeroU32;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Duration;
 
 use zk_client::Auth;
 use zoobridge_core::format::Format;
 use zoobridge_core::model::ZnodePath;
+use zoobridge_io::clock::now_ms;
 use zoobridge_io::zookeeper::Ensemble;
 
 use self::cluster::Cluster;
+use self::departures::Departures;
 use self::registry::Registry;
+use self::timeline::ProblemTimes;
 use self::view::View;
+
+/// How often all names are checked for new problems, also without viewers.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// How soon a check is tried again while one side is not read.
+const CHECK_RETRY: Duration = Duration::from_millis(200);
 
 /// What to read.
 pub struct Sources {
@@ -71,6 +82,8 @@ pub struct Dashboard {
 struct Model {
     registry: Registry,
     cluster: Cluster,
+    departures: Departures,
+    problem_times: ProblemTimes,
     /// It increases whenever the other fields may have changed.
     revision: u64,
 }
@@ -107,13 +120,13 @@ impl Dashboard {
 
     /// Reads both sides, and follows their changes, also across outages. Never ends.
     pub async fn follow(self) {
-        self.read(Mode::Follow).await;
+        tokio::join!(self.read(Mode::Follow), self.record_problems());
     }
 
     /// Answers questions about the current state. The readers wait meanwhile.
     pub fn query<T>(&self, answer: impl FnOnce(&View<'_>) -> T) -> T {
         let model = self.model();
-        answer(&View::new(&model, &self.sources))
+        answer(&View::new(&model, &self.sources, now_ms()))
     }
 
     /// The box keeps the readers' code in this crate, instead of in that of each caller.
@@ -121,6 +134,21 @@ impl Dashboard {
         Box::pin(async move {
             tokio::join!(zookeeper::read(self, mode), kubernetes::read(self, mode));
         })
+    }
+
+    /// Each check also renews the cached answers, which depend on the time.
+    async fn record_problems(&self) {
+        loop {
+            let dashboard = self.clone();
+            let check = tokio::task::spawn_blocking(move || dashboard.query(|view| view.problem_keys()));
+            let Ok(Some(problems)) = check.await else {
+                tokio::time::sleep(CHECK_RETRY).await;
+                continue;
+            };
+            self.model_mut().problem_times.record(problems, now_ms());
+            self.model_mut().prune_departures(now_ms());
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
     }
 
     fn model(&self) -> RwLockReadGuard<'_, Model> {

@@ -1,7 +1,7 @@
 //! What is registered in ZooKeeper. URLs and data are not kept: a registration takes 24 bytes, and shares the rest with
 //! the others of its process.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::hash::Hash;
 use std::sync::Arc;
 
@@ -37,6 +37,10 @@ pub(crate) struct Registry {
     pub(crate) sessions: HashMap<SessionId, String>,
     /// The znodes that may not be read, other than directories of names.
     pub(crate) denied: BTreeMap<ZnodePath, Hidden>,
+    /// Whether everything has been read once. Until then, a new provider is no change.
+    pub(crate) was_read: bool,
+    /// Those of the current round.
+    pub(crate) transitions: Vec<Transition>,
     pub(crate) changes: VecDeque<Change>,
     /// The number of the newest record that was read from the bridge's history.
     pub(crate) last_record: Option<u64>,
@@ -92,7 +96,7 @@ pub(crate) struct Registration {
     pub(crate) offer: Arc<Offer>,
 }
 
-#[derive(PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Process {
     pub(crate) application: String,
     pub(crate) host: Host,
@@ -153,9 +157,25 @@ pub(crate) struct Change {
     pub(crate) what: &'static str,
     /// The Service for which the bridge made the change.
     pub(crate) service: Option<Arc<str>>,
+    /// The bridge's history has none.
+    pub(crate) application: Option<String>,
+}
+
+/// A provider has entered or left a directory.
+pub(crate) struct Transition {
+    pub(crate) name: String,
+    pub(crate) directory: ZnodePath,
+    pub(crate) process: Arc<Process>,
+    pub(crate) has_left: bool,
 }
 
 impl Process {
+    /// The host, as text.
+    pub(crate) fn host_text(&self) -> &str {
+        let with_port = self.port.and_then(|_| self.address.rsplit_once(':'));
+        with_port.map_or(&self.address, |(host, _)| host.trim_matches(['[', ']']))
+    }
+
     /// Equal for all ports and register modes of an application on one host.
     pub(crate) fn application_and_host(&self) -> (&str, &Host) {
         (&self.application, &self.host)
@@ -229,33 +249,32 @@ impl Registry {
         }
     }
 
-    /// Replaces or removes a directory. With a time, the differences enter the history.
-    pub(crate) fn replace(
-        &mut self,
-        name: &str,
-        path: &ZnodePath,
-        new: Option<Directory>,
-        time_ms: Option<i64>,
-    ) {
-        let mut directories = self.names.remove(name).unwrap_or_default();
-        let position = directories.iter().position(|directory| directory.path == *path);
-        let old = position.map(|position| directories.remove(position));
-        let is_readable = !old.iter().chain(&new).any(|directory| directory.hides_providers);
-        if let Some(time_ms) = time_ms.filter(|_| is_readable) {
-            let before = self.foreign_addresses(old.as_ref());
-            let after = self.foreign_addresses(new.as_ref());
-            let added = after.difference(&before).map(|address| (address, "registered itself"));
-            let removed = before.difference(&after).map(|address| (address, "left the registry"));
-            for (address, what) in added.chain(removed) {
-                let address = (*address).to_owned();
-                self.record(Change { time_ms, directory: path.clone(), address, what, service: None });
-            }
-        }
-        if let Some(mut directory) = new {
+    /// Replaces or removes a directory, and adds the differences to `transitions`.
+    pub(crate) fn replace(&mut self, name: &str, path: &ZnodePath, mut new: Option<Directory>) {
+        if let Some(directory) = &mut new {
             for registration in directory.providers.iter_mut().chain(&mut directory.consumers) {
                 intern(&mut self.processes, &mut registration.process);
                 intern(&mut self.offers, &mut registration.offer);
             }
+        }
+        let mut directories = self.names.remove(name).unwrap_or_default();
+        let position = directories.iter().position(|directory| directory.path == *path);
+        let old = position.map(|position| directories.remove(position));
+        let is_readable = !old.iter().chain(&new).any(|directory| directory.hides_providers);
+        if self.was_read && is_readable {
+            let before = self.providers_by_address(old.as_ref());
+            let after = self.providers_by_address(new.as_ref());
+            for (these, others, has_left) in [(&before, &after, true), (&after, &before, false)] {
+                let different = these.iter().filter(|(key, _)| !others.contains_key(key));
+                self.transitions.extend(different.map(|(_, process)| Transition {
+                    name: name.to_owned(),
+                    directory: path.clone(),
+                    process: Arc::clone(process),
+                    has_left,
+                }));
+            }
+        }
+        if let Some(directory) = new {
             directories.insert(position.unwrap_or(directories.len()), directory);
         }
         if !directories.is_empty() {
@@ -297,11 +316,14 @@ impl Registry {
         self.offers.retain(|offer| Arc::strong_count(offer) > 1);
     }
 
-    /// The bridge records the changes of its own znodes itself, with their causes.
-    fn foreign_addresses<'d>(&self, directory: Option<&'d Directory>) -> BTreeSet<&'d str> {
+    /// The key also says whether a bridge publishes the address.
+    fn providers_by_address<'d>(
+        &self,
+        directory: Option<&'d Directory>,
+    ) -> BTreeMap<(&'d str, bool), &'d Arc<Process>> {
         let providers = directory.into_iter().flat_map(|directory| &directory.providers);
-        let foreign = providers.filter(|provider| !self.is_published(&provider.process));
-        foreign.map(|provider| provider.process.address.as_str()).collect()
+        let processes = providers.map(|provider| &provider.process);
+        processes.map(|process| ((process.address.as_str(), self.is_published(process)), process)).collect()
     }
 }
 

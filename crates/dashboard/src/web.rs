@@ -21,16 +21,19 @@ const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The modules that the dashboard's script imports.
-const MODULES: [(&str, &str); 7] = [
+const MODULES: [(&str, &str); 10] = [
     ("/chinese.js", include_str!("../assets/dashboard/chinese.js")),
     ("/csv.js", include_str!("../assets/dashboard/csv.js")),
     ("/details.js", include_str!("../assets/dashboard/details.js")),
+    ("/focus.js", include_str!("../assets/dashboard/focus.js")),
     ("/language.js", include_str!("../assets/dashboard/language.js")),
+    ("/machines.js", include_str!("../assets/dashboard/machines.js")),
     ("/manifest.js", include_str!("../assets/dashboard/manifest.js")),
+    ("/options.js", include_str!("../assets/dashboard/options.js")),
     ("/overview.js", include_str!("../assets/dashboard/overview.js")),
     ("/parts.js", include_str!("../assets/dashboard/parts.js")),
 ];
-/// An overview is reused for this multiple of the time that it took, so that no number of viewers takes more of a CPU.
+/// A cached answer is reused for this multiple of the time that it took, so that no number of viewers takes more of a CPU.
 const REUSE_FACTOR: u32 = 10;
 /// How many other answers are computed at once.
 const WORKERS: usize = 2;
@@ -38,11 +41,15 @@ const WORKERS: usize = 2;
 #[derive(Clone)]
 struct Pages {
     dashboard: Dashboard,
-    overview: Arc<Mutex<Option<CachedOverview>>>,
+    overview: Cache,
+    machines: Cache,
     workers: Arc<Semaphore>,
 }
 
-struct CachedOverview {
+/// An answer that is the same for all viewers.
+type Cache = Arc<Mutex<Option<CachedAnswer>>>;
+
+struct CachedAnswer {
     json: Bytes,
     /// That of the model.
     revision: u64,
@@ -66,9 +73,15 @@ pub fn dashboard(dashboard: Dashboard) -> Router {
         .into_iter()
         .fold(Router::new(), |router, (path, text)| router.route_service(path, file(SCRIPT, text)))
         .route("/overview.json", get(overview))
+        .route("/machines.json", get(machines))
         .route("/details.json", get(details))
         .route("/search.json", get(search))
-        .with_state(Pages { dashboard, overview: Arc::default(), workers: Arc::new(Semaphore::new(WORKERS)) })
+        .with_state(Pages {
+            dashboard,
+            overview: Cache::default(),
+            machines: Cache::default(),
+            workers: Arc::new(Semaphore::new(WORKERS)),
+        })
         .merge(files(include_str!("../assets/dashboard.html"), include_str!("../assets/dashboard/page.js")))
 }
 
@@ -89,19 +102,31 @@ fn file(kind: &'static str, text: &'static str) -> MethodRouter {
     get(async move || ([(CONTENT_TYPE, kind)], text))
 }
 
-async fn overview(State(Pages { dashboard, overview, .. }): State<Pages>) -> Response {
-    let mut cached = overview.lock_owned().await;
+async fn overview(State(pages): State<Pages>) -> Response {
+    respond_from_cache(pages.dashboard, pages.overview, |view| view.overview()).await
+}
+
+async fn machines(State(pages): State<Pages>) -> Response {
+    respond_from_cache(pages.dashboard, pages.machines, |view| view.machines()).await
+}
+
+async fn respond_from_cache<T: Serialize + 'static>(
+    dashboard: Dashboard,
+    cache: Cache,
+    answer: fn(&View<'_>) -> T,
+) -> Response {
+    let mut cached = cache.lock_owned().await;
     compute(move || {
         let began = Instant::now();
         let revision = dashboard.model().revision;
         cached.take_if(|cached| cached.revision != revision && cached.reused_until < began);
-        let overview = cached.get_or_insert_with(|| CachedOverview {
+        let current = cached.get_or_insert_with(|| CachedAnswer {
             // Serializing strings and numbers never fails.
-            json: serde_json::to_vec(&dashboard.query(|view| view.overview())).unwrap_or_default().into(),
+            json: serde_json::to_vec(&dashboard.query(answer)).unwrap_or_default().into(),
             revision,
             reused_until: began + began.elapsed() * REUSE_FACTOR,
         });
-        ([(CONTENT_TYPE, "application/json")], overview.json.clone()).into_response()
+        ([(CONTENT_TYPE, "application/json")], current.json.clone()).into_response()
     })
     .await
 }

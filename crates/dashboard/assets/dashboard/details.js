@@ -1,8 +1,8 @@
 // The page of an application, a name, a Service or an address.
 import { language, some, t, translated } from "./language.js";
 import { manifest } from "./manifest.js";
-import { KINDS, badge, bar, capitalized, card, cell, dim, empty, heading, href, key, limited, link, meter, notes, problems, progress, table, total, uncertain, unread } from "./parts.js";
-import { count, make, sentence, wrapped } from "./shared.js";
+import { KINDS, age, badge, bar, capitalized, card, cell, dim, empty, heading, hostLink, hostOf, href, inline, key, limited, link, machineCaveats, meter, notes, problems, progress, separated, table, total, uncertain, unread } from "./parts.js";
+import { count, make, notice, sentence, wrapped } from "./shared.js";
 
 const LOCATIONS = { published: "Published pod", selfRegistered: "Self-registered pod", outside: "Outside the cluster", unknown: "Unknown" };
 const STATES = { yes: ["good", "Ready"], limited: ["warning", "Some calls"], unknown: ["warning", "Cannot tell"], no: ["bad", "Not ready"] };
@@ -18,17 +18,17 @@ const STEPS = {
   moveConsumers: "It still calls others from outside the cluster. Move those processes to pods; they need no change for the bridge.",
   nothing: "Nothing is left to move in the roots that were read. Keep its Service while its pods are published.",
 };
-const UNITS = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
+const MAX_ADDRESSES = 3;
 
-const inline = (...children) => make("td", { class: "inline" }, children);
 const podCell = (pod) => make("td", { class: !pod && "zero" }, pod ? wrapped(pod) : "–");
-const calledFrom = ({ hostsOutside }) => hostsOutside && t("Called from {0} outside the cluster", some(hostsOutside, "host"));
+const calledFrom = ({ hostsOutside }) => hostsOutside && key("outside", t("Called from {0} outside the cluster", some(hostsOutside, "host")));
 
 export function details(data) {
   const { kind, name, status } = data;
   const trail = make("nav", { "aria-label": t("Breadcrumb") }, make("a", { href: "#/" }, t("Overview")), dim(` / ${t(KINDS[kind])}`));
   const title = wrapped(data.key ?? name);
-  if (!data.found) return [trail, heading(title), make("section", { class: "card" }, empty(data.hasAllProviders ? absence(kind) : uncertain(status))), unread(status)];
+  const caveats = kind === "address" && machineNotice(name);
+  if (!data.found) return [trail, heading(title), caveats, make("section", { class: "card" }, empty(data.hasAllProviders ? absence(kind) : uncertain(status))), unread(status)];
   const owners = kind === "application" ? [] : data.applications.map((application, index) => [index ? ", " : `${t("Application")} `, link("application", application)]);
   const directories = kind === "name" && data.names[0]?.directories.map((path, index) => [(index || owners.length) && " · ", wrapped(path)]);
   const nameCells = (row) => [cell(link("name", row.name)), make("td", { class: "wide" }, total(row.providers) && meter(row.providers))];
@@ -36,15 +36,18 @@ export function details(data) {
   return [
     trail,
     heading(title, owners, directories),
+    caveats,
     data.nextStep && make("p", { id: "step", class: "notice" }, make("strong", {}, t("Next step:")), " ", sentence(t(STEPS[data.nextStep]))),
-    total(data.counts) && progress(data.counts, calledFrom(data.calls)),
+    kind !== "address" && importedAddresses(data),
+    kind !== "address" && total(data.counts) && progress(data.counts, calledFrom(data.calls)),
     problems(data.problems),
+    lastProviders(data),
     warnings(data),
     providerTable(data),
     data.manifest && manifest(data.manifest),
     calls(data),
     consumerTable("hosts", t("Callers"), data.calls.hosts),
-    kind === "application" && consumerTable("consumers", t("Its own consumers"), data.consumers),
+    consumerTable("consumers", t("Its own consumers"), data.consumers),
     kind !== "name" && list("names", t("Provides"), data.names, nameCells),
     kind === "address" && list("called", t("Calls"), data.calls.names, (called) => cell(link("name", called))),
     make("div", { class: "columns" }, services(data), recentChanges(data)),
@@ -57,26 +60,48 @@ function absence(kind) {
   return kind === "address" ? t("It is not in the registry. That does not show that the host is unused.") : t("It is not in the registry.");
 }
 
-function age(time) {
-  const seconds = Math.max(1, (Date.now() - Date.parse(time)) / 1000);
-  const [unit, length] = UNITS.find(([, least]) => seconds >= least) ?? [];
-  return unit ? new Intl.RelativeTimeFormat(language()).format(-Math.floor(seconds / length), unit) : t("Unknown");
+function machineNotice(address) {
+  const host = hostOf(address);
+  const allPorts = host !== address && make("p", {}, make("strong", {}, t("This is only one port.")), " ", make("a", { href: href("address", host) }, t("Show all ports of {0}", host)));
+  return make("div", { id: "caveats", class: "notice" }, allPorts, machineCaveats().join(" "));
+}
+
+const addressesOf = ({ addresses }) => addresses.map(({ address, portName }) => [make("code", {}, address), addresses.length > 1 && ` (${portName})`]);
+
+function importedAddresses({ services: all }) {
+  const addresses = all.flatMap(addressesOf);
+  return addresses.length && notice("imported", `${t("Pods without a ZooKeeper client call it at")} `, separated(addresses.slice(0, MAX_ADDRESSES)), addresses.length > MAX_ADDRESSES && " …");
+}
+
+function lastProviders({ lastProviders: rows }) {
+  const cells = ({ timeMs, application, owner, address, location, pod, service }) => [
+    inline(age(timeMs)),
+    inline(link("application", application), owner && make("small", {}, t("Owner: {0}", owner))),
+    cell(hostLink(address)),
+    inline(key(location, t(LOCATIONS[location]))),
+    podCell(pod),
+    make("td", { class: !service && "zero" }, service ? link("service", service) : "–"),
+  ];
+  const headings = ["Left", "Application", "Address", "Location", "Pod", "Service"];
+  return rows.length && card("departed", t("Last providers"), dim(t("Of names that have none now")), table("departed", headings, rows, 4, cells));
 }
 
 function warnings({ warnings: list, status }) {
   const title = t("Warnings of the bridge");
   if (!list) return status.cluster && card("warnings", title, dim(t("Unknown, because Events cannot be read.")));
   const cells = ({ time, kind, object, reason, message }) => [
-    inline(make("time", { class: "dim", datetime: time, title: time }, age(time))),
+    inline(age(time)),
     inline(badge("warning", reason)),
     make("td", { lang: "en" }, sentence(message), make("small", {}, `${kind} ${object}`)),
   ];
   return list.length && card("warnings", title, dim(t("A Warning stays for a while after its cause has ended")), table("warnings", [], list, 4, cells));
 }
 
-function providerTable({ providers, hasAllProviders, status }) {
-  const cells = ({ address, location, pod, offered, reason, importDifference, parameters }) => [
-    cell(location ? link("address", address) : make("span", { class: "address" }, address)),
+function providerTable({ kind, applications: all, providers, hasAllProviders, status }) {
+  const showsApplications = kind === "address" || all.length > 1;
+  const cells = ({ address, applications, location, pod, offered, reason, importDifference, parameters }) => [
+    cell(location ? hostLink(address) : make("span", { class: "address" }, address)),
+    showsApplications && cell(separated(applications.map((name) => link("application", name)))),
     inline(location ? key(location, t(LOCATIONS[location])) : key("none", t("Not registered"))),
     inline(badge(STATES[offered][0], t(STATES[offered][1]))),
     podCell(pod),
@@ -89,7 +114,7 @@ function providerTable({ providers, hasAllProviders, status }) {
     having("unknown") && t("{0} unknown", count(having("unknown"))),
     !hasAllProviders && t("there may be others"),
   ];
-  const rows = table("providers", ["Address", "Location", "State", "Pod", "Reason"], providers, 12, cells);
+  const rows = table("providers", ["Address", showsApplications && "Application", "Location", "State", "Pod", "Reason"].filter(Boolean), providers, kind === "address" ? 100 : 12, cells);
   return card("providers", t("Providers"), dim(summary.filter(Boolean).join(" · ")), rows);
 }
 
@@ -132,19 +157,19 @@ function edges(side, nodes) {
 }
 
 function services(data) {
-  const cells = ({ name, imported, ready }) => [
-    cell(link("service", name), make("small", {}, imported ? t("Imported from the registry") : t("Source of published pods"))),
+  const cells = ({ name, imported, ready, addresses }) => [
+    cell(link("service", name), make("small", {}, imported ? t("Imported from the registry") : t("Source of published pods")), separated(addressesOf({ addresses }))),
     make("td", { class: "number" }, ready !== null && badge(ready ? "good" : "bad", t("{0} ready", count(ready)))),
   ];
   return card("services", t("Kubernetes Services"), null, data.services.length ? table("services", [], data.services, 6, cells) : empty(t("None is known.")));
 }
 
 function recentChanges({ history: lines, hidesHistory }) {
-  const cells = ({ timeMs, address, what }) => {
+  const cells = ({ timeMs, address, what, application, service }) => {
     const time = new Date(timeMs);
     const isToday = time.toDateString() === new Date().toDateString();
     const text = time.toLocaleString(language(), { hourCycle: "h23", timeStyle: "medium", dateStyle: isToday ? undefined : "medium" });
-    return [inline(make("time", { class: "dim", datetime: time.toISOString() }, text)), make("td", { class: "inline address" }, address), cell(capitalized(translated(what)))];
+    return [inline(make("time", { class: "dim", datetime: time.toISOString() }, text)), make("td", { class: "inline address" }, address), cell(capitalized(translated(what)), make("small", {}, [application, service].filter(Boolean).join(" · ")))];
   };
   return card("history", t("Recent history"), hidesHistory && dim(t("No permission to read the bridge's changes")), lines.length ? table("history", [], lines, 6, cells) : empty(t("No change has been seen.")));
 }

@@ -1,10 +1,13 @@
-// The overview. Its filters and its order are in the URL, as in #/?namespace=shop&sort=-outside.
+// The overview of all applications.
 import { download } from "./csv.js";
 import { some, t } from "./language.js";
-import { badge, bar, card, cell, dim, empty, heading, inPods, link, meter, problems, progress, sum, table, total, uncertain, unread } from "./parts.js";
-import { count, make, sentence } from "./shared.js";
+import { containsText, option, textFilter } from "./options.js";
+import { badge, bar, card, cell, dim, empty, heading, inPods, key, link, meter, problems, progress, sum, table, tabs, total, uncertain, unread } from "./parts.js";
+import { count, make, notice, sentence } from "./shared.js";
 
-const hosts = (row) => sum([row.providers, row.consumers]);
+// An application that has just lost all providers counts as before, so that an outage is no progress.
+const counted = (row) => sum([row.providers, row.departed]);
+const hosts = (row) => sum([counted(row), row.consumers]);
 const STAGES = [
   ["", "All", () => true],
   ["not-started", "Not started", (counts) => counts.outside > 0 && inPods(counts) === 0],
@@ -12,35 +15,32 @@ const STAGES = [
   ["moved", "Moved", (counts) => inPods(counts) > 0 && inPods(counts) === total(counts)],
 ];
 const GROUPS = [
-  ["namespace", "All namespaces", (row) => row.namespaces],
-  ["owner", "All owners", (row) => row.owners],
+  ["namespace", "All namespaces", (row) => row.namespaces, "No percentage: applications that have not started to move have no namespace, and are missing here. Filter only by name to include them."],
+  ["owner", "All owners", (row) => row.owners, "No percentage: some applications that have not started to move name no owner, and are missing here. Filter only by name to include them."],
 ];
 const COLUMNS = {
   application: ["Application", (row) => row.name],
-  progress: ["Providers", ({ providers }) => (total(providers) ? inPods(providers) / total(providers) : -1)],
+  progress: ["Providers", (row) => (total(counted(row)) ? inPods(counted(row)) / total(counted(row)) : -1)],
   published: ["Published", (row) => row.providers.published],
   selfRegistered: ["Self-registered", (row) => row.providers.selfRegistered],
   outside: ["Outside", (row) => row.providers.outside],
   unknown: ["Unknown", (row) => row.providers.unknown],
-  consumersOutside: ["Consuming outside", (row) => row.consumers.outside],
-  callersOutside: ["Callers outside", (row) => row.callersOutside],
+  consumersOutside: ["Consuming outside", (row) => row.consumers.outside, "The hosts outside the cluster from which this application calls others"],
+  callersOutside: ["Callers outside", (row) => row.callersOutside, "The hosts outside the cluster that call this application"],
   names: ["Names", (row) => row.names],
 };
 const NUMBERS = Object.keys(COLUMNS).slice(2);
 
-const query = () => new URLSearchParams(location.hash.replace(/^[^?]*/, ""));
-export const option = (name) => query().get(name) ?? "";
-
-export function setOption(name, value) {
-  const options = query();
-  if (value) options.set(name, value);
-  else options.delete(name);
-  history.pushState(null, "", `#/?${options}`.replace(/\?$/, ""));
+// Why a chosen filter may leave out applications that have not started to move, if it does.
+function omission(applications) {
+  const unstarted = applications.filter((row) => containsText([row.name]) && total(hosts(row)) && !inPods(hosts(row)));
+  const [, , , reason] = GROUPS.find(([name, , values]) => option(name) && unstarted.some((row) => !values(row).length)) ?? [];
+  return reason;
 }
 
 function ofGroups(applications) {
   const chosen = GROUPS.map(([name, , values]) => [option(name), values]);
-  return applications.filter((row) => chosen.every(([value, values]) => !value || values(row).includes(value)));
+  return applications.filter((row) => containsText([row.name]) && chosen.every(([value, values]) => !value || values(row).includes(value)));
 }
 
 function shownRows(applications) {
@@ -53,16 +53,16 @@ function shownRows(applications) {
   return rows.sort((one, other) => direction * ((value(one) > value(other)) - (value(one) < value(other))));
 }
 
-export function downloadTable({ applications }) {
-  const line = (row) => [row.name, row.namespaces.join(" "), row.owners.join(" "), ...NUMBERS.map((name) => COLUMNS[name][1](row)), row.consumers.unknown, row.unpublished, row.problems];
-  download("applications.csv", [["application", "namespaces", "owners", ...NUMBERS, "consumersUnknown", "unpublished", "problems"], ...shownRows(applications).map(line)]);
+export function downloadApplications({ applications }) {
+  const line = (row) => [row.name, row.namespaces.join(" "), row.owners.join(" "), ...NUMBERS.map((name) => COLUMNS[name][1](row)), row.consumers.unknown, row.unpublished, row.problems, total(row.departed)];
+  download("applications.csv", [["application", "namespaces", "owners", ...NUMBERS, "consumersUnknown", "unpublished", "problems", "departed"], ...shownRows(applications).map(line)]);
 }
 
 export function overview(data) {
   const { status, applications } = data;
   const rows = ofGroups(applications);
   const names = new Set(rows.map((row) => row.name));
-  const isFiltered = GROUPS.some(([name]) => option(name));
+  const isFiltered = option("filter") || GROUPS.some(([name]) => option(name));
   const isRelevant = (problem) => !isFiltered || problem.applications.some((name) => names.has(name)) || problem.namespaces.includes(option("namespace"));
   const all = some(applications.length, "application");
   const sizes = isFiltered ? t("{0} of {1}", count(rows.length), all) : [all, some(data.names, "name"), some(data.registrations, "registration")].join(" · ");
@@ -71,12 +71,19 @@ export function overview(data) {
     make("strong", {}, t("Nothing is registered.")),
     sentence(t("Applications appear here as they register. If yours use another root, add it with an option such as `--root dubbo=/prod`.")),
   ];
-  const providers = sum(rows.map((row) => row.providers));
+  const providers = sum(rows.map(counted));
+  const departed = total(sum(rows.map((row) => row.departed)));
   const consumers = sum(rows.map((row) => row.consumers));
   const title = heading(t("Overview"), applications.length && (status.state === "reading" ? t("{0} so far", sizes) : sizes));
+  const remarks = [
+    consumers.outside && key("outside", t("Consumers outside the cluster: {0} of {1}", count(consumers.outside), count(total(consumers)))),
+    departed && key("none", t("Includes {0} that left within the last hour", some(departed, "provider"))),
+  ];
+  const omitted = omission(applications);
   return [
-    make("div", { class: "top" }, title, make("div", { class: "controls" }, GROUPS.map((group) => choice(applications, group)))),
-    total(providers) && progress(providers, consumers.outside && t("Consumers outside the cluster: {0} of {1}", count(consumers.outside), count(total(consumers)))),
+    tabs("#/"),
+    make("div", { class: "top" }, title, make("div", { class: "controls" }, textFilter(t("Filter by name")), GROUPS.map((group) => choice(applications, group)))),
+    omitted ? notice("omission", t(omitted)) : total(providers) && progress(providers, remarks),
     unread(status),
     problems(data.problems.filter(isRelevant)),
     applications.length ? applicationTable(data, isComplete) : card("applications", t("Applications"), null, empty(isComplete ? nothing : uncertain(status))),
@@ -93,18 +100,20 @@ const optionButton = (name, value, attributes, ...children) => make("button", { 
 function sortingHead(name, kind) {
   const orders = name === "application" ? [name, `-${name}`] : [`-${name}`, name];
   const order = orders.includes(option("sort")) && (option("sort") === name ? "ascending" : "descending");
-  return make("th", { scope: "col", class: kind, "aria-sort": order }, optionButton("sort", orders[option("sort") === orders[0] ? 1 : 0], {}, t(COLUMNS[name][0])));
+  const [label, , explanation] = COLUMNS[name];
+  return make("th", { scope: "col", class: kind, "aria-sort": order }, optionButton("sort", orders[option("sort") === orders[0] ? 1 : 0], { title: explanation && t(explanation) }, t(label)));
 }
 
 function applicationTable(data, isComplete) {
   const { applications } = data;
   const hasLocations = hosts(data).unknown < total(hosts(data));
   const counts = ofGroups(applications).map(hosts);
-  const stages = STAGES.map(([name, label, test]) => optionButton("stage", name, { "aria-pressed": String(name === option("stage")) }, `${t(label)} `, dim(count(counts.filter(test).length))));
+  const offered = STAGES.filter(([name]) => name !== "not-started" || !omission(applications));
+  const stages = offered.map(([name, label, test]) => optionButton("stage", name, { "aria-pressed": String(name === option("stage")) }, `${t(label)} `, dim(count(counts.filter(test).length))));
   const columns = NUMBERS.filter((name) => (name === "unknown" ? data.providers.unknown : hasLocations || name === "names"));
   const headings = [sortingHead("application"), sortingHead("progress", "gauge"), ...columns.map((name) => sortingHead(name, "number"))];
   // Without locations, a bar shows the size of its application.
-  const largest = applications.reduce((most, { providers }) => Math.max(most, total(providers)), 1);
+  const largest = applications.reduce((most, row) => Math.max(most, total(counted(row))), 1);
   const gauge = (providers) => (hasLocations ? meter(providers) : make("div", { style: `width: ${Math.ceil((100 * total(providers)) / largest)}%` }, bar(providers)));
   const withoutProviders = (row) => (!isComplete ? t("Unknown") : total(row.consumers) && !row.unpublished ? t("Only a consumer") : t("No provider"));
   const number = (label, value) => make("td", { class: value ? "number" : "number zero", "data-label": t(label) }, value ? count(value) : "–");
@@ -116,7 +125,7 @@ function applicationTable(data, isComplete) {
       row.problems && [" ", badge("bad", some(row.problems, "problem"))],
       row.unpublished && [" ", badge("warning", t("{0} not published", some(row.unpublished, "pod")))],
     ),
-    cell(total(row.providers) ? gauge(row.providers) : dim(withoutProviders(row))),
+    cell(total(counted(row)) ? gauge(counted(row)) : dim(withoutProviders(row)), total(row.departed) && make("small", { class: "bad" }, t("All providers have left"))),
     columns.map((name) => number(COLUMNS[name][0], COLUMNS[name][1](row))),
   ];
   const filters = (hasLocations || option("stage")) && make("div", { class: "filters", role: "group", "aria-label": t("Progress") }, stages);

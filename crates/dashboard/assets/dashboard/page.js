@@ -1,17 +1,20 @@
-// The pages of `zoobridge dashboard`. The fragment of the URL selects one: #/, #/search/TEXT or #/KIND/NAME.
+// The pages of `zoobridge dashboard`. The fragment of the URL selects one: #/, #/machines, #/search/TEXT or #/KIND/NAME.
 import { details } from "./details.js";
+import { expand, keepingFocus, navigate } from "./focus.js";
 import { language, some, switchLanguage, t } from "./language.js";
-import { downloadTable, option, overview, setOption } from "./overview.js";
-import { KINDS, badge, card, cell, dim, empty, expanded, heading, href, link, notices, table, uncertain, unread } from "./parts.js";
+import { downloadMachines, machines } from "./machines.js";
+import { option, setOption } from "./options.js";
+import { downloadApplications, overview } from "./overview.js";
+import { KINDS, badge, card, cell, dim, empty, heading, href, link, notices, table, uncertain, unread } from "./parts.js";
 import { announce, at, become, count, make, poll } from "./shared.js";
 
 const NEWS = { connecting: ["Connecting …", "warning"], reading: ["Reading, {0}%", "warning"], current: ["Live", "good"], unavailable: ["Unavailable", "bad"] };
 
 function results({ matches, truncated, status }, text) {
-  const cells = ({ kind, name, key, application }) => [cell(badge("", t(KINDS[kind]))), cell(link(kind, key ?? name)), cell(dim(application))];
+  const cells = ({ kind, name, key, application, pod }) => [cell(badge("", t(KINDS[kind]))), cell(link(kind, key ?? name)), cell(dim(pod ? `${t("Pod")} ${pod}` : application))];
   const title = truncated ? t("The first {0} matches", count(matches.length)) : some(matches.length, "match", "matches");
   const rows = matches.length ? table("matches", [], matches, Infinity, cells) : empty(status.hasAllNames ? t("Nothing matches.") : uncertain(status));
-  return [heading([`${t("Search for")} “`, make("bdi", {}, text), "”"]), card("matches", title, matches.length && dim(t("Enter opens the first")), rows), unread(status)];
+  return [heading([`${t("Search for")} “`, make("bdi", {}, text.replace(/^(.{80}).+/su, "$1…")), "”"]), card("matches", title, matches.length && dim(t("Enter opens the first")), rows), unread(status)];
 }
 
 function route() {
@@ -20,22 +23,23 @@ function route() {
   const name = new URLSearchParams(`name=${encoded}`).get("name");
   if (kind === "search") return { kind, name, render: results, url: `search.json?${new URLSearchParams({ find: name })}` };
   if (Object.hasOwn(KINDS, kind)) return { kind, name, render: details, url: `details.json?${new URLSearchParams({ kind, name })}` };
-  return { name: t("Overview"), render: overview, url: "overview.json" };
+  if (/^#\/machines(\?|$)/.test(location.hash)) return { name: t("Machines"), render: machines, download: downloadMachines, url: "machines.json" };
+  return { name: t("Overview"), render: overview, download: downloadApplications, url: "overview.json" };
 }
 
 // Whether Enter was pressed, and the results have not arrived yet.
 let opensFirstMatch = false;
-let shownData;
+let downloadShown;
 
 function show(data) {
-  const { name, render, url } = shownRoute;
+  const { name, render, download, url } = shownRoute;
   const { state, cluster, zookeeper, roots, percent } = data.status;
   const [first] = data.matches ?? [];
   if (opensFirstMatch && first) location.hash = href(first.kind, first.key ?? first.name);
   opensFirstMatch = false;
-  become(at("page"), make("main", { id: "page", class: state }, notices(data.status), render(data, name)));
-  shownData = data;
-  for (const select of at("page").querySelectorAll("select")) if (select.value !== option(select.name)) select.value = option(select.name);
+  keepingFocus(() => become(at("page"), make("main", { id: "page", class: state }, notices(data.status), render(data, name))));
+  downloadShown = () => download(data);
+  for (const field of at("page").querySelectorAll("select, input")) if (field.value !== option(field.name)) field.value = option(field.name);
   announce(t(NEWS[state][0], percent), NEWS[state][1]);
   at("cluster").textContent = cluster;
   at("source").textContent = `ZooKeeper ${zookeeper} · ${t("Roots: {0}", roots.join(", "))}`;
@@ -46,7 +50,7 @@ function show(data) {
 
 function translateFrame() {
   document.documentElement.lang = language();
-  at("find").placeholder = at("find").ariaLabel = t("Find an interface, application, Service or address");
+  at("find").placeholder = at("find").ariaLabel = t("Find a name, pod or address, or paste an error");
   at("json").textContent = t("View as JSON");
   at("language").textContent = language() === "en" ? "中文" : "English";
 }
@@ -62,10 +66,9 @@ translateFrame();
 announce(t("Connecting …"), "");
 syncSearchField();
 
-addEventListener("hashchange", () => {
-  expanded.clear();
+addEventListener("hashchange", ({ oldURL, newURL }) => {
+  navigate(oldURL, newURL);
   syncSearchField();
-  scrollTo(0, 0);
   refresh();
 });
 at("find").addEventListener("input", () => {
@@ -76,7 +79,7 @@ at("find").addEventListener("input", () => {
 });
 addEventListener("keydown", (event) => {
   const isSearching = event.target === at("find");
-  if (event.key === "/" && !isSearching) {
+  if (event.key === "/" && !event.target.matches("input")) {
     event.preventDefault();
     at("find").select();
   } else if (event.key === "Enter" && isSearching && !event.isComposing) {
@@ -87,15 +90,18 @@ addEventListener("keydown", (event) => {
 at("page").addEventListener("click", ({ target }) => {
   const button = target.closest("button");
   if (!button) return;
-  if (button.id === "csv") return downloadTable(shownData);
+  if (button.id === "csv") return downloadShown();
   if (button.name) setOption(button.name, button.value);
-  else expanded.add(button.dataset.expand);
+  else expand(button);
   refresh();
 });
-at("page").addEventListener("change", ({ target }) => {
-  setOption(target.name, target.value);
-  refresh();
-});
+for (const [type, selector] of [["change", "select"], ["input", "input"]]) {
+  at("page").addEventListener(type, ({ target }) => {
+    if (!target.matches(selector)) return;
+    setOption(target.name, target.value);
+    refresh();
+  });
+}
 at("language").addEventListener("click", () => {
   switchLanguage();
   translateFrame();

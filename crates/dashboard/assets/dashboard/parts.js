@@ -1,11 +1,12 @@
 // The parts that several pages of the dashboard have.
-import { some, t, translated } from "./language.js";
+import { language, some, t, translated } from "./language.js";
 import { count, make, notice, sentence, wrapped } from "./shared.js";
 
 export const KINDS = { application: "Application", name: "Name", service: "Service", address: "Address" };
 // In the order of a bar, which fills from the left as a migration proceeds.
 const TOTALS = { published: "Published pods", selfRegistered: "Self-registered pods", outside: "Outside the cluster", unknown: "Location unknown" };
 const REASONS = { NoProvider: "No provider", NoReadyProvider: "None ready", NotImported: "Not imported", NotPublished: "Not published", Unreadable: "Unreadable" };
+const UNITS = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
 
 export const total = (counts) => inPods(counts) + counts.outside + counts.unknown;
 export const inPods = (counts) => counts.published + counts.selfRegistered;
@@ -17,6 +18,11 @@ export const expanded = new Set();
 
 export const href = (kind, name) => `#/${kind}/${encodeURIComponent(name)}`;
 export const link = (kind, name) => make("a", { href: href(kind, name), class: kind }, kind === "address" ? name : wrapped(name));
+export const hostOf = (address) => address.replace(/^\[(.*)\]:\d+$|^([^:]*):\d+$/, "$1$2");
+// It leads to the page of the host, which has all its ports.
+export const hostLink = (address) => make("a", { href: href("address", hostOf(address)), class: "address" }, address);
+export const separated = (items, separator = ", ") => items.map((item, index) => [index && separator, item]);
+export const inline = (...children) => make("td", { class: "inline" }, children);
 export const dim = (...children) => make("span", { class: "dim" }, children);
 export const badge = (tone, text) => make("span", { class: `badge ${tone}` }, text);
 export const empty = (...children) => make("p", { class: "empty" }, children);
@@ -30,14 +36,37 @@ export const notes = (texts) => texts.length && make("ul", { class: "notes" }, t
 // What to say in place of "there is none" while that is not known.
 export const uncertain = ({ state }) => (["connecting", "reading"].includes(state) ? t("Reading the registry …") : t("Unknown, because the registry cannot be read completely."));
 
+// The limits of every statement about a machine.
+export const machineCaveats = () => [
+  t("Hostnames are not resolved, so a machine that registers both its name and its IP address has two rows and two pages."),
+  t("The registry does not show whether a machine is unused."),
+];
+
+export function tabs(current) {
+  const tab = ([target, label]) => make("a", { href: target, "aria-current": target === current && "page" }, t(label));
+  return make("nav", { class: "tabs" }, [["#/", "Applications"], ["#/machines", "Machines"]].map(tab));
+}
+
+// How long ago a time was. It is in RFC 3339, or in milliseconds since 1970.
+export function age(time) {
+  const date = new Date(time);
+  const seconds = Math.max(1, (Date.now() - date) / 1000);
+  const [unit, length] = UNITS.find(([, least]) => seconds >= least) ?? [];
+  if (!unit) return dim(t("Unknown"));
+  const text = new Intl.RelativeTimeFormat(language()).format(-Math.floor(seconds / length), unit);
+  return make("time", { class: "dim", datetime: date.toISOString(), title: date.toLocaleString(language()) }, text);
+}
+
 export function card(id, title, aside, ...children) {
   return make("section", { id, class: "card" }, make("div", { class: "title" }, make("h2", {}, title), aside), children);
 }
 
+const showAll = (id, items) => make("button", { type: "button", class: "more", "data-expand": id }, t("Show all {0}", count(items.length)));
+
 // The first items of a list, and a button for the rest.
 export function limited(id, items, limit) {
   if (expanded.has(id) || items.length <= limit + 1) return [items, null];
-  return [items.slice(0, limit), make("button", { type: "button", class: "more", "data-expand": id }, t("Show all {0}", count(items.length)))];
+  return [items.slice(0, limit), showAll(id, items)];
 }
 
 // A heading is an English text, or a cell.
@@ -55,23 +84,37 @@ export function bar(counts) {
   return parts.length && make("div", { class: "bar", role: "img", "aria-label": label, title: label }, parts);
 }
 
-// `remark` says what the percentage leaves out.
-export function progress(counts, remark) {
+// `remarks` say what the percentage includes and leaves out.
+export function progress(counts, ...remarks) {
   const isKnown = counts.unknown === 0 || counts.outside > 0;
   const providers = some(total(counts), "provider");
   const headline = isKnown ? [make("strong", {}, percent(counts)), ` ${t("in pods")} `, dim(t("{0} of {1}", count(inPods(counts)), providers))] : make("strong", {}, providers);
   const locations = Object.keys(TOTALS).filter((location) => counts[location] || (isKnown && location !== "unknown"));
   const totals = locations.map((location) => make("div", {}, make("dt", {}, key(location, t(TOTALS[location]))), make("dd", {}, count(counts[location]))));
-  return make("section", { id: "progress", class: "card" }, make("p", {}, headline), make("dl", {}, totals), bar(counts), remark && key("outside", remark));
+  return make("section", { id: "progress", class: "card" }, make("p", {}, headline), make("dl", {}, totals), bar(counts), remarks);
+}
+
+// The names that the same applications have left are one row, so that one outage does not hide the next.
+function byOutage(list) {
+  const groups = new Map();
+  for (const problem of list) {
+    const outage = problem.lastApplications.length ? JSON.stringify(problem.lastApplications) : problem;
+    if (!groups.has(outage)) groups.set(outage, []);
+    groups.get(outage).push(problem);
+  }
+  return [...groups.values()];
 }
 
 export function problems(list) {
-  const cells = ({ reason, name, message }) => [
-    cell(badge(reason === "Unreadable" ? "warning" : "bad", t(REASONS[reason]))),
-    cell(link("name", name)),
-    cell(sentence(translated(message))),
+  const cells = ([{ reason, name, message, sinceMs, lastApplications }, ...others]) => [
+    inline(badge(reason === "Unreadable" ? "warning" : "bad", t(REASONS[reason]))),
+    inline(sinceMs ? age(sinceMs) : make("span", { class: "dim", title: t("The dashboard has not seen it begin") }, t("Earlier"))),
+    cell(link("name", name), others.length && make("small", {}, t("and {0}", some(others.length, "other name")))),
+    cell(lastApplications.length && make("p", {}, `${t("Last provided by")} `, separated(lastApplications.map((one) => link("application", one)))), sentence(translated(message))),
   ];
-  return list.length && card("problems", some(list.length, "problem"), null, table("problems", [], list, 4, cells));
+  const rows = expanded.has("problems") ? list.map((problem) => [problem]) : byOutage(list).slice(0, 4);
+  const more = rows.length < list.length && showAll("problems", list);
+  return list.length && card("problems", some(list.length, "problem"), null, table("problems", [], rows, Infinity, cells), more);
 }
 
 function warning(text) {
@@ -97,5 +140,5 @@ export function unread({ unread: paths, unreadCount, hasOtherEnsembles }) {
     unreadCount && t("Not read: {0}. Applications there are in no figure. Add a registry with `--root`, or with `dashboard.roots` in the chart.", listed),
     hasOtherEnsembles && t("Other ensembles of the bridge are not read."),
   ].filter(Boolean);
-  return texts.length && notice("", sentence(texts.join(" ")));
+  return texts.length && make("p", { class: "dim" }, sentence(texts.join(" ")));
 }

@@ -7,10 +7,12 @@ use zoobridge_core::format::Format;
 use zoobridge_core::model::Host;
 
 use super::key::parse_key;
+use super::last_providers::last_provider_rows;
 use super::{
-    Calls, Consumer, Counts, Kind, ManifestCard, NextStep, Problem, Provider, RelatedService, Status, View,
-    Warning,
+    Calls, Consumer, Counts, Kind, LastProvider, ManifestCard, NextStep, Problem, Provider, RelatedService,
+    Status, View, Warning,
 };
+use crate::departures::Departure;
 use crate::registry::{Hidden, Offer, Process, Registration};
 
 const MAX_HISTORY_LINES: usize = 30;
@@ -39,6 +41,8 @@ pub struct Details {
     pub problems: Vec<Problem>,
     /// Its providers, and the pods of its Services that are not registered. Those that are not ready come first.
     pub providers: Vec<Provider>,
+    /// The last providers of its names that have none now.
+    pub last_providers: Vec<LastProvider>,
     /// The names that it provides.
     pub names: Vec<NameRow>,
     /// The Services of these names.
@@ -85,6 +89,8 @@ pub struct HistoryLine {
     pub what: &'static str,
     /// The Service for which the bridge made the change.
     pub service: Option<String>,
+    /// The provider's application, unless the line is from the bridge's history.
+    pub application: Option<String>,
 }
 
 /// The registrations of a subject, by name.
@@ -101,6 +107,8 @@ pub(super) struct Selection<'m> {
     pub(super) wanted: Option<Offer>,
     /// The pods that ask to be published as this application or name.
     pub(super) requesting_pods: BTreeSet<&'m str>,
+    /// Its last providers of the names that have none now.
+    departures: Vec<&'m Departure>,
     /// The subject's own processes that consume.
     consumers: HashSet<&'m Process>,
 }
@@ -183,6 +191,7 @@ impl<'m> View<'m> {
             counts: self.count(provided.values().flatten().copied().map(|provider| &*provider.process)),
             problems: self.problems_of(&selection),
             providers,
+            last_providers: last_provider_rows(&selection.departures),
             names: provided.keys().map(|name| self.name_row(name)).collect(),
             calls: self.calls(&selection, services.iter().any(|service| service.imported)),
             services,
@@ -208,14 +217,20 @@ impl<'m> View<'m> {
         for name in self.names().into_iter().filter(|name| kind != Kind::Name || *name == subject) {
             let mut providers = self.providers(name);
             providers.retain(|provider| has_whole_names || is_selected(&provider.process));
+            let mut departures = self.last_providers(name).to_vec();
+            departures.retain(|departure| has_whole_names || is_selected(&departure.process));
             let belongs = match kind {
                 Kind::Service => self.services_of(name, &providers).contains(subject),
-                _ => name == subject || !providers.is_empty(),
+                _ => name == subject || !providers.is_empty() || !departures.is_empty(),
             };
             if belongs {
                 selection
                     .applications
                     .extend(providers.iter().copied().map(|provider| provider.process.application.as_str()));
+                selection
+                    .applications
+                    .extend(departures.iter().map(|departure| departure.process.application.as_str()));
+                selection.departures.extend(departures);
                 selection.provided.insert(name, providers);
             }
         }
@@ -250,10 +265,12 @@ impl<'m> View<'m> {
                     .iter()
                     .any(|application| problem.applications.contains(*application))
         });
-        if let Some(wanted) = &selection.wanted {
+        // Without any provider, the version and the group add nothing to a known problem.
+        let is_explained = problems.iter().any(|problem| !problem.last_applications.is_empty());
+        if let Some(wanted) = selection.wanted.as_ref().filter(|_| !is_explained) {
             problems.extend(selection.provided.keys().filter_map(|name| self.problem_of_key(name, wanted)));
         }
-        problems.sort();
+        self.sort_problems(&mut problems);
         problems
     }
 
@@ -285,6 +302,7 @@ impl<'m> View<'m> {
             address: change.address.clone(),
             what: change.what,
             service: change.service.as_deref().map(str::to_owned),
+            application: change.application.clone(),
         });
         lines.collect()
     }

@@ -1,5 +1,7 @@
 //! The key of a Dubbo service, as people paste it.
 
+use std::collections::BTreeMap;
+
 use zoobridge_core::format::Format;
 
 use crate::registry::Offer;
@@ -22,4 +24,54 @@ pub(super) fn parse_key(text: &str) -> Option<(&str, Offer)> {
         ..Offer::new(Format::Dubbo)
     };
     (interface != text && interface.contains('.')).then_some((interface, wanted))
+}
+
+/// The known names in a line of a log, each with its first key in that line.
+pub(super) fn names_in_line(line: &str, is_name: impl Fn(&str) -> bool) -> BTreeMap<&str, Option<&str>> {
+    let mut found = BTreeMap::new();
+    for word in line.split(|c: char| c.is_whitespace() || ",;()[]{}<>\"'=?&#".contains(c)) {
+        let word = word.trim_end_matches(['.', ':']);
+        // The path of a URL is an interface, and what precedes it is no group.
+        let word = word.rsplit_once('/').filter(|_| word.contains("://")).map_or(word, |(_, path)| path);
+        let as_key = parse_key(word).map(|(interface, _)| (interface, Some(word)));
+        let as_method = word.rsplit_once('.').map(|(interface, _)| (interface, None));
+        let mut readings = [Some((word, None)), as_key, as_method].into_iter().flatten();
+        if let Some((name, key)) = readings.find(|(name, _)| is_name(name)) {
+            let known = found.entry(name).or_insert(key);
+            *known = known.or(key);
+        }
+    }
+    // An ordinary word, such as "consumer", may also be the name of an application.
+    if found.keys().any(|name| name.contains('.')) {
+        found.retain(|name, _| name.contains('.'));
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_of_an_error_names_its_interface() {
+        for (line, name, key) in [
+            (
+                "No provider available from registry zk:2181 for service a.Pay on consumer 10.0.0.1",
+                "a.Pay",
+                None,
+            ),
+            (
+                "in the service a.Pay. No provider available for the service eu/a.Pay:1.0 from",
+                "a.Pay",
+                Some("eu/a.Pay:1.0"),
+            ),
+            ("provider: dubbo://10.0.0.2:20880/a.Pay?application=consumer&side=consumer", "a.Pay", None),
+            ("a.Pay.refund", "a.Pay", None),
+            ("a.Pay#refund(String)", "a.Pay", None),
+            ("No instances available for carts", "carts", None),
+        ] {
+            let found = names_in_line(line, |word| ["a.Pay", "consumer", "carts"].contains(&word));
+            assert_eq!(Vec::from_iter(found), [(name, key)], "{line}");
+        }
+    }
 }

@@ -56,6 +56,21 @@ impl Counts {
         self.outside + self.self_registered + self.published + self.unknown
     }
 
+    pub(super) fn of_hosts<'p>(processes: impl Iterator<Item = (&'p Process, Location)>) -> Counts {
+        let mut hosts = HashMap::new();
+        for (process, location) in processes {
+            let known = hosts.entry(process.application_and_host()).or_insert(location);
+            *known = location.min(*known);
+        }
+        let at = |location: Location| hosts.values().filter(|other| **other == location).count();
+        Counts {
+            outside: at(Location::Outside),
+            self_registered: at(Location::SelfRegistered),
+            published: at(Location::Published),
+            unknown: at(Location::Unknown),
+        }
+    }
+
     pub(super) fn add(&mut self, other: Counts) {
         self.outside += other.outside;
         self.self_registered += other.self_registered;
@@ -108,13 +123,10 @@ impl<'m> View<'m> {
         if process.owner == Owner::Unverified {
             return (Location::Unknown, "it is registered, by itself or by a bridge");
         }
-        // No bridge registers consumers.
-        let knows_owner =
-            process.port.is_none() || process.owner != Owner::Unknown && !self.registry.hides(Hidden::Owners);
         let is_node = || process.host.ip().is_some_and(|ip| self.pods().nodes.contains(&ip));
         match self.pod_at(&process.host, process.port) {
             Some((PodState::Gone, _)) => (Location::Unknown, "another host may have this address now"),
-            Some(_) if knows_owner => (Location::SelfRegistered, "it registers itself"),
+            Some(_) if self.knows_owner(process) => (Location::SelfRegistered, "it registers itself"),
             Some(_) => (Location::Unknown, "it is registered, by itself or by a bridge"),
             None if !self.cluster.pods.is_current() => (Location::Unknown, "it is registered"),
             None if is_node() => {
@@ -122,6 +134,13 @@ impl<'m> View<'m> {
             }
             None => (Location::Outside, "it registers itself"),
         }
+    }
+
+    /// Whether it is known if a bridge has registered this process. No bridge registers consumers.
+    pub(super) fn knows_owner(&self, process: &Process) -> bool {
+        let is_hidden = matches!(process.owner, Owner::Unknown | Owner::Unverified)
+            || self.registry.hides(Hidden::Owners);
+        process.port.is_none() || !is_hidden
     }
 
     /// Counts the providers among these processes.
@@ -135,19 +154,7 @@ impl<'m> View<'m> {
     }
 
     fn count_hosts(&self, processes: impl Iterator<Item = &'m Process>) -> Counts {
-        let mut hosts = HashMap::new();
-        for process in processes {
-            let (location, _) = self.locate(process);
-            let known = hosts.entry((&process.application, &process.host)).or_insert(location);
-            *known = location.min(*known);
-        }
-        let at = |location: Location| hosts.values().filter(|other| **other == location).count();
-        Counts {
-            outside: at(Location::Outside),
-            self_registered: at(Location::SelfRegistered),
-            published: at(Location::Published),
-            unknown: at(Location::Unknown),
-        }
+        Counts::of_hosts(processes.map(|process| (process, self.locate(process).0)))
     }
 
     /// The providers and consumers of each application.

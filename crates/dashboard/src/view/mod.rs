@@ -3,7 +3,9 @@
 mod calls;
 mod details;
 mod key;
+mod last_providers;
 mod location;
+mod machines;
 mod manifest;
 mod migration;
 mod overview;
@@ -22,8 +24,11 @@ use zoobridge_core::format::Format;
 
 pub use self::calls::{Calls, Consumer, Neighbour};
 pub use self::details::{Details, HistoryLine, NameRow};
+pub use self::last_providers::LastProvider;
+use self::last_providers::LastProviderIndex;
 use self::location::PodIndex;
 pub use self::location::{Counts, Location};
+pub use self::machines::{Machine, Machines};
 pub use self::manifest::ManifestCard;
 pub use self::migration::NextStep;
 pub use self::overview::{Application, Overview};
@@ -32,19 +37,25 @@ pub use self::providers::Provider;
 use self::readiness::AddressIndex;
 pub use self::readiness::Offered;
 pub use self::search::{Match, Matches};
-pub use self::services::RelatedService;
 use self::services::ServiceIndex;
+pub use self::services::{RelatedService, ServiceAddress};
 pub use self::status::Status;
 use crate::cluster::Cluster;
 pub use crate::cluster::Warning;
+use crate::departures::Departures;
 use crate::registry::{Directory, Phase, Registration, Registry};
+use crate::timeline::ProblemTimes;
 use crate::{Model, Sources};
 
 /// One state of the model.
 pub struct View<'m> {
     registry: &'m Registry,
     cluster: &'m Cluster,
+    departures: &'m Departures,
+    problem_times: &'m ProblemTimes,
     sources: &'m Sources,
+    now_ms: i64,
+    last_providers: OnceCell<LastProviderIndex<'m>>,
     pods: OnceCell<PodIndex<'m>>,
     services: OnceCell<ServiceIndex<'m>>,
     addresses: OnceCell<AddressIndex<'m>>,
@@ -65,12 +76,16 @@ pub enum Kind {
 }
 
 impl<'m> View<'m> {
-    pub(crate) fn new(model: &'m Model, sources: &'m Sources) -> View<'m> {
-        let Model { registry, cluster, .. } = model;
+    pub(crate) fn new(model: &'m Model, sources: &'m Sources, now_ms: i64) -> View<'m> {
+        let Model { registry, cluster, departures, problem_times, .. } = model;
         View {
             registry,
             cluster,
+            departures,
+            problem_times,
             sources,
+            now_ms,
+            last_providers: OnceCell::new(),
             pods: OnceCell::new(),
             services: OnceCell::new(),
             addresses: OnceCell::new(),
@@ -81,9 +96,10 @@ impl<'m> View<'m> {
         self.registry.phase == Phase::Current
     }
 
-    /// All names, in order: those with a directory or a mapping, and those that Services request.
+    /// All names, in order: those with a directory, a mapping or a departure, and those that Services request.
     fn names(&self) -> Vec<&'m str> {
-        let registered = self.registry.names.keys().chain(self.registry.mappings.keys());
+        let registered =
+            self.registry.names.keys().chain(self.registry.mappings.keys()).chain(self.departures.names());
         let requested = self.cluster.services.all.values().flat_map(|service| &service.requests);
         let mut names = Vec::from_iter(registered.chain(requested).map(String::as_str));
         names.sort();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use super::last_providers::count_departures;
 use super::{Counts, Location, Problem, Status, View, namespace_of};
 use crate::registry::{Directory, Hidden};
 
@@ -16,13 +17,15 @@ pub struct Overview {
     pub status: Status,
     /// The providers of all applications.
     pub providers: Counts,
+    /// The sum of their `departed`.
+    pub departed: Counts,
     /// The hosts on which they are consumers. Those in pods count as self-registered.
     pub consumers: Counts,
     /// The number of names.
     pub names: usize,
     /// The number of providers' and consumers' znodes.
     pub registrations: usize,
-    /// The worst first.
+    /// Recent ones first, then by the number of affected applications.
     pub problems: Vec<Problem>,
     /// Those with problems first, then by name.
     pub applications: Vec<Application>,
@@ -36,6 +39,9 @@ pub struct Application {
     pub name: String,
     /// Its providers.
     pub providers: Counts,
+    /// Its last providers, if all have left within the last hour. They are not in `providers`, but the page counts them,
+    /// so that an outage does not look like progress.
+    pub departed: Counts,
     /// The number of names that it provides.
     pub names: usize,
     /// The number of problems that affect it.
@@ -75,7 +81,9 @@ impl<'m> View<'m> {
         let mut rows = self.rows();
         let mut total = Counts::default();
         let mut consumers = Counts::default();
+        let mut departed = Counts::default();
         for row in rows.values() {
+            departed.add(row.departed);
             total.add(row.providers);
             consumers.add(row.consumers);
         }
@@ -106,7 +114,7 @@ impl<'m> View<'m> {
             let outside = processes.filter(|process| self.locate(process).0 == Location::Outside);
             row.callers_outside = outside.map(|process| &process.host).collect::<HashSet<_>>().len();
         }
-        problems.sort();
+        self.sort_problems(&mut problems);
         for application in problems.iter().flat_map(|problem| &problem.applications) {
             if let Some(row) = rows.get_mut(application.as_str()) {
                 row.problems += 1;
@@ -120,6 +128,7 @@ impl<'m> View<'m> {
         Overview {
             status: self.status(),
             providers: total,
+            departed,
             consumers,
             names: names.len(),
             registrations,
@@ -132,7 +141,8 @@ impl<'m> View<'m> {
     fn rows(&self) -> BTreeMap<&'m str, Application> {
         let mut requesting = self.requesting_pods();
         let mut applications = self.applications();
-        for name in requesting.keys() {
+        let mut departures = self.recent_departures();
+        for name in requesting.keys().chain(departures.keys()) {
             applications.entry(name).or_default();
         }
         let hidden = self.hidden_applications();
@@ -141,14 +151,22 @@ impl<'m> View<'m> {
             let requesting = requesting.remove(name).unwrap_or_default();
             let pods =
                 processes.iter().filter_map(|process| Some(self.pod_at(&process.host, process.port)?.1));
-            let owners = processes.iter().flat_map(|process| process.team.split(',')).map(str::trim);
+            let providers = self.count(processes.iter().copied());
+            let departed = departures.remove(name).filter(|_| providers.total() == 0).unwrap_or_default();
+            let pods = pods.chain(departed.iter().filter_map(|departure| departure.pod.as_deref()));
+            let all = processes.iter().copied().chain(departed.iter().map(|departure| &departure.process));
+            let owners = all.flat_map(|process| process.team.split(',')).map(str::trim);
             let may_wait = !requesting.is_empty() && self.has_all_names() && !hidden.contains(name);
             let row = Application {
                 name: name.to_owned(),
-                providers: self.count(processes.iter().copied()),
+                providers,
+                departed: count_departures(&departed),
                 consumers: self.count_consumers(processes.iter().copied()),
                 unpublished: if may_wait { self.unpublished(&requesting, &processes).len() } else { 0 },
-                namespaces: pods.chain(requesting).map(|key| namespace_of(key).to_owned()).collect(),
+                namespaces: pods
+                    .chain(requesting.iter().copied())
+                    .map(|key| namespace_of(key).to_owned())
+                    .collect(),
                 owners: owners.filter(|owner| !owner.is_empty()).map(str::to_owned).collect(),
                 ..Application::default()
             };

@@ -1,18 +1,21 @@
 //! What is wrong with a name. Nothing is called missing unless everything that could provide it was read.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use serde::Serialize;
 use zoobridge_core::format::Format;
 
 use super::{Location, View, enumerate, namespace_of};
+use crate::cluster::Cluster;
 use crate::registry::{Hidden, Offer, Registration};
 
 /// Dubbo 3 consumers register for it, but call it at the addresses of instances.
-const METADATA_SERVICE: &str = "org.apache.dubbo.metadata.MetadataService";
+pub(super) const METADATA_SERVICE: &str = "org.apache.dubbo.metadata.MetadataService";
 
 /// A problem of one name.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Problem {
     /// `NoProvider`, `NoReadyProvider`, `NotImported`, `NotPublished` or `Unreadable`, which is also the order of their severity.
     pub reason: &'static str,
@@ -24,6 +27,10 @@ pub struct Problem {
     pub applications: BTreeSet<String>,
     /// Those of the Services that request the name.
     pub namespaces: BTreeSet<String>,
+    /// When it began, in milliseconds since 1970. `None` if the dashboard has not seen that.
+    pub since_ms: Option<i64>,
+    /// The applications of the last providers, if the dashboard has seen them leave.
+    pub last_applications: BTreeSet<String>,
 }
 
 impl View<'_> {
@@ -37,18 +44,46 @@ impl View<'_> {
         self.is_current() && !self.registry.hides(Hidden::Names)
     }
 
+    /// The name and the reason of each problem. `None` until both sides have been read.
+    pub(crate) fn problem_keys(&self) -> Option<Vec<(String, &'static str)>> {
+        let Cluster { pods, services, slices, .. } = self.cluster;
+        let waits_for_cluster = self.sources.kubernetes.is_ok()
+            && !(pods.was_tried() && services.was_tried() && slices.was_tried());
+        if !self.is_current() || waits_for_cluster {
+            return None;
+        }
+        let problems = self.names().into_iter().filter_map(|name| self.problem(name, &self.providers(name)));
+        Some(problems.map(|problem| (problem.name, problem.reason)).collect())
+    }
+
+    /// Puts recent problems first, and among equals those that affect the most applications. What cannot be read may be
+    /// no fault, so it comes last.
+    pub(super) fn sort_problems(&self, problems: &mut [Problem]) {
+        problems.sort_by_key(|Problem { reason, applications, since_ms, .. }| {
+            let is_recent = since_ms.is_some_and(|since_ms| self.is_recent(since_ms));
+            (*reason == "Unreadable", Reverse((is_recent, applications.len(), *since_ms)), *reason)
+        });
+    }
+
     /// The worst problem of a name with these providers.
     pub(super) fn problem(&self, name: &str, providers: &[&Registration]) -> Option<Problem> {
         let problem = |reason: &'static str, message: String, consumers: &[&Registration]| {
             let affected = providers.iter().chain(consumers).map(|one| one.process.application.clone());
             let services = self.service_index().requests.get(name).into_iter().flatten();
             let namespaces = services.map(|key| namespace_of(key).to_owned()).collect();
+            let last =
+                self.last_providers(name).iter().map(|departure| departure.process.application.clone());
+            let last_applications = BTreeSet::from_iter(last);
             Some(Problem {
                 reason,
                 name: name.to_owned(),
                 message,
-                applications: affected.collect(),
+                applications: affected.chain(last_applications.iter().cloned()).collect(),
                 namespaces,
+                since_ms: self
+                    .empty_since_ms(name)
+                    .or_else(|| self.problem_times.since_ms(name, reason, self.now_ms)),
+                last_applications,
             })
         };
         if let Some(message) = self.unreadable(name) {
@@ -81,7 +116,10 @@ impl View<'_> {
         if !providers.is_empty() && !providers.iter().any(|provider| self.is_ready(name, provider)) {
             return problem("NoReadyProvider", "No provider accepts calls.".to_owned(), &[]);
         }
-        let (reason, message) = self.empty_import(name).or_else(|| self.unmet_request(name, providers))?;
+        let (reason, message) = self
+            .empty_import(name)
+            .or_else(|| self.unmet_request(name, providers))
+            .or_else(|| self.recent_loss(name))?;
         problem(reason, message, &[])
     }
 
@@ -97,6 +135,8 @@ impl View<'_> {
             message: format!("For this key, {fault}."),
             applications: BTreeSet::new(),
             namespaces: BTreeSet::new(),
+            since_ms: self.empty_since_ms(name),
+            last_applications: BTreeSet::new(),
         })
     }
 
@@ -158,6 +198,13 @@ impl View<'_> {
         providers.is_empty().then(|| {
             ("NoProvider", format!("No pod of {services} is ready, and no other provider is registered."))
         })
+    }
+
+    /// Many consumers do not register, so the loss of all providers is a problem by itself. It ends after a while, since
+    /// the name may have been retired.
+    fn recent_loss(&self, name: &str) -> Option<(&'static str, String)> {
+        let message = "Its last provider has left. Consumers that do not register may still call it.";
+        self.is_recent(self.empty_since_ms(name)?).then(|| ("NoProvider", message.to_owned()))
     }
 
     /// Whether what Services request must be in this registry.

@@ -17,6 +17,8 @@ use crate::registry::{Offer, Owner, Process, Registration};
 pub struct Provider {
     /// Host and port. A pod that is not registered has no port.
     pub address: String,
+    /// The applications that are registered there.
+    pub applications: BTreeSet<String>,
     /// `None` for a pod that is not registered.
     pub location: Option<Location>,
     /// `namespace/name`.
@@ -123,6 +125,7 @@ impl<'m> View<'m> {
             all.iter().filter(|_| with_parameters).map(|judged| parameters(&judged.registration.offer));
         Some(Provider {
             address: process.address.clone(),
+            applications: all.iter().map(|judged| judged.registration.process.application.clone()).collect(),
             location: Some(location),
             pod: pod.map(|(_, key)| key.to_owned()),
             ready,
@@ -196,6 +199,7 @@ impl<'m> View<'m> {
         let gate = pod.and_then(|key| self.cluster.pods.all.get(key)?.closed_gate.as_ref());
         Provider {
             address,
+            applications: BTreeSet::new(),
             location: None,
             pod: pod.map(str::to_owned),
             ready: false,

@@ -18,13 +18,25 @@ pub struct RelatedService {
     pub imported: bool,
     /// The number of its ready addresses; `None` if EndpointSlices cannot be read.
     pub ready: Option<usize>,
+    /// Where pods call it, if it is imported.
+    pub addresses: Vec<ServiceAddress>,
+}
+
+/// One port of an imported Service.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceAddress {
+    /// `name.namespace:port`.
+    pub address: String,
+    /// The name of the port, or empty.
+    pub port_name: String,
 }
 
 #[derive(Default)]
 pub(super) struct ServiceIndex<'m> {
     /// The Services whose annotations request each name.
     pub(super) requests: HashMap<&'m str, BTreeSet<&'m str>>,
-    /// The Services that were imported from each directory, or that the bridge's history names for it.
+    /// The Services that were imported from each directory, or that the history names for it.
     pub(super) by_directory: HashMap<&'m str, BTreeSet<&'m str>>,
     /// The applications and interfaces that annotations list for Dubbo 3 instances.
     pub(super) instance_interfaces: HashSet<(&'m str, &'m str)>,
@@ -79,7 +91,22 @@ impl<'m> View<'m> {
             let selecting = provider.process.host.ip().and_then(|ip| index.by_pod.get(&ip));
             services.extend(selecting.into_iter().flatten().copied());
         }
+        let former = self.last_providers(name).iter().filter_map(|departure| departure.service.as_deref());
+        services.extend(former.filter(|key| self.cluster.services.all.contains_key(*key)));
         services
+    }
+
+    /// The Service that has published a pod under a name. Both may have been deleted since.
+    pub(super) fn publisher_of(&self, name: &str, pod_key: &str) -> Option<&'m str> {
+        let pod = self.cluster.pods.last_known(pod_key)?;
+        let index = self.service_index();
+        let has_pod = |service: &&str| {
+            let slices = index.slices.get(service).into_iter().flatten();
+            slices.flat_map(|slice| &slice.endpoints).any(|(ip, _)| pod.ips.contains(ip))
+        };
+        let requesting = index.requests.get(name).into_iter().flatten().copied().find(has_pod);
+        let selecting = || pod.ips.iter().find_map(|ip| index.by_pod.get(ip)?.first().copied());
+        requesting.or(pod.service.as_deref()).or_else(selecting)
     }
 
     /// The existing Services that may publish what a pod requests.
@@ -114,6 +141,24 @@ impl<'m> View<'m> {
             name: key.to_owned(),
             imported,
             ready: self.cluster.slices.is_current().then_some(ready),
+            addresses: if imported { self.service_addresses(key) } else { Vec::new() },
         }
+    }
+
+    fn service_addresses(&self, key: &str) -> Vec<ServiceAddress> {
+        let Some((service, (namespace, name))) = self.cluster.services.all.get(key).zip(key.split_once('/'))
+        else {
+            return Vec::new();
+        };
+        let mut ports = BTreeSet::from_iter(&service.ports);
+        if ports.is_empty() {
+            let slices = self.service_index().slices.get(key).into_iter().flatten();
+            ports.extend(slices.filter(|slice| !slice.endpoints.is_empty()).flat_map(|slice| &slice.ports));
+        }
+        let addresses = ports.into_iter().map(|(port, port_name)| ServiceAddress {
+            address: format!("{name}.{namespace}:{port}"),
+            port_name: port_name.clone(),
+        });
+        addresses.collect()
     }
 }

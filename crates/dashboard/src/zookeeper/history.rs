@@ -60,6 +60,7 @@ fn prepend_changes(changes: &mut VecDeque<Change>, record: &[u8], time_ms: i64) 
                 address: address(znode),
                 what,
                 service: service.clone(),
+                application: None,
             });
         }
     }

@@ -139,13 +139,7 @@ impl Job {
         }
     }
 
-    pub(super) fn store(
-        &self,
-        finding: Finding,
-        sources: &Sources,
-        registry: &mut Registry,
-        time_ms: Option<i64>,
-    ) {
+    pub(super) fn store(&self, finding: Finding, sources: &Sources, registry: &mut Registry) {
         registry.denied.remove(&self.path);
         match (finding, &self.role) {
             (Finding::Denied(hidden), _) => {
@@ -166,7 +160,7 @@ impl Job {
                     }
                     registry.stage(name, self.directory(*format), directory);
                 } else {
-                    registry.replace(name, &self.directory(*format), directory, time_ms);
+                    registry.replace(name, &self.directory(*format), directory);
                 }
             }
             (Finding::Mapping(applications), _) => registry.map(&self.path, Some(applications)),
@@ -182,8 +176,11 @@ impl Job {
 }
 
 impl Finding {
-    pub(super) fn is_denied(&self) -> bool {
+    /// Whether no watch may report its next change.
+    pub(super) fn needs_retry(&self) -> bool {
         match self {
+            // The history may not exist yet, and a server sends no event for a new znode that the watcher may not read.
+            Finding::History(_, newest) => newest.is_none(),
             Finding::Directory(directory) => {
                 directory.hides_providers
                     || directory.hides_consumers

@@ -51,6 +51,7 @@ pub(crate) async fn read(dashboard: &Dashboard, mode: Mode) {
         let began = Instant::now();
         let Err(error) = reader.run_session(&mut connector).await else { return };
         dashboard.model_mut().registry.phase = Phase::Unavailable(error);
+        dashboard.model_mut().record_transitions(&dashboard.sources, now_ms());
         if mode == Mode::Once {
             return;
         }
@@ -144,10 +145,12 @@ impl Reader<'_> {
             done += batch.len();
             let reads = Vec::from_iter(batch.iter().map(|job| round.run(job)));
             let results = join_all(reads).await;
-            due.extend(self.apply(batch, results, (!is_full).then(now_ms))?);
+            due.extend(self.apply(batch, results)?);
         }
         let mut model = self.dashboard.model_mut();
+        model.record_transitions(&self.dashboard.sources, now_ms());
         model.registry.drop_unused();
+        model.registry.was_read = true;
         model.registry.phase = Phase::Current;
         Ok(())
     }
@@ -157,7 +160,6 @@ impl Reader<'_> {
         &mut self,
         batch: Vec<Job>,
         results: Vec<Result<(Finding, Vec<Job>), Unread>>,
-        time_ms: Option<i64>,
     ) -> Result<Vec<Job>, String> {
         let mut discovered = Vec::new();
         for (job, result) in batch.into_iter().zip(results) {
@@ -173,10 +175,10 @@ impl Reader<'_> {
                 Err(Unread::Denied) => job.denial(&self.dashboard.sources),
                 Err(Unread::Failed(error)) => return Err(error),
             };
-            if finding.is_denied() {
+            if finding.needs_retry() {
                 self.denied.insert(job.clone());
             }
-            job.store(finding, &self.dashboard.sources, &mut self.dashboard.model_mut().registry, time_ms);
+            job.store(finding, &self.dashboard.sources, &mut self.dashboard.model_mut().registry);
         }
         // This comes last, because a parent may have listed a znode that was created again after it was found missing.
         discovered.retain(|job| self.add(job));

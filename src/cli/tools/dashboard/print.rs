@@ -90,6 +90,10 @@ pub(in crate::cli::tools) fn details(details: &Details) -> io::Result<()> {
         ("application", join(details.applications.iter().filter(|_| details.kind != Kind::Application))),
         ("provides", join(details.names.iter().filter(|_| details.kind != Kind::Name).map(|row| &row.name))),
         ("imported as", services(true)),
+        (
+            "pods call",
+            join(details.services.iter().flat_map(|service| &service.addresses).map(|port| &port.address)),
+        ),
         ("published from", services(false)),
         ("called by", neighbours(&details.calls.callers)),
         ("calls", neighbours(&details.calls.callees)),

@@ -1,0 +1,87 @@
+//! Records what a later state no longer shows: who has left, and when each problem began.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use crate::registry::{Change, Hidden, Transition};
+use crate::view::{Location, View};
+use crate::{Model, Sources};
+
+/// A problem that returns within this time is the same one, as when its only consumer restarts.
+const RECURRENCE_MS: i64 = 5 * 60_000;
+
+/// When the problem of each name was first and last seen. `None` before the first check.
+#[derive(Default)]
+pub(crate) struct ProblemTimes(Option<HashMap<(String, &'static str), Seen>>);
+
+struct Seen {
+    /// `None` if the first check found it.
+    first_ms: Option<i64>,
+    last_ms: i64,
+}
+
+impl ProblemTimes {
+    /// Records the names and reasons of all current problems.
+    pub(crate) fn record(&mut self, problems: Vec<(String, &'static str)>, now_ms: i64) {
+        let first_ms = self.0.is_some().then_some(now_ms);
+        let known = self.0.get_or_insert_default();
+        for problem in problems {
+            known.entry(problem).or_insert(Seen { first_ms, last_ms: now_ms }).last_ms = now_ms;
+        }
+        known.retain(|_, seen| now_ms - seen.last_ms <= RECURRENCE_MS);
+    }
+
+    /// When a current problem began; `None` if it is older than the dashboard.
+    pub(crate) fn since_ms(&self, name: &str, reason: &'static str, now_ms: i64) -> Option<i64> {
+        self.0.as_ref()?.get(&(name.to_owned(), reason)).map_or(Some(now_ms), |seen| seen.first_ms)
+    }
+}
+
+impl Model {
+    /// Moves the registry's transitions into the history and the departures, while their pods are still known.
+    pub(crate) fn record_transitions(&mut self, sources: &Sources, now_ms: i64) {
+        let transitions = std::mem::take(&mut self.registry.transitions);
+        let view = View::new(self, sources, now_ms);
+        // All names of a process share one record.
+        let mut records = HashMap::new();
+        for Transition { name, process, .. } in transitions.iter().filter(|transition| transition.has_left) {
+            records.entry(Arc::clone(process)).or_insert_with(|| Arc::new(view.departure(name, process)));
+        }
+        let reads_history = self.registry.last_record.is_some() && !self.registry.hides(Hidden::History);
+        for Transition { name, directory, process, has_left } in transitions {
+            let departure = records.get(&process).filter(|_| has_left);
+            let is_published = self.registry.is_published(&process);
+            let what = match departure {
+                Some(departure) if departure.location == Location::Published => "withdrawn by the bridge",
+                Some(_) => "left the registry",
+                None if is_published => "published by the bridge",
+                None => "registered itself",
+            };
+            // The bridge's history has the changes of its own znodes, with their causes.
+            if !(is_published && reads_history) {
+                self.registry.record(Change {
+                    time_ms: now_ms,
+                    directory,
+                    address: process.address.clone(),
+                    what,
+                    service: departure.and_then(|departure| departure.service.clone()),
+                    application: Some(process.application.clone()),
+                });
+            }
+            match departure {
+                Some(departure) => self.departures.record(name, Arc::clone(departure)),
+                None => self.departures.record_arrival(&name, &process.address),
+            }
+        }
+        self.prune_departures(now_ms);
+    }
+
+    pub(crate) fn prune_departures(&mut self, now_ms: i64) {
+        self.departures.prune(now_ms, |name| {
+            self.registry.directories(name).iter().any(|directory| !directory.providers.is_empty())
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests;
