@@ -16,6 +16,7 @@ use zoobridge_io::zookeeper::CredentialStore;
 use crate::operators::Files;
 use crate::scrape::Scraper;
 use crate::sides::Sides;
+use crate::traffic::until_values;
 use crate::world::{annotate, event, eventually, service, session, slice, until};
 
 const RULES: &str =
@@ -385,4 +386,32 @@ async fn without_access_to_pods_only_directories_that_empty_together_are_kept() 
     eventually(async || cluster.alerted().await == 4.0).await;
     cluster.until("orders", &[2, 3]).await;
     cluster.until("carts", &[4, 5]).await;
+}
+
+#[tokio::test]
+async fn holds_and_draining_keep_a_share_and_pods_at_zero_end_no_hold() {
+    let cluster = Cluster::new(&RULES.replace("[curator]", "[curator, dubbo]"), |client| client).await;
+    let client = &cluster.sides.client;
+    let until_weights = |weights| until_values(&cluster.reader, "/dubbo/shop.A/providers", "weight", weights);
+    annotate(client, "orders", "dubbo", Some("shop.A")).await;
+    for (annotation, value) in
+        [("traffic", "0"), ("drain", "weight"), ("drain-grace", "1h"), ("dubbo", "shop.A")]
+    {
+        annotate(client, "carts", annotation, Some(value)).await;
+    }
+    until_weights(&["-", "-", "-", "0", "0"]).await;
+    cluster.pods("orders", "s1 s2 f3").await;
+    until_weights(&["-", "-", "0", "0"]).await;
+    cluster.holds(&[HOLD]).await;
+
+    cluster.pods("orders", "r1").await;
+    annotate(client, "carts", "traffic", Some("50")).await;
+    until_weights(&["-", "50", "50"]).await;
+    cluster.pods("carts", "r4 d5").await;
+    until_weights(&["-", "100", "0"]).await;
+
+    let slices: Api<EndpointSlice> = Api::default_namespaced(client.clone());
+    slices.delete("carts-1", &DeleteParams::default()).await.unwrap();
+    cluster.pods("orders", "r1 r2").await;
+    until_weights(&["-", "-", "200", "0"]).await;
 }

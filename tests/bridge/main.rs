@@ -44,6 +44,7 @@ mod statics;
 mod status_page;
 mod takeover;
 mod tenants;
+mod traffic;
 mod unselected_pods;
 mod verdicts;
 mod views;

@@ -265,6 +265,8 @@ async fn no_label_has_a_user_supplied_value() {
                 "RegistrationDiffers",
                 "RegistrationLost",
                 "Rejected",
+                "TrafficShareIgnored",
+                "TrafficTakenOver",
                 "UnknownAnnotation",
             ],
         ),

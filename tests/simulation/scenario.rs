@@ -45,6 +45,8 @@ pub(super) enum Controller {
     Moves,
     /// Running pods that callers cannot find.
     Mistakes,
+    /// Shares of the calls, beside VMs and in two clusters.
+    Shares,
     Bindings,
     /// Bindings of labelled ConfigMaps.
     Requests,
@@ -185,6 +187,11 @@ impl Scenario {
     /// Providers move between VMs and two clusters, with random faults.
     pub(super) fn moves(seed: u64) -> Scenario {
         Scenario::without_accidents(Controller::Moves, seed)
+    }
+
+    /// Teams change their shares of the calls, with random faults.
+    pub(super) fn shares(seed: u64) -> Scenario {
+        Scenario::without_accidents(Controller::Shares, seed)
     }
 
     /// Callers cannot find some running pods, with random faults.

@@ -554,3 +554,18 @@
     conditions: {keeper-seconds: 3600, is-keeper-foreign: true}
     is-scripted: true
     script: [[15, kill-all, 50]]
+
+# Shares change during a handover, a crash and the expiry of all sessions.
+- name: shares-through-failovers
+  is-quick: true
+  scenario: {controllers: [shares], script: [[40, stop, 1], [45, kill, 1], [65, kill-all, 40]]}
+
+# A new leader computes a share before it knows the other Services of a name.
+- name: shares-before-siblings
+  violation: is enabled beside another Service
+  scenario: {controllers: [shares], conditions: {takeover-seconds: 4}, is-scripted: true, script: [[10, stop, 1]]}
+
+# A canary keeps its weights when the stable Service is scaled.
+- name: ignores-sibling-change
+  violation: the shares have not converged
+  scenario: {controllers: [shares], is-scripted: true, script: [[10, {user: replace-pods}, 0]]}

@@ -41,6 +41,7 @@ listed! {
         LostSession: "a strict pod without a session must be withdrawn",
         LostSessions: "strict pods that have all lost their sessions must be held",
         NotServed: "callers have missed a running provider for longer than the grace period",
+        Share: "the weights must give each Service its share",
         MemberRemoval: "a member is removed",
         Succession: "the holder of the Lease changes",
         ImportRemoval: "an imported endpoint is removed",

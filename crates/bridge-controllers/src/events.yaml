@@ -110,6 +110,18 @@ services:
       The [deletion guard](../concepts/deletion-guard.md) holds a mass withdrawal. Up to ten of the affected Services
       get the Event.
     remedy: Revert the cause, or run `zoobridge confirm` with the name of the hold.
+  - reason: TrafficShareIgnored
+    meaning: >-
+      Some callers do not follow `zoobridge.io/traffic`. The message names the cause, such as a load balancer, a weight
+      that the pods set themselves, an import of the name, or a format without shares.
+    remedy: Follow the message before you raise the share.
+  - reason: TrafficTakenOver
+    meaning: The pods get more calls than `zoobridge.io/traffic` says, because a name has no other provider for the rest.
+    remedy: Restore the other providers. If the move is complete, remove the annotation.
+  - reason: TrafficShare
+    meaning: The share that the pods get has changed, or the number of pods or of other providers.
+    remedy: Nothing.
+    type: Normal
   - reason: Published
     meaning: The Service is published for the first time or with a changed request, or nothing is refused any more.
     remedy: Nothing.

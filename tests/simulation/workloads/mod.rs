@@ -9,6 +9,7 @@ mod moves;
 mod publishing;
 mod registrations;
 mod requests;
+mod shares;
 
 use std::time::Duration;
 
@@ -73,6 +74,7 @@ pub(super) fn start(scenario: &Scenario, cluster: &mut Cluster) -> Vec<Box<dyn W
             Controller::Imports => Box::new(imports::Imports::new(scenario, cluster)),
             Controller::Mistakes => Box::new(mistakes::Mistakes::new(cluster)),
             Controller::Moves => Box::new(moves::Moves::new(cluster)),
+            Controller::Shares => Box::new(shares::Shares::new(cluster)),
             Controller::Bindings => Box::new(bindings::Bindings::new(cluster)),
             Controller::Requests => Box::new(requests::Requests::new()),
         }

@@ -348,6 +348,7 @@ impl Leader {
         let received =
             is_measured.then(|| Received { at: Instant::now(), began_ms: observation.change_began_ms() });
         let origin = observation.origin();
+        let is_of_service = matches!(observation, Observation::Service(_));
         for owner in self.store.apply(observation) {
             if let Some(origin) = &origin {
                 self.origins.insert(owner.clone(), origin.clone());
@@ -360,7 +361,11 @@ impl Leader {
                 self.planner.members_changed(source, &self.store, attached == sessions);
             }
             self.remover.observed(&self.store, &owner);
-            self.planner.changed(&self.store, owner);
+            if is_of_service {
+                self.planner.service_changed(&self.store, owner);
+            } else {
+                self.planner.changed(&self.store, owner);
+            }
         }
     }
 
@@ -378,9 +383,11 @@ impl Leader {
         }
     }
 
-    fn count_deletions(&mut self, Changes { creates, gone, .. }: &Changes, now: Duration) {
+    fn count_deletions(&mut self, owner: &Owner, Changes { creates, gone, .. }: &Changes, now: Duration) {
         let all = self.planner.znodes();
-        if let Some(MassDeletion { gone, all }) = self.deletions.count(creates.len(), gone.len(), all, now) {
+        let gone = gone.iter().filter(|path| !self.planner.is_deleted_by_share(owner, path));
+        if let Some(MassDeletion { gone, all }) = self.deletions.count(creates.len(), gone.count(), all, now)
+        {
             tracing::warn!(gone, all, "many endpoints have disappeared at once");
             self.instruments.apply.mass_deletions.inc();
         }
@@ -508,7 +515,7 @@ impl Leader {
         };
         self.remover.planned(&change);
         let changes = &change.changes;
-        self.count_deletions(changes, driver.now());
+        self.count_deletions(&owner, changes, driver.now());
         let roots = self.planner.roots();
         let lost = std::mem::take(&mut change.lost);
         let notes = self.pool.keeps_records().then(|| {

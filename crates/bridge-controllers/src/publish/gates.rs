@@ -191,7 +191,12 @@ impl Gates {
         let done = here
             .iter()
             .filter(|(_, registration)| {
-                matches!(registration, RegistrationState::Registered | RegistrationState::SelfRegistered)
+                matches!(
+                    registration,
+                    RegistrationState::Registered
+                        | RegistrationState::Unlisted
+                        | RegistrationState::SelfRegistered
+                )
             })
             .map(|(pod, registration)| (*pod, registration.clone()));
         let mut registered = self.registered.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -218,6 +223,7 @@ impl Gates {
                 }
                 RegistrationState::SelfRegistered => GateCondition::self_registered(strictness),
                 _ if registers_itself(pod) => GateCondition::self_registered(strictness),
+                RegistrationState::Unlisted => GateCondition::unlisted(),
                 RegistrationState::NotPublished(_)
                 | RegistrationState::Indirect(_)
                 | RegistrationState::Registered => {

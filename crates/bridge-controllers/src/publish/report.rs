@@ -83,6 +83,10 @@ impl Reporter {
                 if is_written && let Some(directories) = planner.take_published(&service.key) {
                     self.published(service, format!("ready endpoints are published in {directories}"));
                 }
+                if is_written && let Some(message) = planner.take_share_report(&service.key) {
+                    let subject = reference(&service.key, &service.uid, &service.resource_version);
+                    self.events.write_normal(subject, "TrafficShare", message);
+                }
             }
             (_, None) => {
                 self.rejected_znodes(owner, &BTreeSet::new());

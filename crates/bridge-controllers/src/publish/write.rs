@@ -17,6 +17,7 @@ use zk_wire::stat::Stat;
 use zoobridge_core::model::{RequiredContent, SharedZnode, ZnodePath};
 use zoobridge_core::publish::{Held, Op, Refusal, Step, Steps, steps_with_server_sets};
 use zoobridge_core::publisher::{End, Outcome, OwnerChange, Settled};
+use zoobridge_core::traffic::{TrafficProblem, is_rule};
 use zoobridge_io::zookeeper::{Ensured, Owned, Sessions, WriteError};
 
 use super::history::Notes;
@@ -31,7 +32,9 @@ const CONCURRENT_SHARED_ZNODES: usize = 8;
 /// Applies a change. With `notes`, each transaction also writes a record.
 pub(super) async fn write(sessions: impl Sessions, change: OwnerChange, notes: Option<Notes>) -> Outcome {
     let OwnerChange { mut changes, held, lost: _, server_sets } = change;
+    let rules = changes.touched().filter(|path| is_rule(path.name()));
     let mut writer = Writer {
+        rule_directories: rules.filter_map(ZnodePath::parent).collect(),
         sessions,
         held,
         statics: std::mem::take(&mut changes.statics),
@@ -59,6 +62,8 @@ struct Writer<S> {
     reserved: BTreeMap<ZnodePath, SessionId>,
     /// No leaf may be written below these paths, because a shared znode that it needs is missing.
     blocked: BTreeSet<ZnodePath>,
+    /// The directories in which the rules of a share are written.
+    rule_directories: BTreeSet<ZnodePath>,
     /// Whether all ops so far were applied.
     is_complete: bool,
     /// Whether a create was left out because its session is still being opened. That is no refusal, so the deletes wait
@@ -225,7 +230,7 @@ impl<S: Sessions> Writer<S> {
 
     async fn place_create(&mut self, path: &ZnodePath) -> Option<SessionId> {
         if self.is_blocked(path) {
-            self.is_complete = false;
+            self.is_complete &= is_rule(path.name());
             return None;
         }
         let placed = if self.statics.contains(path) {
@@ -407,6 +412,12 @@ impl<S: Sessions> Writer<S> {
     }
 
     fn refuse(&mut self, path: ZnodePath, reason: String) {
+        // All endpoints are published without the rule, so the change does not fail. The planner retries the rule.
+        let directory = path.parent().filter(|_| is_rule(path.name())).unwrap_or_else(|| path.clone());
+        if self.rule_directories.contains(&directory) {
+            self.outcome.refusals.insert(Refusal::Traffic(TrafficProblem::RuleRefused(directory, reason)));
+            return;
+        }
         self.is_complete = false;
         self.outcome.end = End::Again;
         self.outcome.refusals.insert(Refusal::Rejected { path, reason });

@@ -3,12 +3,12 @@
 //! A built instance refers to metadata in ZooKeeper, which only consumers with that metadata centre can read. The pod's
 //! own refers to the same metadata as before the move. No rule limits that metadata, so a copy needs its own grant.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use bytes::Bytes;
 
-use crate::format::Format;
+use crate::format::{Format, instance_metadata};
 use crate::model::{AddressKind, Host, ZnodePath};
 use crate::publish::{Desired, Publication, Roots};
 
@@ -27,21 +27,26 @@ pub(super) struct OwnInstance {
     pub(super) data: Option<Bytes>,
 }
 
+/// Directories of applications, each with the keys and values that annotations add to its copies.
+type Applications = BTreeMap<ZnodePath, Vec<(String, String)>>;
+
 /// The directories of the applications that are published at the addresses of their pods.
-pub(super) fn application_directories(wanted: &[Publication], roots: &Roots) -> BTreeSet<ZnodePath> {
+pub(super) fn application_directories(wanted: &[Publication], roots: &Roots) -> Applications {
     let at_pods = wanted.iter().filter(|publication| {
         publication.viewed.format == Format::Dubbo3
             && publication.wishes.selection.address == AddressKind::Pod
     });
     at_pods
-        .filter_map(|publication| publication.target.directory(roots.0.get(&Format::Dubbo3)?).ok())
+        .filter_map(|Publication { target, .. }| {
+            Some((target.directory(roots.0.get(&Format::Dubbo3)?).ok()?, target.instance_metadata().to_vec()))
+        })
         .collect()
 }
 
 /// Replaces the built instances of one cohort in these directories. It never adds a path.
 pub(super) fn copy_instances(
     instances: &[&OwnInstance],
-    directories: &BTreeSet<ZnodePath>,
+    directories: &Applications,
     roots: &Roots,
     desired: &mut Desired,
 ) {
@@ -50,7 +55,7 @@ pub(super) fn copy_instances(
     }
     let mut built = BTreeMap::<_, Vec<ZnodePath>>::new();
     for path in desired.leaves.keys() {
-        if let Some(directory) = path.parent().and_then(|parent| directories.get(&parent))
+        if let Some((directory, _)) = path.parent().and_then(|parent| directories.get_key_value(&parent))
             && let Some(Host::Ip(ip)) = Format::Dubbo3.host(path.name())
         {
             built.entry((directory.name(), ip)).or_default().push(path.clone());
@@ -67,7 +72,8 @@ pub(super) fn copy_instances(
             desired.statics.remove(path);
         }
         if let Some(data) = data {
-            desired.leaves.insert(own.clone(), data.clone());
+            let added = own.parent().and_then(|directory| directories.get(&directory));
+            desired.leaves.insert(own.clone(), with_metadata(data, added.map_or(&[], Vec::as_slice)));
         } else {
             // A new leader must not overwrite the copy of its predecessor.
             desired.waits = true;
@@ -76,4 +82,16 @@ pub(super) fn copy_instances(
             kept.hosts.insert(Host::Ip(*ip));
         }
     }
+}
+
+/// The pod's own values take precedence, as they do in its URLs.
+fn with_metadata(data: &Bytes, added: &[(String, String)]) -> Bytes {
+    if added.is_empty() {
+        return data.clone();
+    }
+    instance_metadata::edited(data, |metadata| {
+        for (key, value) in added {
+            metadata.entry(key).or_insert(value.as_str().into());
+        }
+    })
 }

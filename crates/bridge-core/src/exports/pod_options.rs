@@ -7,6 +7,7 @@ use crate::list::{Items, items};
 use crate::model::trimmed;
 use crate::publish::Annotations;
 use crate::rules::{Pattern, matches};
+use crate::traffic;
 
 /// The pod annotation for [`Strictness`], without its prefix.
 pub const STRICT: &str = "strict";
@@ -40,9 +41,9 @@ impl PodOptions {
         PodOptions(Some(annotations))
     }
 
-    /// Whether this annotation is an option, and so no part of the pod's exports.
+    /// Whether this annotation is no part of the pod's exports: an option, or a share, which only gets a warning.
     pub fn has_annotation(name: &str) -> bool {
-        [STRICT, OPTIONAL_NAMES].contains(&name)
+        [STRICT, OPTIONAL_NAMES, traffic::ANNOTATION].contains(&name)
     }
 
     /// The value of [`STRICT`].
@@ -54,6 +55,10 @@ impl PodOptions {
             Some("preview") => Strictness::Preview,
             Some(_) => Strictness::Invalid,
         }
+    }
+
+    pub(crate) fn has_traffic(&self) -> bool {
+        self.value(traffic::ANNOTATION).is_some()
     }
 
     pub(crate) fn is_strict(&self) -> bool {

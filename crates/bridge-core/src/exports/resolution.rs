@@ -2,6 +2,7 @@
 
 mod pods;
 mod requests;
+mod traffic;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -18,6 +19,7 @@ use crate::publish::{
     WarmUp, desired_share, explain_for,
 };
 use crate::rules::PublicationKey;
+use crate::traffic::TrafficRecord;
 
 pub use pods::PodExports;
 pub(crate) use requests::Requests;
@@ -34,6 +36,8 @@ pub struct Resolution {
     problems: BTreeSet<Refusal>,
     /// See [`ResolvedPublications::kept`].
     kept: BTreeMap<(PublicationKey, String), KeepReason>,
+    /// The shares that apply.
+    pub(crate) traffic: TrafficRecord,
     /// The new record.
     pub last_good: LastGood,
     /// See [`ResolvedPublications::published`].
@@ -85,6 +89,7 @@ impl Resolution {
             withheld,
             problems,
             kept: BTreeMap::new(),
+            traffic: TrafficRecord::next(resolver.service, resolver.rules, resolver.last_good),
             last_good,
             published,
             withdrawn,
@@ -129,6 +134,7 @@ impl Resolution {
         if source != ExportSource::Service && !has_pods {
             all.last_good.keep_missing(resolver.last_good, source);
         }
+        all.last_good.set_traffic(all.traffic.clone());
         all.compare_tokens();
         all
     }

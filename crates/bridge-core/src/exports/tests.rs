@@ -181,7 +181,7 @@ impl Shop {
             beside: &|_| DirectoryState::nobody(),
         };
         let desired = resolution.desired(service, &[&slice], &context);
-        self.exports = for_gates.pods(&desired, &roots());
+        self.exports = for_gates.pods(&desired, std::iter::empty(), &roots());
         for (pod, exports) in &mut self.exports {
             exports
                 .require_names(&self.annotations.get(pod).cloned().map(PodOptions::new).unwrap_or_default());

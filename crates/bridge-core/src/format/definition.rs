@@ -183,6 +183,12 @@ pub trait Target: fmt::Debug + Send + Sync {
         None
     }
 
+    /// The keys and values that annotations add to the metadata of a copied instance.
+    #[doc(hidden)]
+    fn instance_metadata(&self) -> &[(String, String)] {
+        &[]
+    }
+
     /// The tokens that consumers must present to this target.
     fn tokens(&self) -> Vec<&str> {
         Vec::new()

@@ -29,6 +29,7 @@ use super::dubbo_stripping::protected;
 use super::dubbo_text::MAX_KEYS;
 use super::dubbo_url::{Url, decoded, form_decode, key, registered};
 use super::registered::{MAX_RECORD_BYTES, Registered, Unreadable};
+use super::weighting::{MARK, WEIGHT};
 use super::{BadValue, Drain, Instance, Leaf, ServiceExport, shortened};
 use crate::model::{Host, PortChoice, ZnodePath};
 
@@ -175,12 +176,12 @@ const MAX_TOPOLOGY_BYTES: usize = 1_024;
 
 /// The weight that Dubbo uses for a provider that has none (`Constants.DEFAULT_WEIGHT`).
 const DEFAULT_WEIGHT: &str = "100";
-const WEIGHT: &str = "weight";
 /// The time when a provider started. Consumers increase its weight for ten minutes from then on.
 const TIMESTAMP: &str = "timestamp";
 
 /// Parameters that are derived from the Service or that every ephemeral provider has.
-const RESERVED: [&str; 7] = ["anyhost", "category", "dynamic", "enabled", "interface", "side", "disabled"];
+const RESERVED: [&str; 8] =
+    ["anyhost", "category", "dynamic", "enabled", "interface", "side", "disabled", MARK];
 
 /// Parameters that only change load, timeouts and descriptive metadata. Every other parameter may make a consumer load
 /// a filter, a router or a stub, or use another serialization.
@@ -211,7 +212,7 @@ const MAPPING: &str = "mapping";
 /// The directory of an interface's providers.
 pub(super) const PROVIDERS: &str = "providers";
 /// The directory of an interface's overrides.
-const CONFIGURATORS: &str = "configurators";
+pub(super) const CONFIGURATORS: &str = "configurators";
 
 /// The first parameter of a URL, because dubbo2.js loses the first one.
 const FIRST: &str = "anyhost";

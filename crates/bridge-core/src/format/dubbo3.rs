@@ -23,9 +23,11 @@ use zk_wire::path::PathError;
 use super::definition::{BadAnnotation, Definition, FormatRequest, NameClaim, NoIpv6, Target};
 use super::dubbo::{self, InvalidAnnotation, Provider};
 use super::dubbo_entry::protocol;
+use super::dubbo_parameters::Parameters;
 use super::dubbo_providers::Defaults;
 use super::dubbo_text::MAX_KEYS;
 use super::registered::{Registered, Unreadable, json, member_port};
+use super::weighting::{TAG, WEIGHT};
 use super::{BadValue, Instance, Leaf, ServiceExport, curator, shortened};
 use crate::model::{Host, PortChoice, RequiredContent, SharedZnode, ZnodePath};
 
@@ -39,6 +41,8 @@ struct Dubbo3 {
     port: Option<PortChoice>,
     /// The providers by their key `[group/]interface[:version]:protocol`.
     providers: BTreeMap<String, Provider>,
+    /// The weight and the tag in `dubbo3-parameters`, unless the pods have registered their own.
+    for_copies: Vec<(String, String)>,
     /// The revision for each port. Every leaf needs it, and it is a hash of all providers.
     revisions: Mutex<BTreeMap<u16, String>>,
 }
@@ -184,9 +188,9 @@ impl Definition for Format {
             bad.extend(check_application(application, is_registered).err());
         }
         instances.retain(|_, _| bad.is_empty());
-        let targets = instances
-            .into_iter()
-            .filter_map(|((application, _), providers)| Dubbo3::target(application, providers));
+        let targets = instances.into_iter().filter_map(|((application, _), providers)| {
+            Dubbo3::target(application, providers, for_copies(request))
+        });
         targets.map(Ok).chain(bad.into_iter().chain(bad_keys).map(Err)).collect()
     }
 
@@ -270,7 +274,15 @@ impl Target for Dubbo3 {
     }
 
     fn parameters(&self) -> &[String] {
-        self.providers.values().next().map_or(&[], |provider| &provider.shared.to_be_granted)
+        if let Some(provider) = self.providers.values().next() {
+            return &provider.shared.to_be_granted;
+        }
+        let tag = self.for_copies.iter().find(|(name, _)| name == TAG);
+        tag.map_or(&[], |(name, _)| std::slice::from_ref(name))
+    }
+
+    fn instance_metadata(&self) -> &[(String, String)] {
+        &self.for_copies
     }
 
     fn claimed_parameters(&self) -> Vec<NameClaim<'_>> {
@@ -281,11 +293,16 @@ impl Target for Dubbo3 {
     }
 
     fn without(&self, names: &BTreeSet<&str>, parameters: &BTreeSet<&str>) -> Option<Box<dyn Target>> {
+        let mut for_copies = self.for_copies.clone();
+        for_copies.retain(|(name, _)| !parameters.contains(name.as_str()));
+        if self.providers.is_empty() && names.is_empty() {
+            return Some(Dubbo3::for_copies_only(&self.application, for_copies));
+        }
         let is_granted = |name: &str| !names.contains(name) && !names.contains(&*self.application);
         let providers = self.providers.iter().filter(|(_, provider)| is_granted(&provider.interface));
         let providers =
             providers.filter_map(|(key, provider)| Some((key.clone(), provider.without(parameters)?)));
-        Dubbo3::target(&self.application, providers.collect())
+        Dubbo3::target(&self.application, providers.collect(), for_copies)
     }
 
     fn left_out(&self) -> Vec<BadAnnotation> {
@@ -361,20 +378,32 @@ impl Dubbo3 {
         if request.option(APPLICATION).is_some_and(|name| !name.is_empty() && name != application) {
             return None;
         }
+        Some(Dubbo3::for_copies_only(application, for_copies(request)))
+    }
+
+    fn for_copies_only(application: &str, for_copies: Vec<(String, String)>) -> Box<dyn Target> {
         let application = application.to_owned();
-        Some(Box::new(Dubbo3 {
+        Box::new(Dubbo3 {
             application,
             port: None,
             providers: BTreeMap::new(),
+            for_copies,
             revisions: Mutex::default(),
-        }))
+        })
     }
 
     /// `None` without providers.
-    fn target(application: &str, providers: BTreeMap<String, Provider>) -> Option<Box<dyn Target>> {
+    fn target(
+        application: &str,
+        providers: BTreeMap<String, Provider>,
+        mut for_copies: Vec<(String, String)>,
+    ) -> Option<Box<dyn Target>> {
+        for_copies.retain(|(name, value)| {
+            providers.values().any(|provider| provider.parameter(name) == Some(value))
+        });
         let port = providers.values().next()?.location.port.clone();
         let application = application.to_owned();
-        Some(Box::new(Dubbo3 { application, port, providers, revisions: Mutex::default() }))
+        Some(Box::new(Dubbo3 { application, port, providers, for_copies, revisions: Mutex::default() }))
     }
 
     /// The protocols of an instance at this port, as JSON. Their names need no escaping.
@@ -410,6 +439,13 @@ impl Dubbo3 {
         // Serializing a struct of strings and numbers never fails.
         serde_json::to_vec(&info).unwrap_or_default()
     }
+}
+
+/// The parameters in `dubbo3-parameters` that consumers also read from the metadata of an instance.
+fn for_copies(request: &FormatRequest<'_>) -> Vec<(String, String)> {
+    let Some(text) = request.option(PARAMETERS) else { return Vec::new() };
+    let parameters = Parameters::new(&request.service.key.name, text).unwrap_or_default();
+    parameters.values.into_iter().filter(|(name, _)| name == WEIGHT || name == TAG).collect()
 }
 
 /// The time when an instance started, from its data.

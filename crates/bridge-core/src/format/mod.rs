@@ -31,6 +31,7 @@ pub(crate) mod dubbo_weight_rule;
 mod export;
 mod hostport;
 mod instance;
+pub(crate) mod instance_metadata;
 mod member;
 mod name;
 mod nerve;

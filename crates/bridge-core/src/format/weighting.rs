@@ -10,6 +10,8 @@ use super::{curator, dubbo3};
 pub const MARK: &str = "zoobridge.traffic";
 pub(crate) const WEIGHT: &str = "weight";
 pub(crate) const TAG: &str = "dubbo.tag";
+/// The encoded parameter that disables a provider.
+pub(crate) const DISABLED: &str = "disabled%3Dtrue";
 /// The weight that Dubbo uses for a provider that has none (`Constants.DEFAULT_WEIGHT`).
 pub(crate) const DEFAULT_WEIGHT: u32 = 100;
 
@@ -47,6 +49,16 @@ impl Weighting {
         }
     }
 
+    /// Reads a foreign instance; `None` if its readiness says everything. Most are not parsed.
+    pub(crate) fn of_foreign_instance(data: &[u8]) -> Option<Weighting> {
+        let text = str::from_utf8(data).ok()?;
+        if text.contains(dubbo3::CLASS) || text.contains(MARK) || text.contains(WEIGHT) {
+            Weighting::of_instance(data)
+        } else {
+            None
+        }
+    }
+
     fn of_instance(data: &[u8]) -> Option<Weighting> {
         let (registered, _) = curator::registered_with_any_weight("", data).ok()?;
         let record = Value::Object(json(data).ok()?);
@@ -76,4 +88,56 @@ impl Weighting {
     pub fn is_standby(self) -> bool {
         self.mark.is_some() && (self.is_disabled || self.weight == Some(0))
     }
+}
+
+/// Whether a parameter is the weight of a provider, or of one of its methods.
+pub(crate) fn is_weight(name: &str) -> bool {
+    name.rsplit('.').next() == Some(WEIGHT)
+}
+
+/// Whether an encoded URL has `weight` itself, and not only `default.weight`.
+pub(crate) fn has_weight(url: &str) -> bool {
+    url.contains("%26weight%3D") || url.contains("%3Fweight%3D")
+}
+
+/// The load balancer that an encoded URL or the metadata of a revision chooses, if it ignores weights.
+pub(crate) fn balancer_without_weights(text: &str) -> Option<&'static str> {
+    text.split("loadbalance").skip(1).find_map(|rest| {
+        let value = rest.strip_prefix("%3D").or_else(|| rest.strip_prefix(r#"":""#))?;
+        if value.starts_with("leastactive") && text.contains("actives") {
+            return Some("leastactive with actives");
+        }
+        ["consistenthash", "adaptive"].into_iter().find(|name| value.starts_with(name))
+    })
+}
+
+/// One of the bridge's encoded URLs with this weight, mark and state in place of its own.
+pub(crate) fn weighted(url: &str, weighting: Weighting) -> String {
+    let mut added = vec![format!("{WEIGHT}%3D{}", weighting.effective_weight())];
+    added.extend(weighting.mark.map(|mark| format!("{MARK}%3D{mark}")));
+    added.extend(weighting.is_disabled.then(|| DISABLED.to_owned()));
+    with_weighting(url, &added)
+}
+
+/// The name or path of one of the bridge's leaves, without what a share changes in it.
+pub(crate) fn unweighted(url: &str) -> String {
+    with_weighting(url, &[])
+}
+
+/// Whether two paths are the same leaf before and after a change of its share.
+pub(crate) fn is_reweighting(old: &str, new: &str) -> bool {
+    (old.contains(MARK) || new.contains(MARK)) && unweighted(old) == unweighted(new)
+}
+
+fn with_weighting(url: &str, added: &[String]) -> String {
+    let Some((location, query)) = url.split_once("%3F") else { return url.to_owned() };
+    let stays = |parameter: &&str| {
+        let name = parameter.split_once("%3D").map_or(*parameter, |(name, _)| name);
+        !is_weight(name) && name != MARK && *parameter != DISABLED
+    };
+    let mut parameters: Vec<_> = query.split("%26").filter(stays).collect();
+    for parameter in added {
+        parameters.insert(parameters.partition_point(|other| *other < parameter.as_str()), parameter);
+    }
+    [location, "%3F", &parameters.join("%26")].concat()
 }

@@ -107,6 +107,14 @@ impl ServiceKey {
 }
 
 impl Service {
+    /// For an imported Service, its directory and the registered name in it.
+    pub(crate) fn import_source(&self) -> Option<(&str, &str)> {
+        if !self.is_imported {
+            return None;
+        }
+        Some((self.annotations.get("source")?, self.annotations.get("source-service")?))
+    }
+
     /// A Service of which only the name is known: it selects pods and has only IPv4.
     #[must_use]
     pub fn named(key: ServiceKey) -> Self {

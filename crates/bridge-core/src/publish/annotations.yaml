@@ -67,7 +67,7 @@
 - name: dubbo3-parameters
   value: "`name=value&…`"
   default: none
-  meaning: As `dubbo-parameters`, for all interfaces of the application.
+  meaning: As `dubbo-parameters`, for all interfaces of the application. A copied instance gets only `weight` and `dubbo.tag`.
 - name: dubbo3-protocol
   value: "`dubbo`, `tri`"
   default: "`dubbo`"
@@ -98,6 +98,13 @@
     With `node` and `exports: registration`, a pod may [register its node's address and a host
     port](../guides/exports.md#addresses), and is published there. The rule needs `addresses: [pod, node]`. It applies to all
     formats and views.
+- name: traffic
+  value: a whole number from `0%` to `100%`
+  default: each pod counts like any other provider
+  meaning: >-
+    The share of the calls that the Service's pods get together, in all views. If a name has no other provider, they get
+    all calls. `dubbo` and `dubbo3` follow any value, `spring` only `0%` and `100%`, and other formats none. An invalid
+    value changes nothing, and counts as `0%` on a new Service. On a pod it is ignored.
 - name: port
   value: a name or number, such as `http` or `8080`
   default: the only TCP port

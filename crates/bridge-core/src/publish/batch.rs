@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::diff::Changes;
 use crate::model::{SharedZnode, ZnodePath};
+use crate::traffic::is_rule;
 
 /// A write of a leaf.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,7 +108,11 @@ pub fn steps(changes: Changes) -> Steps {
 pub fn steps_with_server_sets(changes: Changes, server_sets: &BTreeSet<ZnodePath>) -> Steps {
     let grows = |set: &&ZnodePath| changes.creates.keys().any(|path| path.parent().as_ref() == Some(*set));
     let growing: BTreeSet<_> = server_sets.iter().filter(grows).collect();
-    let Changes { companions: shared_znodes, creates, sets, mut gone, mut replaced, swaps, .. } = changes;
+    let Changes { companions: shared_znodes, mut creates, sets, mut gone, mut replaced, swaps, .. } = changes;
+    // Consumers follow the weights of a share only while they have its rule.
+    let rules = creates.extract_if(.., |path, _| is_rule(path.name()));
+    let rules = rules.map(|(path, data)| Op::Create(path, data)).collect();
+    let old_rules = gone.extract_if(.., |path| is_rule(path.name())).collect();
     let is_old_member = |path: &ZnodePath| path.parent().is_some_and(|parent| growing.contains(&parent));
     let old_members = gone.extract_if(.., is_old_member).map(Op::Delete);
     let mut olds: BTreeMap<_, _> =
@@ -120,9 +125,11 @@ pub fn steps_with_server_sets(changes: Changes, server_sets: &BTreeSet<ZnodePath
     let deletes = |paths: BTreeSet<ZnodePath>| paths.into_iter().map(Op::Delete).collect();
     let first = creates.chain(sets).chain(old_members).collect();
     let mut steps = vec![
+        Step { ops: rules, needs_all: false },
         Step { ops: first, needs_all: false },
         Step { ops: deletes(gone), needs_all: false },
         Step { ops: deletes(replaced), needs_all: true },
+        Step { ops: deletes(old_rules), needs_all: true },
     ];
     if failpoints::is_active("recreates-all") || failpoints::is_active("deletes-first") {
         steps.reverse();

@@ -234,6 +234,13 @@ impl Roots {
 }
 
 impl Desired {
+    /// The leaves that are children of a directory.
+    pub(crate) fn leaves_in(&self, directory: &ZnodePath) -> impl Iterator<Item = (&ZnodePath, &Bytes)> {
+        let following = self.leaves.range(directory.clone()..);
+        let leaves = following.take_while(|(path, _)| path.as_str().starts_with(directory.as_str()));
+        leaves.filter(|(path, _)| zk_wire::path::parent(path.as_str()) == Some(directory.as_str()))
+    }
+
     /// Adds the znodes of another cohort of the same Service. Of two leaves with one path, the first stays.
     pub(crate) fn merge(&mut self, mut other: Desired) {
         if self.leaves.is_empty() {

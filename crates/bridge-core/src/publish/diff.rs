@@ -1,12 +1,14 @@
 //! The difference between the leaves that the bridge owns and the ones that should exist.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use bytes::Bytes;
 
 use super::desired::{Desired, Roots};
 use crate::format::Format;
+use crate::format::weighting::{DISABLED, MARK, is_reweighting, unweighted};
 use crate::model::{Fingerprint, Host, Known, SharedZnode, ZnodePath};
+use crate::traffic::is_rule;
 
 /// A leaf that the bridge owns.
 pub trait Held {
@@ -72,6 +74,23 @@ impl Changes {
         self.creates.extract_if(.., |path, _| waits(path)).map(|(path, _)| path).collect()
     }
 
+    /// Removes the swaps that only change a weight, if the other changes only remove endpoints. Returns whether it has.
+    pub(crate) fn postpone_reweighting(&mut self) -> bool {
+        let changes_weight = |(old, new): (&ZnodePath, &ZnodePath)| {
+            let is_disabled = old.as_str().contains(DISABLED) || new.as_str().contains(DISABLED);
+            !is_disabled && is_reweighting(old.as_str(), new.as_str())
+        };
+        let removes_endpoints = !self.gone.is_empty() && !self.gone.iter().any(|path| is_rule(path.name()));
+        let only_swaps = !self.swaps.is_empty() && self.creates.len() == self.swaps.len();
+        if !removes_endpoints || !only_swaps || !self.swaps.iter().all(changes_weight) {
+            return false;
+        }
+        self.creates.clear();
+        self.replaced.clear();
+        self.swaps.clear();
+        true
+    }
+
     /// Every leaf that is created, set or deleted.
     pub fn touched(&self) -> impl Iterator<Item = &ZnodePath> {
         self.creates.keys().chain(self.sets.keys()).chain(&self.gone).chain(&self.replaced)
@@ -111,8 +130,11 @@ pub fn diff<L: Held>(
     let is_written =
         |path: &&ZnodePath| changes.creates.contains_key(*path) || changes.sets.contains_key(*path);
     changes.statics = desired.statics.iter().filter(is_written).cloned().collect();
-    let unwanted = held.keys().filter(|path| !desired.leaves.contains_key(*path));
-    let mut unwanted = unwanted.filter(|path| !may_still_be_ready(desired, roots, path)).peekable();
+    let unwanted: Vec<_> = held.keys().filter(|path| !desired.leaves.contains_key(*path)).collect();
+    let reweighted = reweighted(&unwanted, desired);
+    let goes =
+        |path: &&ZnodePath| reweighted.contains_key(*path) || !may_still_be_ready(desired, roots, path);
+    let mut unwanted = unwanted.iter().copied().filter(goes).peekable();
     if unwanted.peek().is_some() {
         let ready = endpoints(desired.leaves.keys(), roots);
         let (replaced, gone) = unwanted
@@ -120,7 +142,7 @@ pub fn diff<L: Held>(
             .partition(|path| roots.endpoint_of(path).is_some_and(|endpoint| ready.contains(&endpoint)));
         changes.replaced = replaced;
         changes.gone = gone;
-        changes.swaps = swaps(&changes.replaced, &changes.creates, roots);
+        changes.swaps = swaps(&changes.replaced, &changes.creates, &reweighted, roots);
     }
     changes.succeed(&desired.successions);
     if failpoints::is_active("recreates-all") && !changes.is_empty() {
@@ -142,19 +164,37 @@ fn start_over<L>(changes: Changes, desired: &Desired, held: &BTreeMap<ZnodePath,
     }
 }
 
+/// For each unwanted leaf that a share only renames, its new path.
+fn reweighted<'p>(unwanted: &[&'p ZnodePath], desired: &'p Desired) -> HashMap<&'p ZnodePath, &'p ZnodePath> {
+    let is_marked = |path: &ZnodePath| path.as_str().contains(MARK);
+    if unwanted.is_empty() || !unwanted.iter().copied().chain(desired.leaves.keys()).any(is_marked) {
+        return HashMap::new();
+    }
+    let new: HashMap<_, _> = desired.leaves.keys().map(|path| (unweighted(path.as_str()), path)).collect();
+    unwanted.iter().filter_map(|&old| Some((old, *new.get(&unweighted(old.as_str()))?))).collect()
+}
+
 /// Pairs each replaced leaf with the new leaf for the same endpoint in the same directory.
 fn swaps(
     replaced: &BTreeSet<ZnodePath>,
     creates: &BTreeMap<ZnodePath, Bytes>,
+    reweighted: &HashMap<&ZnodePath, &ZnodePath>,
     roots: &Roots,
 ) -> BTreeMap<ZnodePath, ZnodePath> {
     if replaced.is_empty() {
         return BTreeMap::new();
     }
     let place = |path: &ZnodePath| Some((path.parent()?, roots.endpoint_of(path)?));
+    let mut unpaired: BTreeSet<_> = creates.keys().collect();
+    // A pod has a leaf for each version, group and protocol, and a share renames them all.
+    let renames =
+        replaced.iter().filter_map(|old| Some((old.clone(), unpaired.take(reweighted.get(old)?)?.clone())));
+    let mut swaps: BTreeMap<_, _> = renames.collect();
     let mut creates: BTreeMap<_, _> =
-        creates.keys().rev().filter_map(|path| Some((place(path)?, path.clone()))).collect();
-    replaced.iter().filter_map(|old| Some((old.clone(), creates.remove(&place(old)?)?))).collect()
+        unpaired.into_iter().rev().filter_map(|path| Some((place(path)?, path.clone()))).collect();
+    let others = replaced.iter().filter(|old| !reweighted.contains_key(old));
+    swaps.extend(others.filter_map(|old| Some((old.clone(), creates.remove(&place(old)?)?))));
+    swaps
 }
 
 fn endpoints<'p>(paths: impl Iterator<Item = &'p ZnodePath>, roots: &Roots) -> BTreeSet<(Format, Host)> {
@@ -162,7 +202,7 @@ fn endpoints<'p>(paths: impl Iterator<Item = &'p ZnodePath>, roots: &Roots) -> B
 }
 
 /// Whether this leaf is kept because its format is undetermined.
-fn may_still_be_ready(desired: &Desired, roots: &Roots, path: &ZnodePath) -> bool {
+pub(crate) fn may_still_be_ready(desired: &Desired, roots: &Roots, path: &ZnodePath) -> bool {
     let Some((format, host)) = roots.endpoint_of(path) else { return false };
     // A denied directory is still published while the deletion guard holds a rule change.
     let is_published =

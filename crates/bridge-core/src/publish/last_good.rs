@@ -19,10 +19,11 @@ use super::publication::{Publication, Requested, concerns, read, read_one};
 use super::replacement::Added;
 use super::source::{self, Annotations, ExportSource};
 use super::{BadValue, KeepReason, Refusal};
-use crate::format::DubboError;
+use crate::format::{DubboError, Format};
 use crate::list::{Items, items};
 use crate::model::{ChosenPort, Nodes, PortChoice, Service, Slice, words};
 use crate::rules::{PublicationKey, Rules};
+use crate::traffic::TrafficRecord;
 
 /// What a Service has published, for each annotation like `outside.curator`. The newest request comes first; older ones
 /// stay as long as something is published from them.
@@ -45,6 +46,9 @@ struct Request {
     /// only here.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     directories: BTreeSet<String>,
+    /// The shares of the Service, likewise in the first request.
+    #[serde(default, skip_serializing_if = "TrafficRecord::is_empty")]
+    traffic: TrafficRecord,
 }
 
 /// Everything that decides which publications a Service has.
@@ -116,6 +120,23 @@ impl LastGood {
         for request in self.0.values_mut().flatten() {
             request.directories = std::mem::take(&mut directories);
         }
+    }
+
+    /// The shares with which the Service was published.
+    pub(crate) fn traffic(&self) -> TrafficRecord {
+        self.0.values().flatten().next().map(|request| request.traffic.clone()).unwrap_or_default()
+    }
+
+    pub(crate) fn set_traffic(&mut self, mut traffic: TrafficRecord) {
+        for request in self.0.values_mut().flatten() {
+            request.traffic = std::mem::take(&mut traffic);
+        }
+    }
+
+    /// Whether this format is recorded, and the Service has had a leaf.
+    pub(crate) fn has_published(&self, format: Format, rules: &Rules) -> bool {
+        self.views(rules).any(|viewed| viewed.format == format)
+            && self.0.values().flatten().any(|request| !request.directories.is_empty())
     }
 
     /// The annotations of all requests, including those of pods.
@@ -438,7 +459,14 @@ impl PublicationResolver<'_> {
             .iter()
             .flat_map(|publication| publication.target.claims())
             .map(|claim| claim.name.to_owned());
-        Some(Request { annotations, pod, names: names.collect(), port, directories: BTreeSet::new() })
+        Some(Request {
+            annotations,
+            pod,
+            names: names.collect(),
+            port,
+            directories: BTreeSet::new(),
+            traffic: TrafficRecord::default(),
+        })
     }
 }
 

@@ -43,6 +43,7 @@ pub use coalesce::{Coalescer, MAX_WINDOW};
 pub use desired::desired_for;
 pub(crate) use desired::desired_share;
 pub use desired::{Desired, Drains, Kept, PlanContext, Roots, desired};
+pub(crate) use diff::may_still_be_ready;
 pub use diff::{Changes, Held, diff};
 pub use explain::explain_for;
 pub use explain::{EndpointOutcome, Explained, WhyNot, explain};
@@ -67,6 +68,7 @@ pub use warm_up::{FirstReady, WarmUp};
 use crate::format::{BadValue, Format, without_query};
 use crate::model::{AddressKind, Ignored, ReadyError, ServiceKey, ZnodePath};
 use crate::rules::PublicationKey;
+use crate::traffic::{self, TrafficProblem};
 use zk_wire::path::PathError;
 
 /// Why something that a Service asks for is not published. Each refusal becomes an Event on the Service.
@@ -275,6 +277,10 @@ pub enum Refusal {
         /// The format and the view.
         viewed: PublicationKey,
     },
+    /// Callers do not follow the Service's share of the calls.
+    #[doc(hidden)]
+    #[error("annotation zoobridge.io/traffic: {0}")]
+    Traffic(TrafficProblem),
 }
 
 /// What follows from a parameter without a grant.
@@ -297,6 +303,7 @@ impl Refusal {
                 Refusal::Joined { .. }
                     | Refusal::ListTooLong { .. }
                     | Refusal::OneName { .. }
+                    | Refusal::Traffic(_)
                     | Refusal::Ignored { what: Ignored::MoreAddresses, .. }
             ),
         }
@@ -332,6 +339,7 @@ impl Refusal {
             Refusal::Rejected { .. } => Reason::Rejected,
             Refusal::OverBudget { .. } => Reason::OverBudget,
             Refusal::Exports(problem) => problem.reason(),
+            Refusal::Traffic(problem) => problem.reason(),
         }
     }
 
@@ -350,6 +358,7 @@ impl Refusal {
                 Some(annotation.clone())
             }
             Refusal::ParameterNotGranted { annotation, .. } => Some(annotation.to_string()),
+            Refusal::Traffic(_) => Some(traffic::ANNOTATION.to_owned()),
             Refusal::TooManyViews { annotation, .. } => Some(annotation.clone()),
             Refusal::NotGranted { viewed, .. }
             | Refusal::AddressNotGranted { viewed, .. }

@@ -1,6 +1,7 @@
 //! Applies a [`Policy`] to the changes of a plan.
 
 use super::diff::Changes;
+use crate::format::weighting::is_reweighting;
 use crate::rules::Policy;
 
 impl Policy {
@@ -8,11 +9,16 @@ impl Policy {
     pub fn limit(self, changes: &mut Changes) {
         if self >= Policy::UpsertOnly {
             changes.gone.clear();
-            changes.replaced.clear();
-            changes.swaps.clear();
+            // A new weight is an update. Without its deletion, the provider would be listed with both weights.
+            changes.swaps.retain(|old, new| is_reweighting(old.as_str(), new.as_str()));
+            changes.replaced.retain(|old| changes.swaps.contains_key(old));
         }
         if self >= Policy::CreateOnly {
             changes.sets.clear();
+            changes.replaced.clear();
+            for new in std::mem::take(&mut changes.swaps).into_values() {
+                changes.creates.remove(&new);
+            }
         }
     }
 }
@@ -21,6 +27,27 @@ impl Policy {
 mod tests {
     use super::*;
     use crate::model::{SharedZnode, ZnodePath};
+
+    #[test]
+    fn a_new_weight_is_an_update_and_may_follow_a_removal() {
+        let path = |query: &str| ZnodePath::new(&format!("/s/a%3F{query}%26zoobridge.traffic%3D1")).unwrap();
+        let from = |old: &str| Changes {
+            creates: [(path("weight%3D2"), bytes::Bytes::new())].into(),
+            gone: [path("dead")].into(),
+            replaced: [path(old)].into(),
+            swaps: [(path(old), path("weight%3D2"))].into(),
+            ..Changes::default()
+        };
+        for (policy, touched) in [(Policy::UpsertOnly, 2), (Policy::CreateOnly, 0)] {
+            let mut changes = from("weight%3D1");
+            policy.limit(&mut changes);
+            assert_eq!(changes.touched().count(), touched);
+        }
+        let mut changes = from("weight%3D1");
+        assert!(changes.postpone_reweighting());
+        assert!(changes.touched().eq([&path("dead")]));
+        assert!(!from("disabled%3Dtrue").postpone_reweighting(), "pods take over at once");
+    }
 
     #[test]
     fn each_policy_allows_less_than_the_previous_one() {

@@ -12,6 +12,7 @@ use crate::exports::PodOptions;
 use crate::format::{BadAnnotation, Format, FormatRequest, Target};
 use crate::model::{ANNOTATION_PREFIX, Service, ViewName, nearest};
 use crate::rules::{Completed, Grant, PublicationKey, Rules};
+use crate::traffic::{self, Percent};
 
 /// The publication of a Service in one directory.
 #[derive(Debug)]
@@ -49,6 +50,8 @@ pub(super) struct Reading {
     pub(super) misspelled: BTreeSet<PublicationKey>,
 }
 
+/// The annotations that apply to all formats and views.
+const WITHOUT_VIEW: [&str; 3] = [source::ANNOTATION, source::ADDRESS_ANNOTATION, traffic::ANNOTATION];
 /// More unknown annotations than this share one refusal.
 const MAX_UNKNOWN: usize = 8;
 
@@ -102,6 +105,10 @@ pub(super) fn read(
         general
             .refusals
             .push(Refusal::BadAnnotation { annotation: source::ADDRESS_ANNOTATION.to_owned(), reason });
+    }
+    if let Some(Err(reason)) = service.annotations.get(traffic::ANNOTATION).map(|value| Percent::parse(value))
+    {
+        general.refusals.push(Refusal::BadAnnotation { annotation: traffic::ANNOTATION.to_owned(), reason });
     }
     let mut views = Vec::from_iter(views(service, rules));
     views.sort_by_key(|view| *view != ViewName::UNNAMED && !published.contains(view));
@@ -184,7 +191,7 @@ fn views(service: &Service, rules: &Rules) -> BTreeSet<ViewName> {
 
 /// Whether this annotation exists under `zoobridge.io/`.
 fn is_known(annotation: &str, rules: &Rules) -> bool {
-    if [source::ANNOTATION, source::ADDRESS_ANNOTATION].contains(&annotation) {
+    if WITHOUT_VIEW.contains(&annotation) {
         return true;
     }
     let Some((_, annotation)) = ViewName::of(annotation) else { return false };
@@ -205,12 +212,7 @@ pub fn annotations() -> Vec<&'static str> {
 
 fn annotations_for(rules: &Rules) -> Vec<&'static str> {
     let of_format = |format: Format| [format.name()].into_iter().chain(format.options().iter().copied());
-    rules
-        .formats()
-        .flat_map(of_format)
-        .chain(PublishOptions::names())
-        .chain([source::ANNOTATION, source::ADDRESS_ANNOTATION])
-        .collect()
+    rules.formats().flat_map(of_format).chain(PublishOptions::names()).chain(WITHOUT_VIEW).collect()
 }
 
 /// The annotation that is most similar to one that does not exist.
@@ -219,12 +221,18 @@ fn suggestion(annotation: &str, rules: &Rules) -> Option<String> {
     let own = rules
         .formats()
         .flat_map(|format| PublishOptions::names().map(move |option| format!("{format}-{option}")));
-    let all: Vec<_> = annotations_for(rules).into_iter().map(str::to_owned).chain(own).collect();
+    let all: Vec<_> = annotations_for(rules)
+        .into_iter()
+        .map(str::to_owned)
+        .chain(own)
+        .chain(["import".to_owned()])
+        .collect();
     let near = |word| nearest(word, all.iter().map(String::as_str));
     let of_view = || {
         ViewName::of(bare).and_then(|(view, rest)| {
             let rest = Some(rest).filter(|rest| !rest.contains('.'))?;
-            Some(view.annotation(near(rest)?))
+            let name = near(rest)?;
+            Some(if WITHOUT_VIEW.contains(&name) { name.to_owned() } else { view.annotation(name) })
         })
     };
     near(bare).map(str::to_owned).or_else(of_view)

@@ -48,6 +48,12 @@ pub enum Reason {
     /// A strict pod would be treated differently.
     #[doc(hidden)]
     NotStrict,
+    /// Some callers do not follow the share of the calls.
+    #[doc(hidden)]
+    TrafficShareIgnored,
+    /// Pods get more than their share, because no other provider is left.
+    #[doc(hidden)]
+    TrafficTakenOver,
 }
 
 impl Reason {
@@ -74,6 +80,8 @@ impl Reason {
         Reason::RegistrationDiffers,
         Reason::RegistrationLost,
         Reason::NotStrict,
+        Reason::TrafficShareIgnored,
+        Reason::TrafficTakenOver,
     ];
 
     /// The reason of the Event: one word in CamelCase.
@@ -101,6 +109,8 @@ impl Reason {
             Reason::RegistrationDiffers => "RegistrationDiffers",
             Reason::RegistrationLost => "RegistrationLost",
             Reason::NotStrict => "NotStrict",
+            Reason::TrafficShareIgnored => "TrafficShareIgnored",
+            Reason::TrafficTakenOver => "TrafficTakenOver",
         }
     }
 }

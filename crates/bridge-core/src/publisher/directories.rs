@@ -22,10 +22,11 @@ use litemap::LiteMap;
 
 use super::owned::{ForeignZnode, ReadResult};
 use crate::exports::Profile;
-use crate::format::{Format, Registered};
+use crate::format::{Format, Registered, without_query};
 use crate::model::{RequiredContent, ServiceKey, ZnodePath};
 use crate::owner::Owner;
 use crate::publish::{Desired, DirectoryState, FilledAs, Others, Roots};
+use crate::traffic::{MARK, Provider, Weighting};
 
 /// All directories in which our Services are published.
 #[derive(Debug, Default)]
@@ -65,6 +66,11 @@ struct WantedDirectory {
     others: Others,
     /// What callers need of those of the `others` that are Dubbo, Curator or Spring Cloud providers.
     profiles: BTreeMap<ZnodePath, Profile>,
+    /// See [`Weighting::of_foreign_instance`].
+    weightings: BTreeMap<ZnodePath, Weighting>,
+    /// The new names of deleted Dubbo providers, until they are read. Without them a renamed provider would seem to be gone
+    /// for a moment, and two bridges with shares would reweight each other for ever.
+    renamed: BTreeMap<ZnodePath, Option<Registered>>,
 }
 
 #[derive(Debug)]
@@ -130,10 +136,21 @@ impl Directories {
         directories.flat_map(|directory| directory.users.keys()).chain([key]).cloned().collect()
     }
 
-    /// Whether a directory has foreign instances, or ready endpoints of another Service than this one.
+    /// Whether a directory has foreign instances, or ready endpoints of another Service than this one. Pods at 0 % do
+    /// not count.
     pub(super) fn is_served_by_others(&self, key: &ServiceKey, directory: &ZnodePath) -> bool {
         self.directories.get(directory).is_some_and(|directory| {
-            !directory.others.is_empty()
+            let wants_calls = |path: &ZnodePath| {
+                let is_marked_url = path.name().contains(MARK);
+                let weighting = if is_marked_url {
+                    Some(Weighting::read(path.name(), &[]))
+                } else {
+                    directory.weightings.get(path).copied()
+                };
+                weighting.is_none_or(|weighting| weighting.mark != Some(0))
+            };
+            directory.others.and_more
+                || directory.others.instances.keys().any(wants_calls)
                 || directory.users.iter().any(|(other, user)| other != key && user.is_serving)
         })
     }
@@ -153,6 +170,38 @@ impl Directories {
         Some(
             instances.filter_map(|(path, one)| Some((one.as_ref()?, directory.profiles.get(path)))).collect(),
         )
+    }
+
+    /// Like [`Directories::foreign`], with their weights.
+    pub(super) fn providers(&self, path: &ZnodePath) -> Option<Vec<Provider>> {
+        let directory = self.directories.get(path).filter(|directory| directory.is_known)?;
+        let provider = |(path, registered): (&ZnodePath, &Option<Registered>)| {
+            let registered = registered.clone()?;
+            let weighting = match directory.weightings.get(path) {
+                Some(weighting) => *weighting,
+                None if self.roots.format_of(path) == Some(Format::Dubbo) => {
+                    Weighting::read(path.name(), &[])
+                }
+                None => Weighting { is_disabled: !registered.ready, ..Weighting::default() },
+            };
+            Some(Provider::new(path, registered, weighting))
+        };
+        Some(directory.others.instances.iter().chain(&directory.renamed).filter_map(provider).collect())
+    }
+
+    /// The Services that want a directory, except this one.
+    pub(super) fn other_users(
+        &self,
+        key: &ServiceKey,
+        directory: &ZnodePath,
+    ) -> impl Iterator<Item = &ServiceKey> {
+        let users = self.directories.get(directory).into_iter().flat_map(|directory| directory.users.keys());
+        users.filter(move |other| *other != key)
+    }
+
+    /// Plans a Service again when one of its directories becomes known, even if that is empty.
+    pub(super) fn await_lists(&mut self, key: &ServiceKey) {
+        self.waiting.insert(key.clone());
     }
 
     /// Records what a Service wants now, and the directories in which it has ready endpoints.
@@ -254,7 +303,7 @@ impl Directories {
             // A read is queued or in flight and will detect the deletion.
             self.mark_dirty(path);
         } else {
-            self.settle(&path, None, None);
+            self.settle(&path, None, None, None);
         }
     }
 
@@ -286,18 +335,23 @@ impl Directories {
             (Some(ReadState::Queued) | None, _) => return,
         }
         let mut profile = None;
+        let mut weighting = None;
         let instance = match result {
             ReadResult::Theirs(ForeignZnode { was_ours: false, is_ephemeral, data, .. }) => {
                 let registered = self.roots.registered(&path, data);
                 if registered.is_some() {
                     profile = Profile::read(&self.roots, &path, data).map(|(_, profile)| profile);
+                    // An ordinary instance needs no entry.
+                    let is_ready = registered.as_ref().is_some_and(|registered| registered.ready);
+                    weighting = Weighting::of_foreign_instance(data)
+                        .filter(|read| !is_ready || *read != Weighting::default());
                 }
                 // A directory or a lock that another client keeps here is not an instance.
                 (*is_ephemeral || registered.is_some()).then_some(registered)
             }
             ReadResult::Theirs(_) | ReadResult::Absent | ReadResult::Ours(_) | ReadResult::Failed => None,
         };
-        self.settle(&path, instance, profile);
+        self.settle(&path, instance, profile, weighting);
         let Some(parent) = path.parent() else { return };
         if let Some(unseen) =
             self.directories.get_mut(&parent).and_then(|directory| directory.unseen.as_mut())
@@ -349,19 +403,43 @@ impl Directories {
     }
 
     /// Records whether a znode is a foreign instance.
-    fn settle(&mut self, path: &ZnodePath, instance: Option<Option<Registered>>, profile: Option<Profile>) {
+    fn settle(
+        &mut self,
+        path: &ZnodePath,
+        instance: Option<Option<Registered>>,
+        profile: Option<Profile>,
+        weighting: Option<Weighting>,
+    ) {
         let Some(parent) = path.parent() else { return };
         let Some(directory) = self.directories.get_mut(&parent) else { return };
         let instances = &mut directory.others.instances;
+        let unread = directory.renamed.remove(path);
         let is_news = match instance {
             Some(registered) => {
                 instances.insert(path.clone(), registered.clone()).is_none_or(|before| before != registered)
             }
-            None => instances.remove(path).is_some(),
+            None => {
+                let removed = instances.remove(path).or(unread);
+                if let Some(Some(old)) = &removed {
+                    let location = without_query(path.as_str());
+                    let following =
+                        self.pending_reads.range::<str, _>((Bound::Included(location), Bound::Unbounded));
+                    for (new, _) in following.take_while(|(new, _)| new.as_str().starts_with(location)) {
+                        let registered =
+                            self.roots.registered(new, &[]).filter(|new| new.service == old.service);
+                        if registered.is_some() && !instances.contains_key(new) {
+                            directory.renamed.insert(new.clone(), registered);
+                        }
+                    }
+                }
+                removed.is_some()
+            }
         };
         let has_new_profile = directory.profiles.remove(path) != profile;
         directory.profiles.extend(profile.map(|profile| (path.clone(), profile)));
-        if !is_news && !has_new_profile {
+        let has_new_weighting = directory.weightings.remove(path) != weighting;
+        directory.weightings.extend(weighting.map(|weighting| (path.clone(), weighting)));
+        if !is_news && !has_new_profile && !has_new_weighting {
             return;
         }
         self.due.extend(directory.users.keys().cloned());

@@ -195,6 +195,13 @@ pub struct Counts {
 /// The backoff after an incomplete write.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
 
+impl OwnerState {
+    /// Whether ZooKeeper has refused a leaf or a shared znode of its last write. A refused rule is only a warning.
+    fn has_refused_write(&self) -> bool {
+        !self.written.iter().all(Refusal::is_warning)
+    }
+}
+
 impl TrackedLeaf {
     /// Replaces the cached state of the leaf, and returns the previous one. `ours` counts the leaves that are ours.
     fn becomes(&mut self, cached: Cached, ours: &mut usize) -> Cached {
@@ -667,6 +674,16 @@ impl Ledger {
         self.owned(&path).is_some()
     }
 
+    /// Our leaf at this path.
+    pub(super) fn leaf(&self, path: &ZnodePath) -> Option<Owned> {
+        self.owned(path.key())
+    }
+
+    /// The owner that holds this leaf. An inherited one has none until it is claimed.
+    pub(super) fn holder(&self, path: &ZnodePath) -> Option<&Owner> {
+        self.leaves.get(path.key())?.holder.as_deref()
+    }
+
     fn owned(&self, path: &dyn PathKey) -> Option<Owned> {
         match self.leaves.get(path)?.cached {
             Cached::Ours(owned) => Some(owned),
@@ -702,6 +719,7 @@ impl Ledger {
         // Coalesced changes do not count. Under sustained churn some always wait, although the bridge is not behind.
         let waiting = retries
             + self.order.last.len()
+            + self.order.reweightings.len()
             + self.orphans.len()
             + self.awaiting_lists.as_ref().map_or(0, BTreeSet::len);
         let pending =

@@ -21,7 +21,9 @@ mod queries;
 mod recovery;
 mod service;
 mod service_plan;
+mod siblings;
 mod successors;
+mod traffic;
 mod unpublished_pods;
 mod unready;
 
@@ -83,6 +85,12 @@ pub struct Planner {
     comparison: Comparison,
     /// Compares the pods of each Service with the other providers of their names.
     with_others: Comparisons,
+    /// The Services that have a share of the calls.
+    shares: HashMap<ServiceKey, traffic::ServiceShare>,
+    /// What the other Services list in their directories.
+    siblings: siblings::Siblings,
+    /// The Services whose shares wait until all Services are planned.
+    awaiting_siblings: BTreeSet<ServiceKey>,
     /// What each Service and namespace takes of its budget.
     usage: Usage,
     /// The draining endpoints of each Service that has any.
@@ -174,6 +182,8 @@ enum Alarm {
 
 /// The delay before a failed read is retried.
 const READ_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// The delay before the refused rule of a share is retried.
+const RULE_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 impl PendingRead {
     /// What the session pool needs for the read.
@@ -202,6 +212,9 @@ impl Planner {
             comparison: Comparison::default(),
             with_others: Comparisons::default(),
             roots,
+            shares: HashMap::new(),
+            siblings: HashMap::new(),
+            awaiting_siblings: BTreeSet::new(),
             usage: Usage::default(),
             draining: HashMap::new(),
             first_ready: HashMap::new(),
@@ -473,6 +486,11 @@ impl Planner {
                 let resumed = self.limits.take_resumed();
                 self.observed(resumed);
             }
+            while self.ledger.all_planned()
+                && let Some(key) = self.awaiting_siblings.pop_first()
+            {
+                self.ledger.push_last(Owner::Service(key));
+            }
             for directory in self.directories.take_unlisted() {
                 // The next plan that wants this directory checks and lists it again.
                 self.ledger.deleted(directory.as_str());
@@ -537,11 +555,18 @@ impl Planner {
         let waits = desired.waits;
         let requested = desired.companions.iter().map(|shared_znode| shared_znode.path.clone()).collect();
         let mut draft = self.ledger.diff(&owner, desired);
-        // Leaves that wait for slices, or for a takeover, are undetermined for a more specific reason.
-        if owner.service().is_some_and(|key| self.guard.slices.is_waiting(key, now)) {
-            draft.kept.values_mut().for_each(|reason| *reason = KeepReason::NoSlices);
-        } else if owner.service().is_some_and(|key| self.awaits_staging_root(key, now)) {
-            draft.kept.values_mut().for_each(|reason| *reason = KeepReason::PendingCreate);
+        if let Some(key) = owner.service() {
+            // The pod of an unlisted instance may be undetermined because of another publication.
+            let unlisted = self.unlisted(key).filter_map(|path| draft.kept.remove_entry(path));
+            draft.changes.gone.extend(unlisted.map(|(path, _)| path));
+            let specific = self.undetermined_reason(key, now);
+            draft.kept.values_mut().for_each(|reason| *reason = specific);
+            // After the loss of a node, the removals of all Services precede the new weights of their other pods.
+            let may_postpone =
+                self.shares.contains_key(key) && self.ledger.is_busy() && !self.draining.contains_key(key);
+            if may_postpone && draft.changes.postpone_reweighting() {
+                self.ledger.push_reweighting(owner.clone());
+            }
         }
         self.limits.apply(&mut draft, &self.ledger, now);
         self.ledger.await_creates(&mut draft, |directory| self.directories.users(directory));
@@ -557,7 +582,19 @@ impl Planner {
         if change.is_none() {
             self.guard.further_directories.update(&owner, &self.ledger, &self.comparison);
         }
+        self.update_listings(&owner, change.as_ref().map_or(&BTreeSet::new(), |change| &change.changes.gone));
         Planned { owner, change, foreign, waits, kept }
+    }
+
+    /// Leaves that wait for slices, or for a takeover, are undetermined for a more specific reason.
+    fn undetermined_reason(&self, key: &ServiceKey, now: Duration) -> KeepReason {
+        if self.guard.slices.is_waiting(key, now) {
+            KeepReason::NoSlices
+        } else if self.awaits_staging_root(key, now) {
+            KeepReason::PendingCreate
+        } else {
+            KeepReason::Undetermined
+        }
     }
 
     /// Processes the result of a write. `is_live` says which sessions are still in the pool.
@@ -574,9 +611,13 @@ impl Planner {
         // The deletions have freed capacity for the creates that were refused before them.
         let can_retry =
             refusals.iter().any(is_over_budget) && settled.values().any(|leaf| *leaf == Settled::Gone);
+        if refusals.iter().any(|refusal| matches!(refusal, Refusal::Traffic(_))) {
+            self.alarms.no_later_than(Alarm::Replan(owner.clone()), now + RULE_RETRY_DELAY);
+        }
         listed.iter().for_each(|(directory, names)| self.ledger.directory_listed(directory, names));
         self.ledger.written(owner, shared_znodes, &settled, refusals, failed_at, is_live);
         self.guard.further_directories.update(owner, &self.ledger, &self.comparison);
+        self.update_listings(owner, &BTreeSet::new());
         self.observed(can_retry.then(|| owner.clone()));
         for (directory, names) in &listed {
             self.directories.listed(directory, names, |path| self.ledger.expects(path.as_str()));

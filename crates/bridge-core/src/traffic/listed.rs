@@ -6,6 +6,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::{MARKS_PER_PERCENT, Weighting};
+use crate::model::ZnodePath;
 
 /// What the pods get of the calls without a tag, from consumers that follow weights.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
@@ -18,6 +19,17 @@ pub struct ListedShare {
     pub percent: f64,
     /// The percentage that the marks of the pods add up to.
     pub requested: f64,
+}
+
+/// The share of a Service under one of its names.
+#[derive(Debug, Clone, PartialEq)]
+pub struct NamedShare {
+    /// The directory of the providers.
+    pub directory: ZnodePath,
+    /// The application, or `interface[:version[:group]]`.
+    pub name: String,
+    /// What the pods get.
+    pub share: ListedShare,
 }
 
 /// The znodes of the pods, or of the other providers, that take calls.
@@ -62,6 +74,21 @@ pub fn listed_share<H: Ord>(
         percent: (1_000.0 * part as f64 / (part + rest).max(1) as f64).round() / 10.0,
         requested: marks? / f64::from(MARKS_PER_PERCENT),
     })
+}
+
+impl NamedShare {
+    /// One sentence about all names of a Service; `None` without any.
+    pub fn summary(all: &[NamedShare]) -> Option<String> {
+        let (first, rest) = all.split_first()?;
+        let sentence = format!("{} in {}", first.share, first.directory);
+        let percentages = || rest.iter().map(|named| named.share.percent);
+        let Some((low, high)) = percentages().reduce(f64::min).zip(percentages().reduce(f64::max)) else {
+            return Some(sentence);
+        };
+        let range = if low < high { format!("{low} to {high}") } else { low.to_string() };
+        let names = if rest.len() == 1 { "name" } else { "names" };
+        Some(format!("{sentence}, and {range} % under {} more {names}", rest.len()))
+    }
 }
 
 impl Callable {

@@ -1,10 +1,28 @@
 //! `zoobridge.io/traffic`: the pods of a Service together get a share of the calls to its names.
+//!
+//! ```text
+//!   annotation, last known good ──request──▶ percentage ─┐
+//!   other providers ─────────────────────────────────────┴─formula─▶ weights ──plan──▶ leaves, rules, warnings
+//!   znodes ──listed──▶ the share that they give
+//! ```
+//!
+//! `spec/traffic.md` has the exact rules.
 
+mod formula;
 mod listed;
+mod plan;
+mod problem;
+mod provider;
+mod request;
 
 pub use crate::format::dubbo_weight_rule::is_rule;
 pub use crate::format::weighting::{MARK, Weighting};
-pub use listed::{ListedShare, listed_share};
+pub(crate) use formula::split;
+pub use listed::{ListedShare, NamedShare, listed_share};
+pub(crate) use plan::{TrafficContext, TrafficPlan, apply};
+pub use problem::TrafficProblem;
+pub(crate) use provider::{Neighbors, Provider};
+pub(crate) use request::{Percent, TrafficRecord, TrafficRequest};
 
 /// The annotation, without its prefix.
 pub const ANNOTATION: &str = "traffic";
@@ -14,3 +32,8 @@ pub const UNLISTED: &str = "zoobridge.io/traffic leaves its calls to other provi
 
 /// One percent in the unit of [`MARK`].
 const MARKS_PER_PERCENT: u32 = 10_000;
+
+/// Whether a value of the annotation means 0 %.
+pub fn is_zero(value: &str) -> bool {
+    Percent::parse(value) == Ok(Percent::NONE)
+}

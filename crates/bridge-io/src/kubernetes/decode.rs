@@ -139,6 +139,10 @@ fn read_service(
             .extend(value.get("spec.selector")?.map(|value| (name.as_str().into(), value.as_str().into())));
     }
     let has = |wanted: &str| ip_families.iter().any(|family| *family == wanted);
+    let manager = known.labels.as_ref().and_then(|labels| labels.get(MANAGER));
+    let is_imported = selector.is_empty() && manager.is_some_and(|manager| manager == OURSELVES);
+    // A Service with a share is warned if one of its names is imported.
+    let is_needed = |name: &&str| !OF_IMPORTS.contains(name) || is_imported && name.starts_with("source");
     let mut service = Service {
         key,
         uid: known.uid.as_deref().unwrap_or_default().into(),
@@ -147,17 +151,12 @@ fn read_service(
         labels: known.labels.clone().into_iter().flatten().collect(),
         annotations: annotations
             .filter_map(|(name, value)| {
-                let name = name.strip_prefix(ANNOTATION_PREFIX).filter(|name| !OF_IMPORTS.contains(name))?;
+                let name = name.strip_prefix(ANNOTATION_PREFIX).filter(is_needed)?;
                 Some((name.to_owned(), value.clone()))
             })
             .collect(),
         ports: ports.filter_map(|port| service_port(port).transpose()).collect::<Decoded<_>>()?,
-        is_imported: selector.is_empty()
-            && known
-                .labels
-                .as_ref()
-                .and_then(|labels| labels.get(MANAGER))
-                .is_some_and(|manager| manager == OURSELVES),
+        is_imported,
         r#type,
         has_selector: !selector.is_empty(),
         selector: selector.into(),

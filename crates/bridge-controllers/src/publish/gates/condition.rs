@@ -11,6 +11,7 @@ use zoobridge_core::exports::{SERVICE_LABEL, Strictness};
 use zoobridge_core::format::shortened;
 use zoobridge_core::model::{GATE, GatedPod};
 use zoobridge_core::publisher::OtherProviders;
+use zoobridge_core::traffic::UNLISTED;
 use zoobridge_io::clock::now_ms;
 use zoobridge_io::kubernetes::PodObject;
 
@@ -51,6 +52,14 @@ impl GateCondition {
         };
         let message = format!("published by the bridge: all znodes of the pod are in ZooKeeper{others}");
         GateCondition { is_true: true, reason: "Registered", message, warning: None }
+    }
+
+    /// The pod must be ready, so that it can take over.
+    pub(super) fn unlisted() -> Self {
+        GateCondition {
+            message: format!("the pod needs no znode: {UNLISTED}"),
+            ..GateCondition::registered(None)
+        }
     }
 
     /// Consumers find the pod, so its gate opens as for a published one.

@@ -7,7 +7,7 @@ use super::{Cohort, Resolution};
 use crate::exports::PodOptions;
 use crate::exports::partition::CohortMembers;
 use crate::format::{BadValue, DubboError, Format, Target};
-use crate::model::{AddressKind, PodId};
+use crate::model::{AddressKind, PodId, ZnodePath};
 use crate::publish::{Desired, ExportProblem, ExportSource, Overlay, Publication, Refusal, Roots};
 
 /// The exports of a pod that is ready, or waits only for its gate.
@@ -39,7 +39,13 @@ fn ready_pods(members: &CohortMembers) -> BTreeSet<PodId> {
 
 impl Resolution {
     /// The ready pods of a Service that takes its exports from them. `desired` is the result of [`Resolution::desired`].
-    pub fn pods(&self, desired: &Desired, roots: &Roots) -> BTreeMap<PodId, PodExports> {
+    /// The `unlisted` leaves count as published.
+    pub fn pods<'p>(
+        &self,
+        desired: &'p Desired,
+        unlisted: impl Iterator<Item = &'p ZnodePath>,
+        roots: &Roots,
+    ) -> BTreeMap<PodId, PodExports> {
         let mut pods = BTreeMap::<_, PodExports>::new();
         let members = self.cohorts.iter().flat_map(|cohort| &cohort.members).chain([&self.unknown]);
         for place in members
@@ -57,7 +63,8 @@ impl Resolution {
                 pods.entry(pod).or_default().withheld.insert(reason.clone());
             }
         }
-        let leaves = desired.leaves.keys().chain(desired.theirs.keys()).chain(&desired.withheld);
+        let leaves =
+            desired.leaves.keys().chain(desired.theirs.keys()).chain(&desired.withheld).chain(unlisted);
         let published: HashSet<_> =
             leaves.filter_map(|path| Some((path.parent()?, roots.endpoint_of(path)?.1.ip()?))).collect();
         let refusals = || desired.refusals.iter().filter(|refusal| !refusal.is_warning());

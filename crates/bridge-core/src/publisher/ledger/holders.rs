@@ -77,6 +77,18 @@ impl Ledger {
         conflicts
     }
 
+    /// Makes a Service the holder of those of these leaves that are inherited, although its plan does not have them.
+    pub(in crate::publisher) fn adopt(&mut self, owner: &Owner, paths: &[ZnodePath]) {
+        for path in paths {
+            if let Some((path, leaf)) =
+                entry_mut(&mut self.leaves, path).filter(|(_, leaf)| leaf.holder.is_none())
+            {
+                leaf.holder = Some(Arc::new(owner.clone()));
+                self.owners.entry(owner.clone()).or_default().leaves.insert(path.clone());
+            }
+        }
+    }
+
     /// Returns the leaves that the Service has waited for. Their entries may no longer be needed.
     pub(super) fn stop_waiting(&mut self, owner: &Owner) -> BTreeSet<CompactPath> {
         let waits = self.owners.get_mut(owner).map(|state| std::mem::take(&mut state.waits));

@@ -8,6 +8,7 @@ use crate::model::ZnodePath;
 use crate::owner::Owner;
 use crate::publish::Desired;
 use crate::publisher::owned::Owned;
+use crate::traffic::is_rule;
 
 impl Ledger {
     /// Records which leaves a plan wants and does not find among those that are `held`. An endpoint that has a leaf
@@ -19,7 +20,8 @@ impl Ledger {
         held: &BTreeMap<ZnodePath, Owned>,
     ) {
         let absent = desired.leaves.keys().filter(|path| !held.contains_key(*path));
-        let mut missing: BTreeSet<_> = absent.chain(&desired.withheld).cloned().collect();
+        let mut missing: BTreeSet<_> =
+            absent.chain(&desired.withheld).filter(|path| !is_rule(path.name())).cloned().collect();
         if !missing.is_empty() && !held.is_empty() {
             let endpoint = |path: &ZnodePath| Some((path.parent()?, self.roots.endpoint_of(path)?));
             let others = held.keys().filter(|path| !desired.leaves.contains_key(*path));

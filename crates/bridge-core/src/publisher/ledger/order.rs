@@ -1,9 +1,10 @@
 //! The order of plans. Usually it is that of the events, with owners that hold no leaves first. While all Services are
-//! planned, those with a change must not wait for the others. Nor must they wait for the retries of refused writes.
+//! planned, those with a change must not wait for the others. Nor must they wait for the retries of refused writes, or
+//! for the new weights of other Services.
 
 use std::collections::BTreeSet;
 
-use super::Ledger;
+use super::{Ledger, OwnerState};
 use crate::owner::Owner;
 
 /// The exceptions to the order of the queue.
@@ -16,7 +17,14 @@ pub(super) struct PlanOrder {
     was_first: bool,
     /// See [`Ledger::push_last`] and [`Ledger::push_retry`].
     pub(super) last: BTreeSet<Owner>,
+    /// See [`Ledger::push_reweighting`].
+    pub(super) reweightings: BTreeSet<Owner>,
+    /// Those that were taken from there, while their writes may be in flight.
+    started: Vec<Owner>,
 }
+
+/// One reweighting can rename thousands of leaves, and a removal queues behind those that ZooKeeper has been sent.
+const MAX_REWEIGHTINGS: usize = 2;
 
 impl Ledger {
     /// Queues an owner for a plan.
@@ -42,7 +50,7 @@ impl Ledger {
     }
 
     fn has_refused_write(&self, owner: &Owner) -> bool {
-        self.owners.get(owner).is_some_and(|state| !state.written.is_empty())
+        self.owners.get(owner).is_some_and(OwnerState::has_refused_write)
     }
 
     /// Queues an owner whose plan probably changes nothing, for when no other one is due. One that lacks leaves is
@@ -55,6 +63,20 @@ impl Ledger {
         }
     }
 
+    /// Queues an owner whose plan probably only changes weights, for when no other one is due.
+    pub(in crate::publisher) fn push_reweighting(&mut self, owner: Owner) {
+        if self.holds_leaves(&owner) {
+            self.order.reweightings.insert(owner);
+        } else {
+            self.push(owner);
+        }
+    }
+
+    /// Whether other owners wait for their plans.
+    pub(in crate::publisher) fn is_busy(&self) -> bool {
+        self.queue.queued() > MAX_REWEIGHTINGS
+    }
+
     /// Queues an owner, and lets its plans overtake the first plans of the others. Those keep every second turn, so
     /// that they end.
     pub(in crate::publisher) fn prefer(&mut self, owner: Owner) {
@@ -63,7 +85,9 @@ impl Ledger {
     }
 
     pub(in crate::publisher) fn is_queued(&self, owner: &Owner) -> bool {
-        self.queue.is_queued(owner) || self.order.last.contains(owner)
+        self.queue.is_queued(owner)
+            || self.order.last.contains(owner)
+            || self.order.reweightings.contains(owner)
     }
 
     /// The next owner to plan. Skips those that are being written.
@@ -75,10 +99,24 @@ impl Ledger {
         }
         let first = self.first_idle(&self.order.first).filter(|_| !self.order.was_first);
         self.order.was_first = first.is_some();
-        let owner = first.or_else(|| self.queue.pop()).or_else(|| self.first_idle(&self.order.last))?;
+        let owner = first
+            .or_else(|| self.queue.pop())
+            .or_else(|| self.next_reweighting())
+            .or_else(|| self.first_idle(&self.order.last))?;
         self.queue.remove(&owner);
         self.order.first.remove(&owner);
         self.order.last.remove(&owner);
+        self.order.reweightings.remove(&owner);
+        Some(owner)
+    }
+
+    fn next_reweighting(&mut self) -> Option<Owner> {
+        self.order.started.retain(|owner| self.queue.is_in_flight(owner));
+        if self.order.started.len() >= MAX_REWEIGHTINGS {
+            return None;
+        }
+        let owner = self.first_idle(&self.order.reweightings)?;
+        self.order.started.push(owner.clone());
         Some(owner)
     }
 
@@ -90,6 +128,24 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use crate::publisher::ledger::tests::{key, publish, synced};
+
+    #[test]
+    fn reweightings_follow_all_other_plans_and_only_two_are_in_flight() {
+        let mut ledger = synced(&[1, 2, 3, 4], &["a", "b", "c", "d"]);
+        for (name, leaf) in [("a", 1), ("b", 2), ("c", 3), ("d", 4)] {
+            publish(&mut ledger, name, &[leaf]);
+            ledger.push_reweighting(key(name));
+        }
+        // One of them also loses a pod.
+        ledger.push(key("d"));
+        for name in ["d", "a", "b"] {
+            assert_eq!(ledger.pop_due(), Some(key(name)));
+            ledger.queue.start(key(name));
+        }
+        assert_eq!(ledger.pop_due(), None);
+        ledger.queue.finish(&key("a"));
+        assert_eq!([ledger.pop_due(), ledger.pop_due()], [Some(key("c")), None]);
+    }
 
     #[test]
     fn preferred_owners_get_every_second_turn_and_unchanged_ones_the_last() {

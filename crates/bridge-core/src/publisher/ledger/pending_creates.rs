@@ -60,9 +60,13 @@ impl Ledger {
     }
 
     /// An owner whose last write was refused has none, since a refusal can last indefinitely.
-    fn pending_creates(&self, owner: &Owner, directory: &ZnodePath) -> impl Iterator<Item = ZnodePath> {
+    pub(in crate::publisher) fn pending_creates(
+        &self,
+        owner: &Owner,
+        directory: &ZnodePath,
+    ) -> impl Iterator<Item = ZnodePath> {
         let prefix = format!("{directory}/");
-        let state = self.owners.get(owner).filter(|state| state.written.is_empty());
+        let state = self.owners.get(owner).filter(|state| !state.has_refused_write());
         let absent = state.into_iter().flat_map(|state| [&state.missing, &state.coalesced]);
         let below = absent.flat_map(move |leaves| {
             let prefix = prefix.clone();

@@ -18,6 +18,8 @@ pub enum RegistrationState {
     NotPublished(BTreeSet<String>),
     /// Only other addresses than the pod's are published, with these refusals.
     Indirect(BTreeSet<String>),
+    /// It needs no leaf, because a share leaves its calls to other providers.
+    Unlisted,
     /// All its leaves exist.
     Registered,
     /// Consumers find it by a registration of its own.
@@ -64,7 +66,7 @@ impl Planner {
             });
         let mut pods = match source {
             ExportSource::Service => BTreeMap::new(),
-            _ => resolution.pods(&desired, &self.roots),
+            _ => resolution.pods(&desired, self.unlisted(&service.key), &self.roots),
         };
         for (pod, exports) in &mut pods {
             exports.require_names(&store.pod_options(*pod).unwrap_or_default());
@@ -120,7 +122,13 @@ impl Planner {
             let ip = self.roots.endpoint_of(path).and_then(|(_, host)| host.ip());
             ip.is_some_and(|ip| addresses.contains(&ip))
         };
-        let directories = desired.leaves.keys().filter(is_its).filter_map(ZnodePath::parent).collect();
+        let directories = desired
+            .leaves
+            .keys()
+            .chain(self.unlisted(&service.key))
+            .filter(is_its)
+            .filter_map(ZnodePath::parent)
+            .collect();
         self.count_others(&service.key, directories)
     }
 
@@ -185,6 +193,11 @@ impl Planner {
             (true, false) => RegistrationState::Waits,
             (true, true) if desired.theirs.keys().any(is_its) => RegistrationState::SelfRegistered,
             (true, true) if leaves().next().is_some() => RegistrationState::Registered,
+            (true, true) if self.unlisted(key).any(is_its) => RegistrationState::Unlisted,
+            // Only the next plan says whether the share omits this pod.
+            (true, true) if self.shares.contains_key(key) && self.ledger.is_queued(&owner) => {
+                RegistrationState::Waits
+            }
             (true, true) if *is_indirect => RegistrationState::Indirect(reasons()),
             (true, true) => RegistrationState::NotPublished(reasons()),
         }

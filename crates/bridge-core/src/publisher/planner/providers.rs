@@ -246,6 +246,14 @@ impl Planner {
                     .retain(|host| !context.unwritten.contains(&(directory.clone(), host.clone())));
             }
         }
+        // Callers are not meant to find a pod that its share omits.
+        for path in self.unlisted(&service.key) {
+            if let Some((directory, (_, host))) = path.parent().zip(self.roots.endpoint_of(path)) {
+                let listing = all.entry(directory).or_default();
+                listing.planned.insert(host.clone());
+                listing.published.insert(host);
+            }
+        }
         all
     }
 }

@@ -5,14 +5,18 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::Planner;
+use super::service_plan::ServicePlan;
 use crate::guard::Hold;
 use crate::model::{Known, Service, ServiceKey, ZnodePath};
 use crate::owner::Owner;
-use crate::publish::{Desired, Explained, ExportSource, KeepReason, KeptStatus, Roots};
+use crate::publish::{
+    Desired, EndpointOutcome, Explained, ExportSource, KeepReason, KeptStatus, Roots, WhyNot,
+};
 use crate::publisher::ledger::ServiceState;
 use crate::publisher::postponed::Postponed;
 use crate::publisher::store::StoreView;
 use crate::rules::Rules;
+use crate::traffic::UNLISTED;
 
 impl Planner {
     /// The current rules.
@@ -60,9 +64,11 @@ impl Planner {
         self.exports.sources.staging.as_ref()
     }
 
-    /// The directories of Dubbo 3 instances that the plan of a Service reads without requesting them.
+    /// The directories that the plan of a Service needs without requesting them: those of other providers' Dubbo 3
+    /// instances, and those of its rules.
     pub fn instance_directories(&self, key: &ServiceKey) -> BTreeSet<ZnodePath> {
-        self.with_others.instances_of(key).filter_map(ZnodePath::parent).collect()
+        let of_rules = self.shares.get(key).into_iter().flat_map(|share| &share.rule_directories);
+        self.with_others.instances_of(key).filter_map(ZnodePath::parent).chain(of_rules.cloned()).collect()
     }
 
     /// Whether a change of this owner is coalesced with later ones.
@@ -123,7 +129,7 @@ impl Planner {
         }
     }
 
-    /// The leaves and shared znodes that an owner should have.
+    /// The leaves and shared znodes that an owner should have, without the rules of its share.
     pub fn desired(&self, store: &impl StoreView, owner: &Owner, now: Duration) -> Desired {
         if let Owner::Group(source) = owner {
             let desired = self.groups.desired(store, source, now, &|path| self.ledger.has(path));
@@ -133,7 +139,12 @@ impl Planner {
             return Desired::default();
         };
         let resolution = self.resolve(store, service, &slices, now);
-        self.service_plan(store, service, &slices, resolution, now).desired
+        let ServicePlan { mut desired, mut traffic, .. } =
+            self.service_plan(store, service, &slices, resolution, now);
+        for path in self.apply_traffic(store, service, &mut traffic, &mut desired).undetermined {
+            desired.leaves.remove(&path);
+        }
+        desired
     }
 
     /// The names under which a Service is published whenever it has ready endpoints, each with its directory.
@@ -152,8 +163,21 @@ impl Planner {
         let Known::Known((Some(service), slices)) = store.get(key) else { return None };
         let desired = self.desired(store, &Owner::Service(key.clone()), now);
         let resolution = self.resolve(store, service, &slices, now);
-        Some(self.with_context(store.nodes(), key, now, |context| {
+        let mut all = self.with_context(store.nodes(), key, now, |context| {
             resolution.explain(service, &slices, context, &desired)
-        }))
+        });
+        let unlisted =
+            self.unlisted(key).filter_map(|path| Some((path.parent(), self.roots.endpoint_of(path)?.1)));
+        let unlisted: BTreeSet<_> = unlisted.collect();
+        for Explained { directory, endpoints, .. } in &mut all {
+            for (host, outcome) in endpoints {
+                if let EndpointOutcome::Not(WhyNot::Refused(reason)) = outcome
+                    && unlisted.contains(&(directory.clone(), host.clone()))
+                {
+                    UNLISTED.clone_into(reason);
+                }
+            }
+        }
+        Some(all)
     }
 }

@@ -68,6 +68,19 @@ impl Planner {
         }
     }
 
+    /// Reads the times of all `recorded` directories before the first plan. An instance that a share has unlisted has no
+    /// leaf with its time, and would warm up again.
+    pub(super) fn inherit_warm_up(&mut self, key: &ServiceKey, recorded: &BTreeSet<String>) {
+        if !self.ledger.is_unplanned(key) {
+            return;
+        }
+        let directories = recorded.iter().filter_map(|path| ZnodePath::new(path).ok());
+        let inherited = directories.flat_map(|directory| self.ledger.first_ready(&directory));
+        let mut times: BTreeMap<_, _> = inherited.filter(|(_, time)| *time > 0).collect();
+        times.extend(self.first_ready.remove(key).unwrap_or_default());
+        self.first_ready.insert(key.clone(), times.into_iter().collect());
+    }
+
     /// Adds the directories with desired leaves to the `recorded` ones, and removes those that are no longer requested.
     pub(super) fn record_directories(
         &mut self,

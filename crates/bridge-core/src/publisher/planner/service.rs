@@ -3,6 +3,8 @@
 //! 1. *Update* the trackers of what it asks for: the exports of its pods, and its last known good request.
 //! 2. *Compute* a [`ServicePlan`] through a shared reference.
 //! 3. *Record* that plan in the trackers that later plans read.
+//!
+//! `traffic.rs` then applies its share of the calls, if it has one.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,6 +18,7 @@ use crate::owner::Owner;
 use crate::publish::budget::Size;
 use crate::publish::{Desired, ExportSource, KeptZnodes, Refusal, awaits_slices};
 use crate::publisher::store::StoreView;
+use crate::traffic::Percent;
 
 impl Planner {
     /// Returns the desired znodes of a Service and those of them that are only kept. `None` if they are unknown.
@@ -50,8 +53,16 @@ impl Planner {
         if !lacks_slices && !self.awaits_staging_root(key, now) {
             self.record_directories(key, &recorded, &plan.desired);
         }
-        let (mut desired, kept) = self.record_plan(key, plan, now);
+        let traffic = std::mem::take(&mut plan.traffic);
+        // Pods at 0 % must not end the hold of another Service.
+        plan.serving.retain(|directory| traffic.percent_in(directory) != Some(Percent::NONE));
+        let (mut desired, mut kept) = self.record_plan(key, plan, now);
         self.compare_with_others(store, key, source, &mut desired, now);
+        match service {
+            Some(service) => self.plan_traffic(store, service, traffic, &mut desired, &mut kept, now),
+            None => drop(self.shares.remove(key)),
+        }
+        self.record_sibling(key, &desired);
         Some((desired, kept))
     }
 
@@ -102,6 +113,10 @@ impl Planner {
             self.skip_warm_up(store, service, slices, recorded);
             let mut resolution = self.resolve(store, service, slices, now);
             resolution.last_good.set_directories(recorded.clone());
+            if resolution.traffic.has_share() {
+                self.shares.entry(key.clone()).or_default();
+                self.inherit_warm_up(key, recorded);
+            }
             resolution
         });
         self.guard.revocations.planned(key, |directory, name| {
@@ -149,7 +164,16 @@ impl Planner {
 
     /// Records a plan in the holds, the budgets and the directories, and adds their deadlines to it.
     fn record_plan(&mut self, key: &ServiceKey, plan: ServicePlan, now: Duration) -> (Desired, KeptZnodes) {
-        let ServicePlan { mut desired, kept, size, serving, outage, silent_hosts, without_slices } = plan;
+        let ServicePlan {
+            mut desired,
+            kept,
+            size,
+            serving,
+            outage,
+            silent_hosts,
+            without_slices,
+            traffic: _,
+        } = plan;
         let hold_ends = self.guard.kubelets.planned(key, outage, silent_hosts, now);
         let wait_ends = self.await_slices(key, without_slices, &mut desired, now);
         self.guard.record_expiry(key, &self.exports.tracker);

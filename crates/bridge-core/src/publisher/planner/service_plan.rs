@@ -1,13 +1,14 @@
 //! Computes the plan of a Service. Nothing here changes the planner, so the tools and the gates call it too.
 
-use std::cell::LazyCell;
-use std::collections::BTreeSet;
+use std::cell::{LazyCell, RefCell};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use super::Planner;
 use super::unready::{SilentLeaves, serving_directories};
 use crate::exports::Resolution;
 use crate::format::Format;
+use crate::format::weighting::unweighted;
 use crate::model::{Host, Nodes, Service, ServiceKey, SharedZnode, Slice, ZnodePath};
 use crate::publish::budget::Size;
 use crate::publish::{
@@ -16,6 +17,7 @@ use crate::publish::{
 };
 use crate::publisher::store::StoreView;
 use crate::rules::Rules;
+use crate::traffic::TrafficRequest;
 
 /// What a Service should have, and what the planner must remember of that. The default is the plan of a deleted Service.
 #[derive(Debug, Default)]
@@ -32,6 +34,8 @@ pub(super) struct ServicePlan {
     pub(super) silent_hosts: usize,
     /// The published endpoints whose slices are missing.
     pub(super) without_slices: BTreeSet<(Format, Host)>,
+    /// The share of the calls, which `desired` does not reflect yet.
+    pub(super) traffic: TrafficRequest,
 }
 
 impl Planner {
@@ -44,6 +48,7 @@ impl Planner {
         resolution: Resolution,
         now: Duration,
     ) -> ServicePlan {
+        let traffic = resolution.traffic_request(&self.roots);
         let kept_publications = resolution.kept(&self.roots);
         let (mut desired, size) = self.desired_for(store.nodes(), service, slices, resolution, now);
         let mut kept = kept_publications.leaves(&desired, &self.roots);
@@ -72,7 +77,7 @@ impl Planner {
 
         let without_slices = self.endpoints_without_slices(store, service, slices, &desired);
         let size = silent.size.unwrap_or(size);
-        ServicePlan { desired, kept, size, serving, outage, silent_hosts, without_slices }
+        ServicePlan { desired, kept, size, serving, outage, silent_hosts, without_slices, traffic }
     }
 
     /// An undetermined leaf stays only while its name is granted.
@@ -183,6 +188,16 @@ impl Planner {
             DirectoryState { is_held: state.is_held || recorded.contains(directory.as_str()), ..state }
         };
         let first_ready: FirstReady = self.first_ready.get(key).into_iter().flatten().cloned().collect();
+        // A share renames a leaf only after these steps of the plan.
+        let has_share = self.shares.contains_key(key);
+        let names = RefCell::new(HashMap::<ZnodePath, HashSet<String>>::new());
+        let has_weighted = |path: &ZnodePath| {
+            let Some(directory) = path.parent() else { return false };
+            let list = |directory: &ZnodePath| {
+                self.claimable_leaves(key, directory).iter().map(|leaf| unweighted(leaf.name())).collect()
+            };
+            names.borrow_mut().entry(directory).or_insert_with_key(list).contains(&unweighted(path.name()))
+        };
         with(&PlanContext {
             rules: &self.rules,
             roots: &self.roots,
@@ -196,7 +211,7 @@ impl Planner {
                 before: &first_ready,
                 there: &|directory| self.ledger.first_ready(directory),
             },
-            is_there: &|path| self.ledger.has(path),
+            is_there: &|path| self.ledger.has(path) || has_share && has_weighted(path),
             beside: &directory_state,
         })
     }

@@ -1,0 +1,137 @@
+//! What each Service lists in the directories in which another one has a share. The leaves of such *siblings* are no
+//! foreign instances, and the ledger does not have their data.
+//!
+//! A sibling counts with the leaves that it has in ZooKeeper. If its plan counted, pods at 0 % would make way for
+//! providers that ZooKeeper has refused.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use super::Planner;
+use crate::model::{ServiceKey, ZnodePath};
+use crate::owner::Owner;
+use crate::publish::Desired;
+use crate::traffic::{Neighbors, Percent, Provider, split};
+
+/// By Service and directory.
+pub(super) type Siblings = HashMap<ServiceKey, BTreeMap<ZnodePath, Sibling>>;
+
+/// One Service in one directory.
+#[derive(Debug, Default)]
+pub(super) struct Sibling {
+    /// The leaves of its last plan.
+    planned: BTreeMap<ZnodePath, Provider>,
+    /// `None` until that plan is recorded in the ledger.
+    listing: Option<SiblingListing>,
+}
+
+/// What the plans of the other Services depend on.
+#[derive(Debug, PartialEq, Eq)]
+struct SiblingListing {
+    percent: Option<Percent>,
+    providers: Vec<Provider>,
+    /// Whether its first leaves are about to be created, as after the expiry of a session.
+    is_pending: bool,
+}
+
+impl Planner {
+    /// The other providers in a directory in which a Service has this share; `None` while any is unknown.
+    pub(super) fn neighbors(
+        &self,
+        key: &ServiceKey,
+        directory: &ZnodePath,
+        percent: Percent,
+    ) -> Option<Neighbors> {
+        // Until then, any Service may turn out to be a sibling.
+        if !self.ledger.all_planned() && !failpoints::is_active("shares-before-siblings") {
+            return None;
+        }
+        let mut neighbors =
+            Neighbors { foreign: self.directories.providers(directory)?, ..Neighbors::default() };
+        for other in self.directories.other_users(key, directory) {
+            let listing = self.siblings.get(other)?.get(directory)?.listing.as_ref()?;
+            // Only the smaller share waits, so that no two Services wait for each other.
+            if listing.is_pending && listing.percent.is_none_or(|theirs| theirs > percent) {
+                return None;
+            }
+            if (listing.percent, other) < (Some(percent), key) {
+                neighbors.preceding.extend(listing.providers.iter().cloned());
+            } else {
+                neighbors.following.extend(listing.providers.iter().cloned());
+            }
+        }
+        Some(neighbors)
+    }
+
+    /// Queues the siblings that have not been planned since this Service got its share in a directory.
+    pub(super) fn request_siblings(&mut self, key: &ServiceKey, directory: &ZnodePath) {
+        for other in self.directories.other_users(key, directory) {
+            if self.siblings.get(other).is_none_or(|known| !known.contains_key(directory)) {
+                self.ledger.push(Owner::Service(other.clone()));
+            }
+        }
+    }
+
+    /// Records the plan of a Service for its siblings. [`Planner::update_listings`] must follow.
+    pub(super) fn record_sibling(&mut self, key: &ServiceKey, desired: &Desired) {
+        if self.shares.is_empty() && self.siblings.is_empty() {
+            return;
+        }
+        let mut before = self.siblings.remove(key).unwrap_or_default();
+        for directory in self.directories.shared_by(key) {
+            if self.others_with_share(key, directory).is_empty() {
+                continue;
+            }
+            let leaves = desired.leaves_in(directory);
+            let planned = leaves
+                .filter_map(|(path, data)| Some((path.clone(), Provider::read(&self.roots, path, data)?)));
+            let sibling =
+                Sibling { planned: planned.collect(), ..before.remove(directory).unwrap_or_default() };
+            self.siblings.entry(key.clone()).or_default().insert(directory.clone(), sibling);
+        }
+        for directory in before.keys() {
+            self.observed(self.others_with_share(key, directory));
+        }
+    }
+
+    /// Queues the siblings for which a plan or a write has changed anything. The leaves that are being deleted no longer
+    /// count, so that pods at 0 % take over at the same time.
+    pub(super) fn update_listings(&mut self, owner: &Owner, deleting: &BTreeSet<ZnodePath>) {
+        let Some((key, mut all)) = owner.service().and_then(|key| self.siblings.remove_entry(key)) else {
+            return;
+        };
+        for (directory, sibling) in &mut all {
+            let percent = self.shares.get(&key).and_then(|share| share.request.percent_in(directory));
+            // It may be waiting for a leaf that a Service with a share is about to hand over.
+            let is_its = |path: &ZnodePath| {
+                sibling.planned.contains_key(path)
+                    || self.ledger.holder(path) == Some(owner) && !deleting.contains(path)
+            };
+            let paths: Vec<_> = self.ledger.leaves_in(directory).filter(is_its).collect();
+            let mut marks = percent.into_iter().flat_map(|percent| split(percent.marks(), paths.len()));
+            let read = |path: &ZnodePath| {
+                let mark = marks.next();
+                let known =
+                    sibling.planned.get(path).cloned().or_else(|| Provider::read(&self.roots, path, &[]));
+                known.or_else(|| Provider::of_instance(&self.roots, path, mark))
+            };
+            let providers = paths.iter().filter_map(read).collect();
+            let is_pending =
+                paths.is_empty() && self.ledger.pending_creates(owner, directory).next().is_some();
+            let listing = Some(SiblingListing { percent, providers, is_pending });
+            if sibling.listing != listing
+                && !(sibling.listing.is_some() && failpoints::is_active("ignores-sibling-change"))
+            {
+                sibling.listing = listing;
+                self.observed(self.others_with_share(&key, directory));
+            }
+        }
+        self.siblings.insert(key, all);
+    }
+
+    fn others_with_share(&self, key: &ServiceKey, directory: &ZnodePath) -> Vec<Owner> {
+        let has_share = |other: &&ServiceKey| {
+            self.shares.get(*other).is_some_and(|share| share.request.percent_in(directory).is_some())
+        };
+        self.directories.other_users(key, directory).filter(has_share).cloned().map(Owner::Service).collect()
+    }
+}

@@ -1,0 +1,318 @@
+//! The last step of a Service's plan: its share of the calls. The holds, the budgets and the directories see the leaves
+//! as they would be without it, so that no share looks like an outage.
+
+use std::collections::{BTreeSet, HashSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::Planner;
+use crate::exports::Difference;
+use crate::format::dubbo_weight_rule::{is_rule_of, rule_directory};
+use crate::format::weighting::{WEIGHT, unweighted};
+use crate::format::{Format, instance_metadata};
+use crate::model::{Fingerprint, Service, ServiceKey, SharedZnode, ZnodePath};
+use crate::owner::Owner;
+use crate::publish::{Desired, ExportProblem, Held, KeptZnodes, Refusal, may_still_be_ready};
+use crate::publisher::store::StoreView;
+use crate::rules::Policy;
+use crate::traffic::{
+    self, ANNOTATION, NamedShare, Percent, TrafficContext, TrafficPlan, TrafficProblem, TrafficRequest,
+    Weighting,
+};
+
+/// The last plan of a Service with a share.
+#[derive(Debug, Default)]
+pub(super) struct ServiceShare {
+    pub(super) request: TrafficRequest,
+    pub(super) unlisted: BTreeSet<ZnodePath>,
+    pub(super) rule_directories: BTreeSet<ZnodePath>,
+    /// Empty while the plan waits.
+    names: Vec<NamedShare>,
+    /// The message of its last Event.
+    reported: Option<String>,
+}
+
+/// The result of [`Planner::apply_traffic`].
+#[derive(Default)]
+pub(super) struct AppliedTraffic {
+    pub(super) plan: TrafficPlan,
+    /// The desired leaves that stay only because their endpoints are undetermined.
+    pub(super) undetermined: Vec<ZnodePath>,
+    /// See [`traffic::TrafficRecord::instance_keys`].
+    instance_keys: BTreeSet<String>,
+}
+
+impl Planner {
+    /// The leaves of ready endpoints that the last plan of a Service omits because of its share.
+    pub fn unlisted(&self, key: &ServiceKey) -> impl Iterator<Item = &ZnodePath> + use<'_> {
+        self.shares.get(key).into_iter().flat_map(|share| &share.unlisted)
+    }
+
+    /// What the last plan of a Service gives its pods under each name.
+    pub fn traffic_shares(&self, key: &ServiceKey) -> impl Iterator<Item = &NamedShare> + use<'_> {
+        self.shares.get(key).into_iter().flat_map(|share| &share.names)
+    }
+
+    /// The message about the share of a Service, if it has changed since the last call.
+    pub fn take_share_report(&mut self, key: &ServiceKey) -> Option<String> {
+        let share = self.shares.get_mut(key)?;
+        let message = NamedShare::summary(&share.names)?;
+        (share.reported.replace(message.clone()).as_ref() != Some(&message)).then_some(message)
+    }
+
+    /// Whether the deletion of this leaf follows from a share, so that no endpoint has disappeared.
+    pub fn is_deleted_by_share(&self, owner: &Owner, path: &ZnodePath) -> bool {
+        traffic::is_rule(path.name())
+            || self.share_of(owner).is_some_and(|share| share.unlisted.contains(path))
+    }
+
+    pub(super) fn share_of(&self, owner: &Owner) -> Option<&ServiceShare> {
+        self.shares.get(owner.service()?)
+    }
+
+    /// Like [`Planner::changed`], for an event of the Service object. A new share renames all leaves of the Service, so it
+    /// must not delay the removals of others.
+    pub fn service_changed(&mut self, store: &impl StoreView, owner: Owner) {
+        let Some(service) = owner.service().and_then(|key| store.service(key)) else {
+            return self.changed(store, owner);
+        };
+        if let Some((directory, _)) = service.import_source().filter(|_| !self.shares.is_empty()) {
+            let users =
+                ZnodePath::new(directory).map(|path| self.directories.users(&path)).unwrap_or_default();
+            self.observed(Vec::from_iter(users.into_iter().filter(|user| self.share_of(user).is_some())));
+        }
+        let before = self.share_of(&owner).and_then(|share| share.request.record.dubbo);
+        match Percent::of(service, &self.rules).transpose() {
+            Ok(percent) if percent != before && self.ledger.all_planned() => {
+                self.ledger.push_reweighting(owner)
+            }
+            _ => self.changed(store, owner),
+        }
+    }
+
+    /// Applies the share to a plan that [`Planner::record_plan`] has recorded, and adds its rules.
+    pub(super) fn plan_traffic(
+        &mut self,
+        store: &impl StoreView,
+        service: &Service,
+        mut request: TrafficRequest,
+        desired: &mut Desired,
+        kept: &mut KeptZnodes,
+        now: Duration,
+    ) {
+        let key = &service.key;
+        let AppliedTraffic { plan, undetermined, instance_keys } =
+            self.apply_traffic(store, service, &mut request, desired);
+        if instance_keys != request.record.instance_keys {
+            request.record.instance_keys = instance_keys;
+            let mut last_good = self.guard.last_good(key);
+            last_good.set_traffic(request.record.clone());
+            self.guard.planned(key, Some(&last_good));
+        }
+        let reported = self.shares.remove(key).and_then(|before| before.reported);
+        if !request.record.has_share() {
+            return;
+        }
+
+        let listed = std::mem::take(kept).into_iter().filter(|(path, _)| !plan.unlisted.contains(path));
+        kept.extend(listed.map(|(path, reason)| (plan.renamed.get(&path).cloned().unwrap_or(path), reason)));
+        kept.extend(undetermined.into_iter().map(|path| (path, self.undetermined_reason(key, now))));
+
+        let rule_directories: BTreeSet<_> = plan.rules.keys().filter_map(ZnodePath::parent).collect();
+        desired.companions.extend(rule_directories.iter().cloned().map(SharedZnode::directory));
+        for (path, is_static) in plan.rules {
+            desired.statics.extend(is_static.then(|| path.clone()));
+            desired.leaves.insert(path, Bytes::new());
+        }
+
+        self.ledger.adopt(&Owner::Service(key.clone()), &plan.unchanged);
+        for directory in &plan.waiting {
+            self.directories.await_lists(key);
+            self.request_siblings(key, directory);
+        }
+        if !self.ledger.all_planned() {
+            self.awaiting_siblings.insert(key.clone());
+        }
+        if let Some(new) = self.unannounced.get_mut(key) {
+            new.waits = desired.waits;
+        }
+        let names = if desired.waits { Vec::new() } else { plan.shares };
+        self.shares.insert(
+            key.clone(),
+            ServiceShare { request, unlisted: plan.unlisted, rule_directories, names, reported },
+        );
+    }
+
+    /// Applies the share to the leaves of a Service, and adds its warnings.
+    pub(super) fn apply_traffic(
+        &self,
+        store: &impl StoreView,
+        service: &Service,
+        request: &mut TrafficRequest,
+        desired: &mut Desired,
+    ) -> AppliedTraffic {
+        let key = &service.key;
+        let mut applied = AppliedTraffic::default();
+        if request.record.has_share() {
+            let undetermined = self.add_undetermined(key, request, desired);
+            // The uid differs between clusters.
+            let owner = format!("{}.{}.{}", key.namespace, key.name, service.uid);
+            let context = TrafficContext {
+                request,
+                roots: &self.roots,
+                owner: &owner,
+                neighbors: &|directory, percent| self.neighbors(key, directory, percent),
+                existing: &|directory| self.claimable_leaves(key, directory),
+            };
+            let mut plan = traffic::apply(desired, &context);
+            let rules = plan
+                .waiting
+                .iter()
+                .filter_map(rule_directory)
+                .flat_map(|path| self.ledger.leaves_in(&path).collect::<Vec<_>>());
+            for rule in rules.filter(|rule| is_rule_of(rule.name(), &owner)) {
+                plan.rules.insert(rule.clone(), self.is_static(&rule));
+            }
+            self.add_warnings(store, service, request, &plan, desired);
+            applied.undetermined =
+                undetermined.iter().filter_map(|path| plan.renamed.get(path)).cloned().collect();
+            applied.plan = plan;
+        }
+        let mut options = store.pods_of(key).flatten().flatten().filter_map(|pod| store.pod_options(*pod));
+        if !desired.companions.is_empty() && options.any(|options| options.has_traffic()) {
+            desired.refusals.insert(Refusal::Traffic(TrafficProblem::OnPod));
+        }
+        applied.instance_keys = self.keep_instance_keys(key, request, desired);
+        applied
+    }
+
+    /// The bridge's leaves in a directory that no other Service holds.
+    pub(super) fn claimable_leaves(&self, key: &ServiceKey, directory: &ZnodePath) -> Vec<ZnodePath> {
+        let is_free =
+            |path: &ZnodePath| self.ledger.holder(path).is_none_or(|holder| holder.service() == Some(key));
+        self.ledger.leaves_in(directory).filter(is_free).collect()
+    }
+
+    fn is_static(&self, path: &ZnodePath) -> bool {
+        self.ledger.leaf(path).is_some_and(|owned| owned.is_static())
+    }
+
+    /// Adds the Dubbo leaves that stay while their endpoints are undetermined, since they take calls too. Returns them.
+    fn add_undetermined(
+        &self,
+        key: &ServiceKey,
+        request: &mut TrafficRequest,
+        desired: &mut Desired,
+    ) -> Vec<ZnodePath> {
+        let Some(percent) =
+            request.record.dubbo.filter(|_| desired.undetermined.contains_key(&Format::Dubbo))
+        else {
+            return Vec::new();
+        };
+        let is_dubbo = |path: &ZnodePath| self.roots.format_of(path) == Some(Format::Dubbo);
+        if !self.ledger.all_planned() {
+            // The Service does not hold its inherited leaves yet, and their rules must stay too.
+            let recorded = self.guard.last_good(key).directories();
+            let recorded = recorded.iter().filter_map(|path| ZnodePath::new(path).ok());
+            let of_dubbo =
+                recorded.filter(|directory| self.ledger.leaves_in(directory).any(|leaf| is_dubbo(&leaf)));
+            request.formats.extend(of_dubbo.map(|directory| (directory, Format::Dubbo)));
+        }
+        let mut known: HashSet<_> = desired.leaves.keys().map(|path| unweighted(path.as_str())).collect();
+        let mut added = Vec::new();
+        for path in self.ledger.leaves_of(key).filter(is_dubbo) {
+            let weighting = Weighting::read(path.name(), &[]);
+            let may_be_draining = percent > Percent::NONE
+                && weighting.mark.unwrap_or(0) == 0
+                && (weighting.is_disabled || weighting.weight == Some(0));
+            if !may_be_draining
+                && may_still_be_ready(desired, &self.roots, &path)
+                && known.insert(unweighted(path.as_str()))
+            {
+                request.formats.extend(path.parent().map(|directory| (directory, Format::Dubbo)));
+                desired.statics.extend(self.is_static(&path).then(|| path.clone()));
+                desired.leaves.insert(path.clone(), Bytes::new());
+                added.push(path);
+            }
+        }
+        added
+    }
+
+    fn add_warnings(
+        &self,
+        store: &impl StoreView,
+        service: &Service,
+        request: &TrafficRequest,
+        plan: &TrafficPlan,
+        desired: &mut Desired,
+    ) {
+        if request.formats.values().any(|format| *format == Format::Spring)
+            && let Some(Ok(percent)) = Percent::of(service, &self.rules)
+            && let Err(reason) = percent.for_spring()
+        {
+            desired.refusals.insert(Refusal::BadAnnotation { annotation: ANNOTATION.to_owned(), reason });
+        }
+        if request.record.dubbo.is_some_and(|percent| percent < Percent::ALL) && !plan.unlisted.is_empty() {
+            // The share has withheld those instances.
+            desired.refusals.retain(|refusal| {
+                !matches!(
+                    refusal,
+                    Refusal::Exports(ExportProblem::DiffersFromOthers(Difference::OnlyInstance(..)))
+                )
+            });
+        }
+        let policy =
+            (self.limits.policy != Policy::Sync && !plan.shares.is_empty()).then_some(TrafficProblem::Policy);
+        let problems = plan.problems.iter().cloned().chain(policy).chain(first_import(store, &plan.shares));
+        desired.refusals.extend(problems.map(Refusal::Traffic));
+    }
+
+    /// Gives a neutral value to each key that an existing Dubbo 3 instance would lose. Consumers compare only the keys of
+    /// the new data, so they would keep the old weight or tag. Returns the keys that instances still have.
+    fn keep_instance_keys(
+        &self,
+        key: &ServiceKey,
+        request: &TrafficRequest,
+        desired: &mut Desired,
+    ) -> BTreeSet<String> {
+        let mut keys = &request.record.instance_keys | &request.copied_keys;
+        let is_weighted =
+            |path: &ZnodePath| self.ledger.holder(path).is_some_and(|holder| self.share_of(holder).is_some());
+        let takes_weighted_leaf = || {
+            !self.shares.is_empty()
+                && self.directories.shared_by(key).any(|directory| {
+                    desired.leaves_in(directory).any(|(path, data)| !data.is_empty() && is_weighted(path))
+                })
+        };
+        if request.record.dubbo.is_some() || takes_weighted_leaf() {
+            keys.insert(WEIGHT.to_owned());
+        }
+        if keys.is_empty() {
+            return keys;
+        }
+        let mut present = BTreeSet::new();
+        let mut is_certain = desired.undetermined.is_empty();
+        for (path, data) in desired.leaves.iter_mut().filter(|(_, data)| instance_metadata::is_dubbo3(data)) {
+            if self.ledger.leaf(path).is_some_and(|owned| owned.fingerprint != Some(Fingerprint::of(data))) {
+                *data = instance_metadata::with_defaults(data, &keys);
+            }
+            is_certain &= self.ledger.is_settled(path) || !self.ledger.has(path);
+            present.extend(keys.iter().filter(|key| instance_metadata::has_key(data, key)).cloned());
+        }
+        if is_certain { present } else { &present | &request.record.instance_keys }
+    }
+}
+
+/// An imported Service for a name whose share depends on weights.
+fn first_import(store: &impl StoreView, shares: &[NamedShare]) -> Option<TrafficProblem> {
+    let weighted = shares.iter().filter(|named| named.share.requested > 0.0 && named.share.others > 0);
+    let weighted: HashSet<_> =
+        weighted.map(|named| (named.directory.as_str(), named.name.as_str())).collect();
+    if weighted.is_empty() {
+        return None;
+    }
+    let imports = store.services().filter_map(|service| Some((service.import_source()?, &service.key)));
+    let ((directory, _), key) = imports.filter(|(source, _)| weighted.contains(source)).min()?;
+    Some(TrafficProblem::Imported(ZnodePath::new(directory).ok()?, key.clone()))
+}

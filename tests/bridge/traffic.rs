@@ -1,0 +1,366 @@
+//! `zoobridge.io/traffic`: the znodes that give the pods their share, and what the team is told.
+
+use std::collections::BTreeMap;
+
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use serde_json::{Value, json};
+use zk_client::Session;
+use zk_wire::codes::CreateMode;
+use zk_wire::request::{Request, SetAclRequest};
+use zoobridge::config::Config;
+use zoobridge::dev::local::{Local, RunningBridge};
+use zoobridge_core::format::Format;
+
+use crate::exports::{GATE, STAGING, Shop};
+use crate::operators::Files;
+use crate::verdicts::setup::create;
+use crate::world::{DIRECTORY, World, annotate, catch_up, event, eventually, leaves, session};
+
+const KEYS: &str = "rules: [{formats: [dubbo, dubbo3, spring, hostport], names: ['*'], addresses: [pod, custom], \
+                    parameters: ['*', dubbo3Instance], shared: true}]";
+const PROVIDERS: &str = "/dubbo/shop.A/providers";
+const RULES: &str = "/dubbo/shop.A/configurators";
+const DUBBO3: &str = "org.apache.dubbo.registry.zookeeper.ZookeeperInstance";
+const SPRING: &str = "org.springframework.cloud.zookeeper.discovery.ZookeeperInstance";
+const IGNORED: &str = "TrafficShareIgnored";
+/// The addresses of VMs begin with it.
+const MACHINES: &str = "192.0.2.";
+
+fn config(connect: &str, keys: &str) -> Config {
+    Config::parse(&format!("cluster: test\nzookeeper: {{connect: '{connect}', sessionTimeout: 30s}}\n{keys}"))
+        .unwrap()
+}
+
+async fn start(keys: &str) -> World {
+    let dir = tempfile::tempdir().unwrap();
+    let options = kube_dev::Options { workloads: false, ..kube_dev::Options::default() };
+    let local = Local::start(dir.path(), options, config("replaced", keys)).await.unwrap();
+    let eye = session(local.zookeeper()).await;
+    World { local, eye, dir }
+}
+
+/// Kills the bridge, starts another one, and checks that it rewrites nothing.
+async fn restart(world: World) -> World {
+    let stats = async |world: &World| {
+        catch_up(&world.local.client).await;
+        eventually(async || world.local.bridge.status().pending == 0).await;
+        [world.stats(PROVIDERS).await, world.stats(RULES).await, world.stats(DIRECTORY).await]
+    };
+    let before = stats(&world).await;
+    let config = config(&world.local.zookeeper().to_string(), KEYS);
+    let credentials = world.credentials();
+    let World { local, eye, dir } = world;
+    local.bridge.kill().await;
+    let bridge = RunningBridge::start(&config, local.client.clone(), credentials).await.unwrap();
+    let world = World { local: Local { bridge, ..local }, eye, dir };
+    assert_eq!(stats(&world).await, before);
+    world
+}
+
+/// Publishes pods as the application `orders`, by interface and by application.
+async fn application(world: &World, service: &str, more: &[(&str, &str)], pods: &[u8]) {
+    let formats = [("dubbo", "shop.A"), ("dubbo3", "shop.A"), ("dubbo3-application", "orders")];
+    world.service(service, &[&formats, more].concat()).await;
+    world.slice(service, pods).await;
+}
+
+async fn register_url(session: &Session, number: u8, query: &str) {
+    let url = format!("dubbo://{MACHINES}{number}:20880/shop.A?application=orders&{query}");
+    let path = format!("{PROVIDERS}/{}", utf8_percent_encode(&url, const { &NON_ALPHANUMERIC.remove(b'.') }));
+    create(session, &path, "", CreateMode::Ephemeral).await;
+}
+
+async fn register_instance(session: &Session, directory: &str, address: &str, class: &str) {
+    let endpoints = r#"[{"port":20880,"protocol":"dubbo"}]"#;
+    let payload = json!({"@class": class, "metadata": {"dubbo.metadata.revision": "own", "dubbo.endpoints": endpoints}});
+    let id = format!("{address}:20880");
+    let instance = json!({"name": "orders", "id": id, "address": address, "port": 20880, "payload": payload});
+    create(session, &format!("{directory}/{id}"), &instance.to_string(), CreateMode::Ephemeral).await;
+}
+
+/// A VM with a URL and an instance.
+async fn machine(world: &World, number: u8) -> Session {
+    let session = session(world.local.zookeeper()).await;
+    register_url(&session, number, "").await;
+    register_instance(&session, DIRECTORY, &format!("{MACHINES}{number}"), DUBBO3).await;
+    session
+}
+
+/// A parameter or a metadata value of each pod, in the order of their addresses; `-` if it has none.
+async fn values(eye: &Session, directory: &str, key: &str) -> Vec<String> {
+    let mut all = Vec::new();
+    for name in leaves(eye, directory).await.iter().filter(|name| !name.contains(MACHINES)) {
+        let url = percent_decode_str(name).decode_utf8().unwrap();
+        let parameters: BTreeMap<_, _> =
+            url.split('&').filter_map(|parameter| parameter.split_once('=')).collect();
+        let data = eye.get(&format!("{directory}/{name}")).await.unwrap().unwrap_or_default().0;
+        let instance: Value = serde_json::from_slice(&data).unwrap_or_default();
+        all.push(
+            parameters
+                .get(key)
+                .copied()
+                .or(instance["payload"]["metadata"][key].as_str())
+                .unwrap_or("-")
+                .to_owned(),
+        );
+    }
+    all
+}
+
+#[track_caller]
+pub(crate) fn until_values(
+    eye: &Session,
+    directory: &str,
+    key: &str,
+    expected: &[&str],
+) -> impl Future<Output = ()> {
+    eventually(async move || values(eye, directory, key).await == expected)
+}
+
+/// Waits for these weights by interface and by application.
+#[track_caller]
+fn until_weights(World { eye, .. }: &World, expected: &[&str]) -> impl Future<Output = ()> {
+    eventually(async move || {
+        values(eye, PROVIDERS, "weight").await == expected
+            && values(eye, DIRECTORY, "weight").await == expected
+    })
+}
+
+#[tokio::test]
+async fn pods_at_zero_take_over_only_while_no_other_provider_is_enabled() {
+    let world = start(KEYS).await;
+    for query in ["disabled=true", "dubbo.tag=blue", "version=2"] {
+        register_url(&world.eye, 9, query).await;
+    }
+    let first = machine(&world, 1).await;
+    application(&world, "orders", &[("traffic", "0%")], &[1]).await;
+    application(&world, "carts", &[("traffic", "0")], &[2]).await;
+    until_values(&world.eye, PROVIDERS, "disabled", &["true"; 2]).await;
+    world.event_about("orders", "TrafficShare", "1 pod gets 0 % beside 1 other provider").await;
+    let world = restart(world).await;
+    assert_eq!(
+        world.eye.exists(DIRECTORY).await.unwrap().unwrap().cversion,
+        1,
+        "no pod was ever an instance"
+    );
+
+    first.close().await.unwrap();
+    until_weights(&world, &["100"; 2]).await;
+    assert_eq!(values(&world.eye, PROVIDERS, "disabled").await, ["-"; 2]);
+    world.event("carts", "TrafficTakenOver").await;
+    let world = restart(world).await;
+
+    let _second = machine(&world, 2).await;
+    until_values(&world.eye, PROVIDERS, "disabled", &["true"; 2]).await;
+    until_values(&world.eye, DIRECTORY, "weight", &[]).await;
+}
+
+#[tokio::test]
+async fn the_share_follows_the_annotation_the_pods_and_the_other_providers() {
+    let world = start(KEYS).await;
+    let _first = machine(&world, 1).await;
+    let second = machine(&world, 2).await;
+    application(
+        &world,
+        "orders",
+        &[("traffic", " 5 %"), ("dubbo-parameters", "weight=7&pay.weight=9")],
+        &[1, 2],
+    )
+    .await;
+    until_weights(&world, &["6", "5"]).await;
+    assert_eq!(values(&world.eye, PROVIDERS, "pay.weight").await, ["-"; 2]);
+    assert_eq!(values(&world.eye, DIRECTORY, "zoobridge.traffic").await, ["25000"; 2]);
+    world.event_about("orders", "TrafficShare", "2 pods get 5.2 % beside 2 other providers").await;
+    let (_, rule) = world.stats(RULES).await.pop_first().unwrap();
+    let (_, pod) = world.stats(PROVIDERS).await.pop_first().unwrap();
+    assert!(rule.czxid < pod.czxid && rule.ephemeral_owner == pod.ephemeral_owner);
+    let started = values(&world.eye, PROVIDERS, "timestamp").await;
+    let revisions = values(&world.eye, DIRECTORY, "dubbo.metadata.revision").await;
+
+    world.annotate("orders", "traffic", Some("50")).await;
+    until_weights(&world, &["100"; 2]).await;
+    second.close().await.unwrap();
+    until_weights(&world, &["50"; 2]).await;
+    world.slice("orders", &[1, 2, 3]).await;
+    until_weights(&world, &["34", "33", "33"]).await;
+    world.slice("orders", &[1, 2]).await;
+    world.annotate("orders", "traffic", Some("100%")).await;
+    until_weights(&world, &["50000"; 2]).await;
+    let files = Files::with(&world.local.kube, world.local.zookeeper(), KEYS);
+    let (code, difference) = files.json(&["diff", "--log", "off"]).await;
+    assert_eq!(code, 0, "{difference}");
+
+    world.annotate("orders", "traffic", None).await;
+    until_values(&world.eye, PROVIDERS, "weight", &["7"; 2]).await;
+    world.until(RULES, &[]).await;
+    assert_eq!(values(&world.eye, PROVIDERS, "timestamp").await, started);
+    assert_eq!(values(&world.eye, DIRECTORY, "dubbo.metadata.revision").await, revisions);
+    // Only the instances that had a weight keep the key.
+    let world = restart(world).await;
+    world.slice("orders", &[1, 2, 4]).await;
+    until_values(&world.eye, DIRECTORY, "weight", &["100", "100", "-"]).await;
+}
+
+#[tokio::test]
+async fn each_version_has_its_own_weights_and_rule_and_all_change_in_one_transaction() {
+    let world = start(KEYS).await;
+    register_url(&world.eye, 1, "version=1&group=g").await;
+    register_url(&world.eye, 1, "version=2&weight=400").await;
+    world.service("orders", &[("dubbo", "shop.A:1:g, shop.A:2"), ("traffic", "20")]).await;
+    world.slice("orders", &[1]).await;
+    until_values(&world.eye, PROVIDERS, "weight", &["25", "100"]).await;
+    let [rule] = &world.leaves(RULES).await[..] else { panic!("only version 1 needs a rule") };
+    let expected = "absent://0.0.0.0/shop.A?category=configurators&dynamic=true&side=consumer&timestamp=1&version=1&\
+                    group=g&zoobridge.service=default.orders.";
+    assert!(percent_decode_str(rule).decode_utf8_lossy().starts_with(expected), "{rule}");
+
+    world.annotate("orders", "traffic", Some("50")).await;
+    until_values(&world.eye, PROVIDERS, "weight", &["100", "400"]).await;
+    let last_change = world.eye.exists(PROVIDERS).await.unwrap().unwrap().pzxid;
+    assert!(world.stats(PROVIDERS).await.values().take(2).all(|pod| pod.czxid == last_change));
+}
+
+#[tokio::test]
+async fn a_canary_follows_the_stable_service_and_a_common_pod_is_listed_once() {
+    let world = start(KEYS).await;
+    application(&world, "orders", &[], &[1]).await;
+    application(&world, "canary", &[("traffic", "20")], &[9]).await;
+    until_weights(&world, &["-", "25"]).await;
+    world.slice("orders", &[1, 2]).await;
+    until_weights(&world, &["-", "-", "50"]).await;
+    let world = restart(world).await;
+
+    world.slice("orders", &[9]).await;
+    until_values(&world.eye, PROVIDERS, "weight", &["-"]).await;
+    until_values(&world.eye, DIRECTORY, "weight", &["100"]).await;
+    let world = restart(world).await;
+    world.annotate("orders", "traffic", Some("30")).await;
+    until_values(&world.eye, PROVIDERS, "zoobridge.traffic", &["200000"]).await;
+    until_values(&world.eye, DIRECTORY, "zoobridge.traffic", &["200000"]).await;
+    restart(world).await;
+}
+
+#[tokio::test]
+async fn a_mistake_never_raises_the_share() {
+    let world = start(KEYS).await;
+    let _machine = machine(&world, 1).await;
+    application(&world, "orders", &[("traffic", "0.05"), ("hostport", "")], &[1]).await;
+    until_values(&world.eye, PROVIDERS, "disabled", &["true"]).await;
+    world.event_about("orders", "BadAnnotation", "\"0.05\" is not a whole number").await;
+    world.event_about("orders", IGNORED, "the format hostport ignores it").await;
+    world.until(&format!("{}/orders", Format::Hostport.default_root()), &["10.0.0.1:8080"]).await;
+
+    world.annotate("orders", "traffic", Some("20")).await;
+    until_weights(&world, &["25"]).await;
+    world.annotate("orders", "traffic", Some("500")).await;
+    let world = restart(world).await;
+    world.slice("orders", &[1, 2]).await;
+    until_weights(&world, &["13", "12"]).await;
+
+    world.annotate("orders", "trafic", Some("50")).await;
+    world.annotate("orders", "traffic", None).await;
+    world.event_about("orders", "UnknownAnnotation", "did you mean traffic?").await;
+    catch_up(&world.local.client).await;
+    world.slice("orders", &[1]).await;
+    until_weights(&world, &["25"]).await;
+
+    // The way back also works while the last known good request applies.
+    world.annotate("orders", "dubbo", Some("shop/A")).await;
+    world.annotate("orders", "traffic", Some("0")).await;
+    until_values(&world.eye, PROVIDERS, "disabled", &["true"]).await;
+}
+
+#[tokio::test]
+async fn each_obstacle_is_named_and_the_pods_are_still_published() {
+    let import = "{name: dubbo, format: dubbo, root: /dubbo, namespace: default, addresses: [192.0.2.0/24, 10.0.0.0/8]}";
+    let world = start(&format!("{KEYS}\nimports: [{import}]")).await;
+    register_url(&world.eye, 1, "loadbalance=consistenthash").await;
+    create(&world.eye, RULES, "", CreateMode::Persistent).await;
+    let allow = async |permissions: &str| {
+        let acl = vec![format!("world:anyone:{permissions}").parse().unwrap()];
+        world
+            .eye
+            .request(Request::SetAcl(SetAclRequest { path: RULES.to_owned(), acl, version: -1 }))
+            .await
+            .unwrap();
+    };
+    allow("ra").await;
+    application(&world, "orders", &[("traffic", "20"), ("dubbo3-parameters", "weight=5")], &[1]).await;
+    for cause in
+        ["consistenthash", "refused to write the rule", "have no instance", "is imported as the Service"]
+    {
+        world.event_about("orders", IGNORED, cause).await;
+    }
+    until_values(&world.eye, PROVIDERS, "weight", &["25"]).await;
+    eventually(async || world.local.bridge.status().missing == 0).await;
+
+    allow("cdra").await;
+    let _machine = machine(&world, 2).await;
+    world.event_about("orders", IGNORED, "a weight of their own").await;
+    eventually(async || world.leaves(RULES).await.len() == 1).await;
+    assert_eq!(
+        world.eye.exists(DIRECTORY).await.unwrap().unwrap().cversion,
+        1,
+        "no pod was ever an instance"
+    );
+    world.annotate("orders", "dubbo3-parameters", None).await;
+    until_values(&world.eye, DIRECTORY, "weight", &["25"]).await;
+}
+
+#[tokio::test]
+async fn a_spring_pod_at_zero_is_ready_without_a_znode() {
+    let shop = Shop::new(json!({"zoobridge.io/spring": "", "zoobridge.io/traffic": "0%"})).await;
+    let client = &shop.sides.client;
+    let machine = session(shop.sides.zookeeper()).await;
+    register_instance(&machine, DIRECTORY, "192.0.2.1", SPRING).await;
+    let keys = format!("readinessGates: true\n{KEYS}");
+    let _bridge = shop.bridge(&keys).await;
+    let annotations = json!({"zoobridge.io/strict": "true", "zoobridge.io/traffic": "100%"});
+    shop.deploy(annotations, json!([{"conditionType": GATE}])).await;
+    shop.until_gate("True", "leaves its calls to other providers").await;
+    event(client, "orders", IGNORED, "it is ignored on a pod").await;
+    let files = Files::with(&shop.sides.kube, shop.sides.zookeeper(), &keys);
+    let (code, report) = files.json(&["verify", "default/orders", "--log", "off"]).await;
+    assert_eq!(code, 0, "{report}");
+
+    annotate(client, "orders", "traffic", Some("50%")).await;
+    event(client, "orders", "BadAnnotation", "Spring Cloud LoadBalancer ignores weights").await;
+    assert_eq!(leaves(&shop.reader, DIRECTORY).await, ["192.0.2.1:20880"]);
+    annotate(client, "orders", "traffic", Some("100%")).await;
+    until_values(&shop.reader, DIRECTORY, "zoobridge.traffic", &["-"]).await;
+    event(client, "orders", IGNORED, "still get calls at 100%").await;
+    annotate(client, "orders", "traffic", Some("0%")).await;
+    until_values(&shop.reader, DIRECTORY, "zoobridge.traffic", &[]).await;
+    machine.close().await.unwrap();
+    until_values(&shop.reader, DIRECTORY, "zoobridge.traffic", &["0"]).await;
+}
+
+#[tokio::test]
+async fn a_copied_instance_gets_a_weight_a_tag_and_a_share_and_loses_no_key() {
+    let shop = Shop::new(json!({
+        "zoobridge.io/exports": "registration", "zoobridge.io/dubbo": "", "zoobridge.io/dubbo3": "",
+        "zoobridge.io/dubbo3-parameters": "weight=5&dubbo.tag=blue&timeout=9",
+    }))
+    .await;
+    let Shop { sides, reader, .. } = &shop;
+    register_instance(reader, DIRECTORY, "192.0.2.1", DUBBO3).await;
+    let _bridge = shop.bridge(&format!("readinessGates: true\n{STAGING}\n{KEYS}")).await;
+    shop.deploy(json!({"zoobridge.io/strict": "true"}), json!([{"conditionType": GATE}])).await;
+    let pod = shop.pod(|_| true).await;
+    let staged = shop.register("/staging/dubbo", &pod, "shop.A", "application=orders").await;
+    register_instance(&staged, "/staging/services/orders", pod["status"]["podIP"].as_str().unwrap(), DUBBO3)
+        .await;
+    for (key, value) in
+        [("dubbo.metadata.revision", "own"), ("weight", "5"), ("dubbo.tag", "blue"), ("timeout", "-")]
+    {
+        until_values(reader, DIRECTORY, key, &[value]).await;
+    }
+
+    annotate(&sides.client, "orders", "traffic", Some("20%")).await;
+    until_values(reader, DIRECTORY, "weight", &["25"]).await;
+    shop.until_gate("True", "are in ZooKeeper").await;
+    annotate(&sides.client, "orders", "dubbo3-parameters", None).await;
+    annotate(&sides.client, "orders", "traffic", None).await;
+    until_values(reader, DIRECTORY, "weight", &["100"]).await;
+    assert_eq!(values(reader, DIRECTORY, "dubbo.tag").await, [""]);
+}
