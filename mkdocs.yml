@@ -69,6 +69,7 @@ nav:
       - Application team:
           - tutorials/dubbo.md
           - tutorials/spring-cloud-migration.md
+          - guides/traffic.md
           - guides/application-chart.md
           - guides/exports.md
           - guides/call-a-vm.md
@@ -156,4 +157,5 @@ nav:
   - Chinese (中文):
       - zh/install.md
       - zh/dubbo.md
+      - zh/traffic.md
   - Changelog: changelog.md

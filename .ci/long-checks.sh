@@ -103,16 +103,17 @@ check_dashboard() { marked; } # installation: in a browser, those on call, a tea
 check_tutorials() { marked -n 2; } # installation: the tutorials for Dubbo, Spring Cloud and VMs end in real calls
 check_exports() { marked -n 3; } # bridge: Dubbo, Spring and Curator use exports from pod annotations and staged registrations
 check_manifests() { marked; } # bridge: fourteen Dubbo and Spring Cloud applications move with their printed manifests
+check_traffic() { marked -s; } # bridge: Dubbo 2.6 to 3.3 follow each share while pods and VMs come and go; the guide on shares
 check_later-releases() { marked -s; } # bridge: moved Dubbo and Spring Cloud applications fail no longer than self-registered ones
 check_imports() { marked -n 3; } # bridge: two minutes without writes, and calls through a real kube-proxy
 check_bindings() { marked -n 3; } # bridge: Dubbo, Spring and kazoo read ConfigMaps, while leaders are killed; teams bind their own
 check_nodes() { marked -n 2; } # installation: on real nodes, a Dubbo consumer calls through rollouts, upgrades, drains and power cuts
 check_moves() { marked -s -k together; } # installation: on real nodes, a team moves three applications and rolls them back, each with one release
 check_upgrade() { marked; } # installation: an installation of release 0.1 becomes an ensemble of three
-check_chart() { marked -n 3; } # installation: upgrades from 0.2, 0.3 and 0.5, their accidents, and restores, under a consumer; rendered manifests
+check_chart() { marked -n 3; } # installation: upgrades from 0.2, 0.3, 0.5 and 0.6, their accidents, and restores, under a consumer; rendered manifests
 check_kubernetes() { marked -n 3; } # installation: an Apache ensemble moves into Kubernetes and back; nodes and observers come and go
 check_restore() { marked -n 2; } # installation: the chart's backups are restored into a second namespace and in place; a volume grows
-check_old-ensembles() { marked -n 3; } # bridge: the bridge with older releases of Apache's server
+check_old-ensembles() { marked -n 3; } # bridge: the bridge with older and newer releases of Apache's server
 check_clients() { marked -n 3; } # server: clients and programs of others, against both servers
 check_formats() { marked; } # bridge: consumers of every format, before both servers
 check_busy-api-server() { marked -s; } # bridge: a failover with 4,000 Services and an import, in five seats that reject

@@ -56,6 +56,7 @@ SERVICE = "docs/server/service.md"
 SHARED_DASHBOARD = "docs/operations/shared-dashboard.md"
 SPRING_CLOUD = "docs/tutorials/spring-cloud.md"
 SPRING_CLOUD_MIGRATION = "docs/tutorials/spring-cloud-migration.md"
+TRAFFIC = "docs/guides/traffic.md"
 TROUBLESHOOTING = "docs/operations/troubleshooting.md"
 UPGRADE = "docs/operations/upgrade.md"
 UPGRADE_NOTES = "docs/operations/upgrade-notes.md"
@@ -74,4 +75,4 @@ SECRETS = "docs/guides/secrets.md"
 TLS_SASL_ACLS = "docs/guides/tls-sasl-acls.md"
 
 # Each translation has the blocks of its English page, so the tests of that page cover it.
-TRANSLATIONS = {"docs/zh/install.md": INSTALL, "docs/zh/dubbo.md": DUBBO}
+TRANSLATIONS = {"docs/zh/install.md": INSTALL, "docs/zh/dubbo.md": DUBBO, "docs/zh/traffic.md": TRAFFIC}
