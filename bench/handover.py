@@ -16,7 +16,7 @@ from pathlib import Path
 from page import PAGE, ROOT, replace_section
 from tables import machine, number, table
 
-from framework.large_installation import INTERFACES, PATIENCE, PODS, LargeInstallation, directory
+from framework.large_installation import INTERFACES, LONG_TIMEOUT, PODS, LargeInstallation, directory
 from framework.network import Network
 from framework.process import Processes, cleanup, eventually, run
 
@@ -46,7 +46,7 @@ def child_changes(site: LargeInstallation) -> int:
 
 
 def wait_until_visible(site: LargeInstallation, change: Change, began: float) -> None:
-    assert change.notified.wait(PATIENCE), f"app{change.application} has not changed"
+    assert change.notified.wait(LONG_TIMEOUT), f"app{change.application} has not changed"
     eventually("all directories have changed", lambda: provider_counts(site, change.application) == {PODS - change.is_removal})
     change.seconds = time.monotonic() - began
 
@@ -84,7 +84,7 @@ def median_and_longest(changes: list[Change], is_removal: bool) -> str:
 def until_idle(site: LargeInstallation) -> None:
     site.until_ready()
     leader = site.leader()
-    eventually("the leader is idle", lambda: site.metric(leader, "pending") == 0, PATIENCE)
+    eventually("the leader is idle", lambda: site.metric(leader, "pending") == 0, LONG_TIMEOUT)
 
 
 def measure(processes: Processes, programs: list[Path]) -> dict[str, list[Change]]:

@@ -34,7 +34,7 @@ FROM_CLUSTER = "127.0.1.1"
 STAGED_TIMEOUT_MS = 7_200_000
 GATE = "zoobridge.io/registered"
 # This only ends a wait that has failed.
-PATIENCE = 600
+LONG_TIMEOUT = 600
 
 
 def directory(application: int, interface: int = 0) -> str:
@@ -58,15 +58,17 @@ def staged_path(application: int, interface: int, pod: int) -> str:
 class LargeInstallation:
     """Needs a private network. `peak_bytes` has the anonymous memory of each process, which the kernel cannot reclaim."""
 
-    def __init__(self, processes: Processes, applications: int, max_connections: int = 360) -> None:
+    def __init__(self, processes: Processes, applications: int, max_connections: int = 360, vms: int = 0) -> None:
         self.processes = processes
+        # So many further providers of each application register themselves.
+        self.vms = vms
         settings = ("tickTime=2000", "initLimit=10", "syncLimit=5", "snapCount=100000", f"maxClientCnxns={max_connections}")
         self.ensemble = Ensemble(processes, ["ours"] * 3, *settings, f"maxSessionTimeout={STAGED_TIMEOUT_MS}")
         for member in self.ensemble.members:
             member.config.write_text(member.config.read_text().replace(";127.0.0.1:", ";0.0.0.0:"))
         self.ensemble.start()
         self.from_cluster = self.ensemble.address.replace("127.0.0.1", FROM_CLUSTER)
-        self.client = connect(self.ensemble.address, timeout=PATIENCE)
+        self.client = connect(self.ensemble.address, timeout=LONG_TIMEOUT)
         self.client.ensure_path("/staging/dubbo")
         self.api = StandInApi(processes)
         self.ports: dict[str, int] = {}
@@ -84,17 +86,26 @@ class LargeInstallation:
         for application in range(applications):
             self.deploy(application)
             self.stage(application)
+            if vms:
+                self.client.ensure_path("/dubbo")
+                self.register(application, "", range(PODS, PODS + vms))
 
     def select(self, application: int) -> None:
         self.api.namespace = f"team{application % 10}"
         self.api.name = f"app{application}"
+
+    def annotate(self, application: int, **annotations: str) -> None:
+        """Applies its Service, with these further annotations."""
+        self.select(application)
+        selector = {"zoobridge.io/service": self.api.name}
+        self.api.service({"exports": "registration", **annotations}, selector=selector, ports=[{"name": "dubbo", "port": 20880}])
 
     def deploy(self, application: int) -> None:
         self.select(application)
         namespace = f"api/v1/namespaces/{self.api.namespace}"
         self.api.apply(namespace, "v1", "Namespace", {"name": self.api.namespace})
         labels = {"zoobridge.io/service": self.api.name}
-        self.api.service({"exports": "registration"}, selector=labels, ports=[{"name": "dubbo", "port": 20880}])
+        self.annotate(application)
         spec = {"containers": [{"name": "app", "image": "app"}], "readinessGates": [{"conditionType": GATE}]}
         conditions = [{"type": kind, "status": "True"} for kind in ("ContainersReady", GATE, "Ready")]
         self.endpoints[application] = []
@@ -122,13 +133,15 @@ class LargeInstallation:
         )
 
     def stage(self, application: int) -> None:
-        """Each pod registers in a session of its own."""
-        directories = [f"/staging{directory(application, interface)}" for interface in range(INTERFACES)]
+        self.register(application, "/staging", range(PODS))
+
+    def register(self, application: int, root: str, hosts: range) -> None:
+        """Each host registers in a session of its own."""
+        directories = [f"{root}{directory(application, interface)}" for interface in range(INTERFACES)]
         creates = [Create(path, b"", OPEN_ACL_UNSAFE, 0) for one in directories for path in (one.removesuffix("/providers"), one)]
-        for pod in range(PODS):
-            creates += [
-                Create(staged_path(application, interface, pod), b"", OPEN_ACL_UNSAFE, 1) for interface in range(INTERFACES)
-            ]
+        for host in hosts:
+            paths = [root + staged_path(application, interface, host).removeprefix("/staging") for interface in range(INTERFACES)]
+            creates += [Create(path, b"", OPEN_ACL_UNSAFE, 1) for path in paths]
             with socket.create_connection(("127.0.0.1", self.ensemble.members[0].port), TIMEOUT) as connection:
                 exchange(connection, Connect(0, 0, STAGED_TIMEOUT_MS, 0, bytes(16), False).serialize())
                 reply = exchange(connection, struct.pack(">ii", 1, Transaction.type) + Transaction(creates).serialize())
@@ -148,7 +161,7 @@ class LargeInstallation:
 
     def is_published(self, application: int, interface: int = 0) -> bool:
         stat = self.client.retry(self.client.exists, directory(application, interface))
-        return bool(stat and stat.numChildren == len(self.endpoints[application]))
+        return bool(stat and stat.numChildren == len(self.endpoints[application]) + self.vms)
 
     def start(self, name: str, program: object = None) -> None:
         """Starts a replica, or a keeper if the name begins with that word."""
@@ -192,17 +205,19 @@ class LargeInstallation:
 
     def leader(self) -> str:
         return eventually(
-            "a replica leads", lambda: next((name for name in self.ports if self.metric(name, "leading")), None), PATIENCE
+            "a replica leads", lambda: next((name for name in self.ports if self.metric(name, "leading")), None), LONG_TIMEOUT
         )
 
     def until_published(self) -> None:
         """Waits until the first and last directory of each application have the right number of providers."""
         for application in self.endpoints:
             for interface in (0, INTERFACES - 1):
-                eventually(f"app{application} is published", functools.partial(self.is_published, application, interface), PATIENCE)
+                eventually(
+                    f"app{application} is published", functools.partial(self.is_published, application, interface), LONG_TIMEOUT
+                )
 
     def until_ready(self) -> None:
-        eventually("all processes are ready", lambda: all(self.get(name, "/ready") for name in self.ports), PATIENCE)
+        eventually("all processes are ready", lambda: all(self.get(name, "/ready") for name in self.ports), LONG_TIMEOUT)
 
     def sample_memory(self, stopped: threading.Event) -> None:
         while not stopped.wait(0.1):

@@ -21,7 +21,7 @@ from framework.large_installation import (
     FROM_CLUSTER,
     INTERFACES,
     KEEPER_SECONDS,
-    PATIENCE,
+    LONG_TIMEOUT,
     PODS,
     SESSION_SECONDS,
     LargeInstallation,
@@ -89,7 +89,9 @@ class Control:
     def count_survivors(self):
         """How many have stayed registered since the last call."""
         before = self.sessions
-        self.sessions = {eventually("it is connected", lambda one=one: one.client.client_id, PATIENCE) for one in self.providers}
+        self.sessions = {
+            eventually("it is connected", lambda one=one: one.client.client_id, LONG_TIMEOUT) for one in self.providers
+        }
         return len(before & self.sessions)
 
 
@@ -116,7 +118,7 @@ def loses_nothing(site, control, failure):
     application = max(reversed(site.endpoints), key=lambda application: len(site.endpoints[application]))
     with timed(f"{failure}, until a pod is removed"):
         site.remove_pod(application)
-        eventually("it is removed", lambda: all(site.is_published(application, one) for one in range(INTERFACES)), PATIENCE)
+        eventually("it is removed", lambda: all(site.is_published(application, one) for one in range(INTERFACES)), LONG_TIMEOUT)
     site.until_ready()
     site.until_published()
     print(f"{failure}: {control.count_survivors()} of {PODS} self-registered providers stayed", flush=True)
@@ -130,9 +132,11 @@ def outage_beyond_the_hold(site, control):
     with timed("all replicas down, until their pods have disappeared"):
         site.stop("replica-1")
         site.stop("replica-2")
-        eventually("the hold has ended", lambda: "the hold has ended" in site.processes.log("keeper-1"), PATIENCE)
+        eventually("the hold has ended", lambda: "the hold has ended" in site.processes.log("keeper-1"), LONG_TIMEOUT)
         assert child_changes(site) == before
-        eventually("the sessions have expired", lambda: not site.client.exists("/zoobridge/large/sessions").numChildren, PATIENCE)
+        eventually(
+            "the sessions have expired", lambda: not site.client.exists("/zoobridge/large/sessions").numChildren, LONG_TIMEOUT
+        )
     assert not any(site.client.exists(directory(application)).numChildren for application in site.endpoints)
     assert control.count_survivors() == PODS and site.ensemble.leader() is leader
     with timed("restart, until all are published again"):
@@ -200,8 +204,8 @@ def test_removals_at_the_stated_capacity(network, processes, max_connections):
     site.start("replica-1")
     if max_connections == 10:
         refused = functools.partial(site.metric, "replica-1", "refused_services")
-        eventually("most Services are refused", lambda: refused() > APPLICATIONS * 0.75, PATIENCE)
-        eventually("it has retried", lambda: processes.log("replica-1").count("cannot open another session") > 3, PATIENCE)
+        eventually("most Services are refused", lambda: refused() > APPLICATIONS * 0.75, LONG_TIMEOUT)
+        eventually("it has retried", lambda: processes.log("replica-1").count("cannot open another session") > 3, LONG_TIMEOUT)
     else:
         site.until_published()
         site.until_ready()
@@ -214,7 +218,7 @@ def test_removals_at_the_stated_capacity(network, processes, max_connections):
         for _ in range(PODS - 1):
             began = time.monotonic()
             site.remove_pod(application)
-            eventually("it is removed", functools.partial(is_published, application), PATIENCE)
+            eventually("it is removed", functools.partial(is_published, application), LONG_TIMEOUT)
             seconds.append(time.monotonic() - began)
             # Spreads the removals over the attempts to open a session, and over the longest backoff of refused Services.
             time.sleep(5.3)
