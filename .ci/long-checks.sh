@@ -98,6 +98,7 @@ check_members() { marked -n 3; } # server: ensembles with members of Apache 3.9 
 check_partitions() { marked; } # server: faults of five real members, judged by Porcupine
 check_outages() { marked; } # bridge: endpoints outlive the bridge, and long sessions delay no failover
 check_accidents() { marked -n 4; } # bridge: typos, restores and mass failures, while a Dubbo consumer calls
+check_paging() { marked -n 2; } # bridge: of the events of a month, only outages page, each once and for its team
 check_first-steps() { marked -n 2; } # installation: from the image, by the chart, to a consumer and the dashboards
 check_dashboard() { marked; } # installation: in a browser, those on call, a team and the lead of a migration do their first tasks
 check_tutorials() { marked -n 2; } # installation: the tutorials for Dubbo, Spring Cloud and VMs end in real calls

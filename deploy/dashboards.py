@@ -12,7 +12,13 @@ from typing import NamedTuple
 
 from grafana_foundation_sdk.builders import common, dashboard, prometheus, stat, timeseries
 from grafana_foundation_sdk.cog.encoder import JSONEncoder
-from grafana_foundation_sdk.models.common import BigValueColorMode, BigValueGraphMode, LegendDisplayMode, LegendPlacement
+from grafana_foundation_sdk.models.common import (
+    BigValueColorMode,
+    BigValueGraphMode,
+    BigValueTextMode,
+    LegendDisplayMode,
+    LegendPlacement,
+)
 from grafana_foundation_sdk.models.dashboard import DashboardCursorSync, DataSourceRef, Threshold, ThresholdsMode, VariableRefresh
 
 FOLDER = pathlib.Path(__file__).parent / "chart/monitoring"
@@ -34,15 +40,30 @@ class Health(NamedTuple):
     # The colour from each value upwards. Below the first, it is red.
     colours: dict[float, str]
     unit: str = "short"
+    # If set, the tile has a row of its own, and shows each series by this name.
+    legend: str = ""
 
 
 NONE: dict[float, str] = {0: "green", 1: "red"}
 PREFERABLY_NONE: dict[float, str] = {0: "green", 1: "orange"}
 ONE: dict[float, str] = {1: "green", 2: "red"}
 
+
+def not_served() -> str:
+    """2 for each outage, 1 for each warning, or else one series with 0. A bridge of release 0.6 only has the count."""
+
+    def with_impact(impact: str) -> str:
+        series = f'zoobridge_service_not_served{{{INSTALLATION}, impact="{impact}"}}'
+        return f"group by (service_namespace, service_name, cause) ({series} > 0)"
+
+    failing = f"2 * {with_impact('outage')} or {with_impact('warning')} or on () 2 * group(zoobridge_unserved_services{{}} > 0)"
+    named = f'label_join({failing}, "service", "/", "service_namespace", "service_name")'
+    none = 'label_replace(sum(zoobridge_unserved_services{}), "service", "None", "service", "")'
+    return f'label_replace({named}, "service", "Unnamed Services", "service", "/") or on () {none}'
+
+
 BRIDGE_HEALTH = [
     Health("Leader", "Each ensemble needs one bridge leader.", "min(sum by (ensemble) (zoobridge_leading{}))", ONE),
-    Health("Not served", "Services whose callers miss a running provider.", "sum(zoobridge_unserved_services{})", NONE),
     Health("Missing znodes", "Ready endpoints that consumers cannot see.", "sum(zoobridge_missing_znodes{})", NONE),
     Health(
         "Disconnected sessions",
@@ -71,6 +92,13 @@ BRIDGE_HEALTH = [
         "Those for which ZoobridgeCertificateExpiring fires. `zoobridge doctor` names them.",
         f'count(ALERTS{{alertname="ZoobridgeCertificateExpiring", {INSTALLATION}}}) or 0 * count(zoobridge_leading{{}})',
         PREFERABLY_NONE,
+    ),
+    Health(
+        "Not served",
+        "Services whose consumers miss a running provider. In an outage (red), they find no other.",
+        not_served(),
+        {0: "green", 1: "orange", 2: "red"},
+        legend="{{service}} {{cause}}",
     ),
 ]
 SERVER_HEALTH = [
@@ -373,6 +401,9 @@ def health_panel(health: Health) -> stat.Panel:
     built = stat.Panel().title(health.title).description(health.description).unit(health.unit).datasource(SOURCE)
     built = built.thresholds(dashboard.ThresholdsConfig().mode(ThresholdsMode.ABSOLUTE).steps(steps))
     built = built.reduce_options(common.ReduceDataOptions().calcs(["last"]))
+    if health.legend:
+        query = query.legend_format(health.legend)
+        built = built.text_mode(BigValueTextMode.NAME)
     return built.color_mode(BigValueColorMode.BACKGROUND).graph_mode(BigValueGraphMode.NONE).with_target(query).height(4)
 
 
@@ -403,9 +434,11 @@ def board(uid: str, title: str, metric: str, health: list[Health], rows: dict[st
     ids = itertools.count(1)
     built = built.with_row(dashboard.Row("Health").id(next(ids)))
     # The tiles with the longest titles share the columns that remain.
-    wider = sorted(health, key=lambda value: -len(value.title))[: 24 % len(health)]
+    tiles = [value for value in health if not value.legend]
+    wider = sorted(tiles, key=lambda value: -len(value.title))[: 24 % len(tiles)]
     for value in health:
-        built = built.with_panel(health_panel(value).span(24 // len(health) + (value in wider)).id(next(ids)))
+        span = 24 // len(tiles) + (value in wider) if value in tiles else 24
+        built = built.with_panel(health_panel(value).span(span).id(next(ids)))
     for name, panels in rows.items():
         built = built.with_row(dashboard.Row(name).id(next(ids)))
         for one in panels:

@@ -92,7 +92,11 @@ impl From<File> for Config {
         let further = file.ensembles.iter().map(|further| further.sessions.limit);
         let sessions = further.fold(file.sessions.limit, usize::max);
         let bindings = file.bindings.iter().map(|spec| spec.binding.clone()).collect();
+        let further_paths = file.ensembles.iter().map(|further| (further.name.clone(), &further.paths));
+        let all_paths = further_paths.chain([(EnsembleName::default(), &file.paths)]);
+        let staging = all_paths.filter(|(_, paths)| paths.staging().is_some());
         let settings = Settings {
+            staging_ensembles: staging.map(|(name, _)| name).collect(),
             hold_for: file.deletion_guard.hold_for,
             coalesce_for: file.coalesce_for,
             budgets: file.budgets.with_sessions(sessions),

@@ -1,6 +1,8 @@
 //! Every surface reports a running provider that callers cannot find, and none reports an intended state.
 
+mod exclusions;
 mod mistakes;
+mod outages;
 pub(crate) mod setup;
 
 use k8s_openapi::api::core::v1::{Pod, Service};
@@ -64,6 +66,30 @@ impl Application {
     async fn until_metric(&self, services: f64) {
         let scraper = Scraper::new(self.bridge.monitored()).await;
         eventually(async || scraper.scrape().await.value("zoobridge_unserved_services") == services).await;
+    }
+
+    /// Waits for the series of a Service.
+    async fn until_series(&self, service: &str, cause: &str, impact: &str) {
+        let labels = format!(
+            r#"cause="{cause}",impact="{impact}",service_name="{service}",service_namespace="default""#
+        );
+        let scraper = Scraper::new(self.bridge.monitored()).await;
+        eventually(async || scraper.get("/metrics").await.1.contains(&labels)).await;
+    }
+
+    /// Deletes the provider's registration below this root, and waits until callers miss it.
+    async fn take_offline(&self, root: &str) {
+        let directory = format!("{root}/shop.A/providers");
+        let name = leaves(&self.session, &directory).await.remove(0);
+        self.session.delete(&format!("{directory}/{name}"), -1).await.unwrap();
+        eventually(async || !self.is_found().await).await;
+    }
+
+    /// Registers another provider with this encoded query. Returns its path.
+    async fn start_vm(&self, query: &str) -> String {
+        let path = format!("/dubbo/shop.A/providers/dubbo%3A%2F%2F192.0.2.9%3A20880%2Fshop.A{query}");
+        create(&self.session, &path, "", CreateMode::Ephemeral).await;
+        path
     }
 
     async fn assert_no_alarm(&self, what: &str) {
@@ -180,6 +206,7 @@ async fn a_provider_outside_the_addresses() {
     let (_, text) = application.files.run(&["explain", "shop.A"]).await;
     assert!(text.contains("has no ready endpoint"), "{text}");
     application.until_reported(cause).await;
+    application.until_series(application.service(), "not-imported", "outage").await;
     let application = application.with_configuration(&imported()).await;
     eventually(async || application.verdict().await["state"] == "served").await;
 }
@@ -259,11 +286,9 @@ async fn intended_states_raise_no_alarm() {
 
     application.replace_provider(&staging()).await;
     application.until_gate("True", "").await;
-    let directory = "/staging/dubbo/shop.A/providers";
-    let name = leaves(&application.session, directory).await.remove(0);
-    application.session.delete(&format!("{directory}/{name}"), -1).await.unwrap();
-    eventually(async || !application.is_found().await).await;
-    application.assert_no_alarm("an offline pod").await;
+    application.take_offline("/staging/dubbo").await;
+    application.start_vm("").await;
+    application.assert_no_alarm("an offline pod beside a VM").await;
 }
 
 #[tokio::test]
@@ -282,7 +307,7 @@ async fn verify_of_a_named_service_fails_while_its_strict_pods_register_themselv
 }
 
 #[tokio::test]
-async fn a_self_registered_pod_that_is_taken_offline_raises_no_alarm() {
+async fn a_self_registered_pod_that_is_taken_offline_beside_a_vm_raises_no_alarm() {
     let mut setup = staging();
     let mut application = Application::start(&setup).await;
     setup["roots"] = json!(["/dubbo"]);
@@ -290,9 +315,8 @@ async fn a_self_registered_pod_that_is_taken_offline_raises_no_alarm() {
     application.until_gate("True", "").await;
     application.settle().await;
     eventually(async || application.bridge.status().pending == 0).await;
-    let directory = "/dubbo/shop.A/providers";
-    let name = leaves(&application.session, directory).await.remove(0);
-    application.session.delete(&format!("{directory}/{name}"), -1).await.unwrap();
+    application.take_offline("/dubbo").await;
+    application.start_vm("").await;
     let application = application.with_configuration(&setup).await;
     assert!(!application.is_found().await);
     application.assert_no_alarm("offline after a failover").await;

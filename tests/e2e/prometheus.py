@@ -15,12 +15,14 @@ MONITORING = ROOT / "deploy/chart/monitoring"
 
 
 class Prometheus:
-    def __init__(self, processes, **job):
+    def __init__(self, processes, alertmanagers=(), **job):
         need("prometheus")
         config = processes.directory / "prometheus.yml"
         intervals = {"scrape_interval": "1s", "evaluation_interval": "1s"}
         jobs = [{"job_name": "zoobridge", **job}]
-        config.write_text(json.dumps({"global": intervals, "rule_files": [f"{MONITORING}/rules.yaml"], "scrape_configs": jobs}))
+        keys = {"global": intervals, "rule_files": [f"{MONITORING}/rules.yaml"], "scrape_configs": jobs}
+        keys["alerting"] = {"alertmanagers": [{"static_configs": [{"targets": list(alertmanagers)}]}]}
+        config.write_text(json.dumps(keys))
         run("promtool", "check", "config", config)
         self.address = f"127.0.0.1:{free_port()}"
         options = (f"--config.file={config}", f"--storage.tsdb.path={processes.directory}/tsdb")

@@ -30,15 +30,8 @@ POSITIVE = [
 
 def check_query(tmp_path: Path, values: dict[str, int], query: str, samples: list[dict]) -> None:
     """Checks its result after the gauges of a leader have had these values for ten minutes."""
-    need("promtool", "prometheus")
-    series = [
-        {"series": f'zoobridge_{name}{{job="zoobridge"}}', "values": f"{value}x10"}
-        for name, value in {"leading": 1, **values}.items()
-    ]
-    check = {"expr": query, "eval_time": "10m", "exp_samples": samples}
-    test = {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
-    (tmp_path / "test.json").write_text(json.dumps({"rule_files": [f"{MONITORING}/rules.yaml"], "tests": [test]}))
-    run("promtool", "test", "rules", tmp_path / "test.json")
+    series = {f'zoobridge_{name}{{job="zoobridge"}}': f"{value}x10" for name, value in {"leading": 1, **values}.items()}
+    check_rules(tmp_path, series, promql_expr_test=[{"expr": query, "eval_time": "10m", "exp_samples": samples}])
 
 
 @pytest.mark.parametrize("incident", sorted(TESTS.glob("e2e/alerts/*.yaml")), ids=lambda path: path.stem)
@@ -78,6 +71,64 @@ def test_alerts_on_capacity_and_unpublished_pods(tmp_path: Path, values: dict[st
 def test_tiles_of_optional_parts(tmp_path: Path, title: str, values: dict[str, int], expected: int) -> None:
     [query] = queries(panel for panel in panels([BOARDS[0].read_text()]) if panel["title"] == title)
     check_query(tmp_path, values, query, [{"labels": "{}", "value": expected}])
+
+
+def check_rules(tmp_path, series, rules=MONITORING / "rules.yaml", **checks):
+    need("promtool", "prometheus")
+    test = {"interval": "1m", "input_series": [{"series": name, "values": values} for name, values in series.items()], **checks}
+    (tmp_path / "test.json").write_text(json.dumps({"rule_files": [str(rules)], "tests": [test]}))
+    run("promtool", "test", "rules", tmp_path / "test.json")
+
+
+def not_served(service, impact="outage", cause="not-selected", target='job="zoobridge"', pod="a"):
+    names = f'service_namespace="shop", service_name="{service}", cause="{cause}", ' if service else ""
+    return f'zoobridge_service_not_served{{{names}impact="{impact}", instance="{pod}", {target}}}'
+
+
+@pytest.mark.parametrize("of_chart", [False, True])
+def test_a_service_keeps_its_alert_through_a_handover_and_another_cause(tmp_path, of_chart):
+    rules, target = MONITORING / "rules.yaml", f'namespace="{NAMESPACE}", job="{NAMESPACE}/zoobridge"'
+    if of_chart:
+        values = {"image": "zoobridge", "podMonitor": {"enabled": True}, "alerts": {"enabled": True}}
+        [spec] = [one["spec"] for one in rendered(values) if one["kind"] == "PrometheusRule"]
+        (rules := tmp_path / "rules.yaml").write_text(yaml.safe_dump(spec))
+    series = {
+        not_served("orders", target=target): "1x4 stale",
+        not_served("orders", cause="not-registered", target=target, pod="b"): "_x8 1x4 stale",
+        not_served("brief", target=target): "1 1 stale",
+        not_served("job", "warning", target=target): "1x8 stale",
+        not_served("stuck", "warning", target=target): "1x30",
+        not_served("", target=target): "0x19 7x10",
+        f'zoobridge_unserved_services{{instance="a", {target}}}': "4x30",
+    }
+    orders, stuck = '{service_name="orders", severity="critical"}', '{service_name="stuck", severity="warning"}'
+    expected = {1: [], **dict.fromkeys(range(2, 15), [orders]), 19: [stuck], 23: [stuck, '{severity="critical"}']}
+    query = 'count by (service_name, severity) (ALERTS{alertname="ZoobridgeNotServed", alertstate="firing"})'
+    checks = [
+        {"expr": query, "eval_time": f"{minute}m", "exp_samples": [{"labels": labels, "value": 1} for labels in alerts]}
+        for minute, alerts in expected.items()
+    ]
+    check_rules(tmp_path, series, rules, promql_expr_test=checks)
+
+
+def test_a_tile_lists_the_services_that_are_not_served(tmp_path):
+    [query] = queries(panel for panel in panels([BOARDS[0].read_text()]) if panel["title"] == "Not served")
+    series = {not_served("orders"): "_ 1", not_served("job", "warning"): "_ 1", not_served("", "warning"): "0 7"}
+    series['zoobridge_unserved_services{job="zoobridge"}'] = "0 9"
+    checks = []
+    for minute, tiles in enumerate([{"None": 0}, {"shop/orders": 2, "shop/job": 1, "Unnamed Services": 1}]):
+        samples = [{"labels": f'{{service="{name}"}}', "value": value} for name, value in tiles.items()]
+        checks.append({"expr": f"sum by (service) ({query})", "eval_time": f"{minute}m", "exp_samples": samples})
+    check_rules(tmp_path, series, promql_expr_test=checks)
+
+
+@pytest.mark.parametrize(("late", "pages"), [(2, False), (20, True)])
+def test_few_late_changes_of_a_new_installation_do_not_page(tmp_path, late, pages):
+    metric = "zoobridge_slice_to_znode_seconds"
+    series = {f"{metric}_count": f"0 0 {2 * late}x5", f'{metric}_bucket{{le="1"}}': f"0 0 {late}x5"}
+    query = 'count(ALERTS{alertname="ZoobridgeChangesLate", alertstate="firing"})'
+    check = {"expr": query, "eval_time": "5m", "exp_samples": [{"labels": "{}", "value": 1}] * pages}
+    check_rules(tmp_path, series, promql_expr_test=[check])
 
 
 def test_alerts_tell_installations_apart(tmp_path: Path) -> None:

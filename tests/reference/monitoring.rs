@@ -57,7 +57,7 @@ fn row(Row { name, unit, meaning, remedy, .. }: &Row, family: &MetricFamily) -> 
     for (label, values) in labels(family) {
         meaning += &format!("<br>Label `{label}`");
         // Reasons are on the page of Events.
-        if values.len() < 10 && !["version", "revision"].contains(&label) {
+        if values.len() < 10 && !values.contains(&"") && !["version", "revision"].contains(&label) {
             meaning += &format!(": {}", codes(values));
         }
     }

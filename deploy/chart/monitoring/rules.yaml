@@ -52,7 +52,8 @@ groups:
           / avg_over_time(ensemble:zoobridge_changes:rate5m[1h]) > 14.4 * 0.01
           and avg_over_time(ensemble:zoobridge_late_changes:rate5m[5m])
           / avg_over_time(ensemble:zoobridge_changes:rate5m[5m]) > 14.4 * 0.01)
-          and avg_over_time(ensemble:zoobridge_late_changes:rate5m[1h]) * 3600 > 10
+          and sum by (namespace, job, ensemble) (increase(zoobridge_slice_to_znode_seconds_count[1h]))
+          - sum by (namespace, job, ensemble) (increase(zoobridge_slice_to_znode_seconds_bucket{le=~"1|1.0"}[1h])) > 10
         labels: {severity: critical}
         annotations: &late
           summary: "{{ $value | humanizePercentage }} of the changes take more than a second to reach consumers."
@@ -182,13 +183,45 @@ groups:
           description: 'To see which: zoobridge doctor --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
           runbook: docs/runbook.md#zoobridgeservicesrevoked
           runbook_url: docs/runbook.md#zoobridgeservicesrevoked
+      # One alert for each Service. Its labels omit the replica and the cause, so that a change of those pages nobody again.
+      # The second condition keeps it firing while a new leader gathers its evidence; `keep_firing_for` would do the same,
+      # but Prometheus before 2.42 refuses a file that has it. The third is for a bridge of release 0.6, which only counts.
       - alert: ZoobridgeNotServed
-        expr: zoobridge_unserved_services > 0
+        expr: >-
+          max by (namespace, job, ensemble, service_namespace, service_name) (
+          zoobridge_service_not_served{impact="outage"} > 0
+          or (max_over_time(zoobridge_service_not_served{impact="outage"}[5m]) > 0
+          and on (namespace, job, ensemble, service_namespace, service_name)
+          ALERTS{alertname="ZoobridgeNotServed", alertstate="firing", severity="critical"})
+          or (zoobridge_unserved_services > 0 unless on (namespace, job, ensemble, instance) zoobridge_service_not_served))
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Callers cannot find running providers of {{ $value }} Services."
-          description: 'To see which, and why: zoobridge doctor --bridge-namespace {{ or $labels.namespace "zoobridge" }}'
+          summary: >-
+            Consumers have lost all providers of
+            {{ with $labels.service_name }}{{ $labels.service_namespace }}/{{ . }}{{ else }}{{ $value }} Services that no other alert names{{ end }}.
+          description: >-
+            To see why: kubectl get events --field-selector reason=NotServed
+            {{ with $labels.service_namespace }}-n {{ . }}{{ else }}--all-namespaces{{ end }}
+          runbook: docs/runbook.md#zoobridgenotserved
+          runbook_url: docs/runbook.md#zoobridgenotserved
+      # Most Jobs and debug pods end sooner. The range is longer, because a new leader gives a pod 5 minutes to register.
+      - alert: ZoobridgeNotServed
+        expr: >-
+          max by (namespace, job, ensemble, service_namespace, service_name) (
+          zoobridge_service_not_served{impact="warning"} > 0
+          or (max_over_time(zoobridge_service_not_served{impact="warning"}[10m]) > 0
+          and on (namespace, job, ensemble, service_namespace, service_name)
+          ALERTS{alertname="ZoobridgeNotServed", alertstate="firing", severity="warning"}))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Consumers cannot find a running provider of
+            {{ with $labels.service_name }}{{ $labels.service_namespace }}/{{ . }}{{ else }}{{ $value }} Services that no other alert names{{ end }}.
+          description: >-
+            To see why: kubectl get events --field-selector reason=NotServed
+            {{ with $labels.service_namespace }}-n {{ . }}{{ else }}--all-namespaces{{ end }}
           runbook: docs/runbook.md#zoobridgenotserved
           runbook_url: docs/runbook.md#zoobridgenotserved
       - alert: ZoobridgePodsNotSelected

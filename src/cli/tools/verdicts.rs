@@ -1,6 +1,7 @@
 //! Gathers the evidence for the verdicts that the tools print.
 
 mod imports;
+mod losses;
 mod pods;
 mod unpatched;
 
@@ -58,6 +59,7 @@ impl Evidence {
         is_selected: &dyn Fn(&ServiceKey) -> bool,
     ) -> anyhow::Result<Self> {
         let mut evidence = Self::of_publishing(config, client, observed, pods, is_selected, false).await?;
+        losses::count(config, observed.dry_run.planner(), &mut evidence.providers).await?;
         evidence.providers.extend(imports::providers(config, client, observed, is_selected).await?);
         Ok(evidence)
     }

@@ -67,7 +67,7 @@ impl Mistakes {
 impl Workload for Mistakes {
     fn config(&self) -> (&'static str, &'static str) {
         (
-            "imports: [{name: vms, format: hostport, root: /vms, namespace: default, addresses: [10.0.0.0/8]}],",
+            "imports: [{name: vms, format: hostport, root: /vms, names: [billing], namespace: default, addresses: [10.0.0.0/8]}],",
             "{services: [pending, gated], formats: [nerve], names: ['*'], addresses: [pod, load-balancer]},",
         )
     }

@@ -1,12 +1,14 @@
 //! Reads the evidence for a verdict that no watch delivers. The leader and the tools share these reads.
 
 mod imports;
+mod outages;
 mod pods;
 mod staging;
 
 use std::time::Duration;
 
 pub use imports::providers_of_import;
+pub use outages::is_outage;
 pub use pods::{list_running_pods, registered_addresses};
 pub(crate) use staging::first_denied;
 

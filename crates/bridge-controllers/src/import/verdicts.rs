@@ -5,7 +5,7 @@ use std::time::Duration;
 use kube::Client;
 use zoobridge_core::import::{EmptyImport, ImportPlanner, service_reference};
 use zoobridge_core::model::ServiceKey;
-use zoobridge_core::verdict::{Lookups, Provider, Providers};
+use zoobridge_core::verdict::{Impact, Lookups, Provider, Providers};
 use zoobridge_io::zookeeper::Pool;
 
 use crate::evidence::{LOOKUP_TIMEOUT, providers_of_import};
@@ -32,7 +32,8 @@ impl Verdicts {
         let subject = |key: &ServiceKey, _: &Providers| {
             Some(service_reference(key, planner.cluster().service(key).as_ref()))
         };
-        self.reporter.report(self.lookups.results(), subject, now);
+        // An import creates a Service for a provider, and these have no ready endpoint left.
+        self.reporter.report(self.lookups.results(), subject, |_| Impact::Outage, now);
         due.iter().filter_map(|key| empty.remove_entry(key)).collect()
     }
 }

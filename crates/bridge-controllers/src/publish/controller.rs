@@ -239,7 +239,7 @@ impl Leader {
                 self.pod_lists -= 1;
                 self.planner.pods_listed(check, &list, now);
             }
-            Event::LookedUp(lookup, pods) => self.verdicts.lookups.set_result(&lookup, pods, now),
+            Event::LookedUp(result) => self.verdicts.looked_up(result, now),
             Event::Denied(path) => {
                 self.denials.set_result(&(), path.clone(), now);
                 self.planner.set_denied(path);
@@ -608,13 +608,12 @@ impl Leader {
         if attached < sessions || !self.leadership.sees_kubernetes() {
             return self.verdicts.suspend();
         }
-        for lookup in self.verdicts.scan(&unselected, &self.planner, &self.store, driver.now()) {
+        for lookup in self.verdicts.scan(&unselected, &mut self.planner, &self.store, driver.now()) {
             let client = self.client.clone();
             let pool = self.pool.clone();
             let roots = self.planner.roots().clone();
             self.spawn_until_stopped(driver, async move {
-                let pods = lookup.read(&client, &pool, &roots).await;
-                Event::LookedUp(lookup, pods)
+                Event::LookedUp(lookup.read(&client, &pool, &roots).await)
             });
         }
     }

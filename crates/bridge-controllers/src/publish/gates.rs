@@ -169,7 +169,8 @@ impl Gates {
             if selected.is_empty() {
                 continue;
             }
-            let publishing = others.iter().filter(|rules| {
+            let responsible = others.iter().filter(|rules| !rules.is_staged_elsewhere(service));
+            let publishing = responsible.filter(|rules| {
                 let requested = publications(service, rules);
                 let has_pod_exports =
                     ExportSource::of(service, rules, &LastGood::default()) != ExportSource::Service;

@@ -241,7 +241,7 @@ impl Instruments {
     #[doc(hidden)]
     #[must_use]
     pub fn unserved(&self) -> BTreeMap<ServiceKey, Verdict> {
-        self.report.unserved.verdicts.borrow().clone()
+        self.report.unserved.verdicts()
     }
 
     /// The name of the leader, if it is another replica and known.

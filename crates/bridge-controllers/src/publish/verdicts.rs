@@ -8,17 +8,19 @@ use std::time::Duration;
 
 use kube::Client;
 use zoobridge_core::exports::RunningPod;
-use zoobridge_core::model::{PodId, ServiceKey, ZnodePath};
+use zoobridge_core::model::{GatedPod, PodId, ServiceKey, ZnodePath};
 use zoobridge_core::owner::Owner;
 use zoobridge_core::problem::reference;
 use zoobridge_core::publish::Roots;
 use zoobridge_core::publisher::{Planner, UnpublishedRegistrations, VerdictContext};
-use zoobridge_core::verdict::{ListedPods, Lookups, Provider, Providers};
+use zoobridge_core::verdict::{
+    Cause, Impact, ListedPods, Lookups, OutageCheck, Provider, Providers, count_lost_registrations,
+};
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::zookeeper::Pool;
 
 use super::report::pod_reference;
-use crate::evidence::{LOOKUP_TIMEOUT, list_running_pods, registered_addresses};
+use crate::evidence::{LOOKUP_TIMEOUT, is_outage, list_running_pods, registered_addresses};
 use crate::report::{Events, VerdictReporter};
 
 /// The verdicts of one leader.
@@ -28,9 +30,22 @@ pub(super) struct Verdicts {
     changed: BTreeSet<ServiceKey>,
     /// Those that the current pass has yet to examine.
     queue: BTreeSet<ServiceKey>,
-    /// The providers of the Services in which one fails.
+    /// The providers of the Services in which one may fail.
     failing: BTreeMap<ServiceKey, Providers>,
-    pub(super) lookups: Lookups<PodLookup, ListedPods>,
+    pods: Lookups<PodLookup, ListedPods>,
+    outages: Lookups<OutageCheck, bool, OUTAGE_CHECKS>,
+}
+
+/// A read of evidence that no watch delivers.
+pub(super) enum Lookup {
+    Pods(PodLookup),
+    Outage(OutageCheck),
+}
+
+/// The result of a [`Lookup`]. It has `None` if the read has failed.
+pub(super) enum LookupResult {
+    Pods(PodLookup, Option<ListedPods>),
+    Outage(OutageCheck, Option<bool>),
 }
 
 /// An address whose pod the watches do not show.
@@ -48,6 +63,8 @@ const BATCH: usize = 512;
 const PLAN: usize = 16;
 /// The staged addresses that are looked up for one name, besides those without a running pod.
 const ADDRESSES_PER_NAME: usize = 3;
+/// The checks that one scan starts. A new leader must repeat those of all named outages before their alerts resolve.
+const OUTAGE_CHECKS: usize = 32;
 
 impl Verdicts {
     pub(super) fn new(events: &Events) -> Self {
@@ -56,7 +73,8 @@ impl Verdicts {
             changed: BTreeSet::new(),
             queue: BTreeSet::new(),
             failing: BTreeMap::new(),
-            lookups: Lookups::default(),
+            pods: Lookups::default(),
+            outages: Lookups::default(),
         }
     }
 
@@ -80,7 +98,7 @@ impl Verdicts {
                 .providers(store, service, context(store, &ListedPods::new()), now)
                 .unwrap_or_default();
             cost += PLAN + providers.len();
-            if providers.values().any(Provider::fails) {
+            if providers.values().any(Provider::may_fail) {
                 self.failing.insert(key, providers);
             }
         }
@@ -90,10 +108,10 @@ impl Verdicts {
     pub(super) fn scan(
         &mut self,
         unselected: &[RunningPod<'_>],
-        planner: &Planner,
+        planner: &mut Planner,
         store: &Store,
         now: Duration,
-    ) -> Vec<PodLookup> {
+    ) -> Vec<Lookup> {
         if self.queue.is_empty() {
             self.queue = std::mem::take(&mut self.changed);
             self.examine(planner, store, now);
@@ -102,16 +120,30 @@ impl Verdicts {
             self.failing.retain(|key, _| self.reporter.is_reported(key) || !self.changed.contains(key));
         }
         let staged = planner.unpublished_registrations();
-        let wanted = wanted_lookups(&self.lookups, &staged, planner, store);
-        let due = self.lookups.take_due(wanted, now);
-        let pods: ListedPods = self.lookups.results().flat_map(|(_, pods)| pods.clone()).collect();
-        let mut others = planner.unpublished_pods(store, unselected, &staged, context(store, &pods));
-        for (key, providers) in &mut others {
-            providers.extend(self.failing.get(key).cloned().unwrap_or_default());
+        let wanted = wanted_lookups(&self.pods, &staged, planner, store);
+        let due_pods = self.pods.take_due(wanted, now);
+        let pods: ListedPods = self.pods.results().flat_map(|(_, pods)| pods.clone()).collect();
+        let mut all = planner.unpublished_pods(store, unselected, &staged, context(store, &pods));
+        for (key, providers) in &self.failing {
+            all.entry(key.clone()).or_default().extend(providers.clone());
         }
         let listed = pods.iter().map(|(id, listed)| (*id, &listed.pod));
         let known: HashMap<PodId, _> =
             unselected.iter().map(|running| (running.id, running.pod)).chain(listed).collect();
+
+        let checks = self.outage_checks(&all, &known, planner);
+        let publishers = checks.iter().map(|check| check.publisher.clone()).collect();
+        planner.expire_former_directories(store, publishers, now);
+        let due_checks = self.outages.take_due(checks, now);
+        let confirmed = self.outages.results().filter(|(_, is_outage)| **is_outage);
+        let outages: BTreeSet<_> = confirmed.map(|(check, _)| &check.service).collect();
+        for (key, providers) in &mut all {
+            if outages.contains(key) {
+                count_lost_registrations(providers);
+            }
+        }
+
+        let impact = |key: &ServiceKey| if outages.contains(key) { Impact::Outage } else { Impact::Warning };
         let subject = |key: &ServiceKey, providers: &Providers| match store.service(key) {
             Some(service) => Some(reference(key, &service.uid, &service.resource_version)),
             None => {
@@ -120,9 +152,47 @@ impl Verdicts {
                 Some(pod_reference(&pod.key, Some(&pod.uid)))
             }
         };
-        let all = self.failing.iter().filter(|(key, _)| !others.contains_key(*key)).chain(&others);
-        self.reporter.report(all, subject, now);
-        due
+        self.reporter.report(all.iter(), subject, impact, now);
+        due_pods.into_iter().map(Lookup::Pods).chain(due_checks.into_iter().map(Lookup::Outage)).collect()
+    }
+
+    /// The checks for all Services that may have an outage. `pods` are those that no plan has.
+    fn outage_checks(
+        &self,
+        all: &BTreeMap<ServiceKey, Providers>,
+        pods: &HashMap<PodId, &GatedPod>,
+        planner: &Planner,
+    ) -> BTreeSet<OutageCheck> {
+        let mut staged = HashMap::new();
+        for (lookup, found) in self.pods.results() {
+            staged.extend(found.keys().map(|id| (id, lookup.directories.as_slice())));
+        }
+        let mut checks = BTreeSet::new();
+        for (key, providers) in all {
+            if let Some(check) = planner.outage_check(key, key, providers) {
+                checks.insert(check);
+                continue;
+            }
+            let unselected = providers.iter().filter(|(_, provider)| {
+                matches!(provider.cause(), Some(Cause::NotSelected | Cause::OnlyStaged(_)))
+            });
+            let publishers = unselected.filter_map(|(id, _)| {
+                planner.former_publisher(&pods.get(id)?.key, staged.get(id).copied().unwrap_or_default())
+            });
+            for publisher in BTreeSet::from_iter(publishers) {
+                checks.extend(planner.outage_check(key, &publisher, providers));
+            }
+        }
+        checks
+    }
+
+    pub(super) fn looked_up(&mut self, result: LookupResult, now: Duration) {
+        match result {
+            LookupResult::Pods(lookup, pods) => self.pods.set_result(&lookup, pods, now),
+            // A read that fails must not end a page.
+            LookupResult::Outage(_, None) => {}
+            LookupResult::Outage(check, is_outage) => self.outages.set_result(&check, is_outage, now),
+        }
     }
 
     /// Ends the reports while one side is unavailable.
@@ -174,9 +244,25 @@ fn wanted_lookups(
     all
 }
 
+impl Lookup {
+    pub(super) async fn read(self, client: &Client, pool: &Pool, roots: &Roots) -> LookupResult {
+        match self {
+            Lookup::Pods(lookup) => {
+                let pods = lookup.read(client, pool, roots).await;
+                LookupResult::Pods(lookup, pods)
+            }
+            Lookup::Outage(check) => {
+                let reading = async { is_outage(&*pool.reader().await?, roots, &check).await.ok() };
+                let result = tokio::time::timeout(LOOKUP_TIMEOUT, reading).await.ok().flatten();
+                LookupResult::Outage(check, result)
+            }
+        }
+    }
+}
+
 impl PodLookup {
     /// The running pods at the address; `None` if there are none, or if that is unknown.
-    pub(super) async fn read(&self, client: &Client, pool: &Pool, roots: &Roots) -> Option<ListedPods> {
+    async fn read(&self, client: &Client, pool: &Pool, roots: &Roots) -> Option<ListedPods> {
         let reading = async {
             let mut pods =
                 list_running_pods(client, self.namespace.as_deref(), Some(self.address)).await.ok()?;

@@ -9,7 +9,6 @@ use zoobridge_core::owner::Owner;
 use zoobridge_core::publish::{PodCheck, PodList};
 use zoobridge_core::publisher::{Outcome, PendingRead, RegistrationEvent};
 use zoobridge_core::rules::Rules;
-use zoobridge_core::verdict::ListedPods;
 use zoobridge_io::kubernetes::Observation;
 use zoobridge_io::zookeeper::{
     InheritedLeaves, LeafLists, Pool, PoolError, PoolEvent, ReadResult, Stage, Started,
@@ -19,7 +18,7 @@ use super::bridge::BridgeError;
 use super::early_removal::Progress;
 use super::gates::GateWrite;
 use super::queries::Query;
-use super::verdicts::PodLookup;
+use super::verdicts::LookupResult;
 use crate::driver::Driver;
 
 /// A message of a watch, or the result of a task.
@@ -47,8 +46,8 @@ pub(super) enum Event {
     Listed(Option<LeafLists>),
     /// The pods of a Service whose directories have no ready endpoint.
     Pods(PodCheck, PodList),
-    /// The running pods at an address, for the verdicts.
-    LookedUp(PodLookup, Option<ListedPods>),
+    /// Evidence for the verdicts.
+    LookedUp(LookupResult),
     /// A znode below the staging root that the bridge may not read.
     Denied(Option<ZnodePath>),
     GateWritten(GateWrite),

@@ -4,7 +4,7 @@ use prometheus::{IntCounter, IntGauge, Registry};
 use zoobridge_core::publish::Reason;
 use zoobridge_io::metrics::{CounterBy, Label, counter, gauge, register};
 
-use super::verdicts::Unserved;
+use super::unserved::Unserved;
 
 /// The counters of one ensemble, which both directions use. Clones share the same counters.
 #[derive(Debug, Clone)]
@@ -131,7 +131,7 @@ impl Default for ReportMetrics {
 impl ReportMetrics {
     pub(crate) fn register(&self, registry: &Registry) {
         let ReportMetrics { refusals, events, audit_finds, bindings, unserved } = self;
-        register(registry, unserved.gauge.clone());
+        register(registry, unserved.clone());
         let BindingMetrics { writes, replaced, unequal } = bindings;
         writes.register(registry);
         register(registry, replaced.clone());

@@ -5,6 +5,7 @@ mod history;
 mod holds;
 mod metrics;
 mod problems;
+mod unserved;
 mod verdicts;
 
 pub use events::Events;

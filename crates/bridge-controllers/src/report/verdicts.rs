@@ -2,38 +2,28 @@
 //! leader's summary. Refusals have their own Events and metrics.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use prometheus::IntGauge;
-use tokio::sync::watch;
 use zoobridge_core::model::{PodId, ServiceKey};
 use zoobridge_core::problem::{ObjectReference, Problem};
-use zoobridge_core::verdict::{Providers, Verdict, verdict};
-use zoobridge_io::metrics::gauge;
+use zoobridge_core::verdict::{Cause, Impact, Providers, verdict};
 
+use super::unserved::{Failing, Unserved};
 use super::{Events, Problems};
-
-/// The failing verdicts of both directions of one ensemble. Clones share them.
-#[derive(Debug, Clone)]
-pub(crate) struct Unserved {
-    pub(super) gauge: IntGauge,
-    pub(crate) verdicts: Arc<watch::Sender<BTreeMap<ServiceKey, Verdict>>>,
-}
 
 /// The reports of one controller. They end when it is dropped.
 pub(crate) struct VerdictReporter {
     unserved: Unserved,
     problems: Problems<ServiceKey>,
     /// Since when each provider has been missing, so that the pods of a long rollout do not add up.
-    since: BTreeMap<(ServiceKey, PodId), Duration>,
-    reported: BTreeMap<ServiceKey, Verdict>,
+    since: BTreeMap<(ServiceKey, PodId), MissingSince>,
+    reported: Failing,
 }
 
-impl Default for Unserved {
-    fn default() -> Self {
-        Unserved { gauge: gauge("zoobridge_unserved_services"), verdicts: Arc::default() }
-    }
+#[derive(Clone, Copy)]
+struct MissingSince {
+    time: Duration,
+    is_unwritten: bool,
 }
 
 impl VerdictReporter {
@@ -52,14 +42,23 @@ impl VerdictReporter {
         &mut self,
         all: impl Iterator<Item = (&'p ServiceKey, &'p Providers)>,
         subject: impl Fn(&ServiceKey, &Providers) -> Option<ObjectReference>,
+        impact: impl Fn(&ServiceKey) -> Impact,
         now: Duration,
     ) {
         let before = std::mem::take(&mut self.since);
         let mut failing = BTreeMap::new();
         for (key, providers) in all {
-            let since = |id| before.get(&(key.clone(), id)).copied().unwrap_or(now);
-            let missing = providers.iter().filter(|(_, provider)| provider.fails());
-            self.since.extend(missing.map(|(id, _)| ((key.clone(), *id), since(*id))));
+            for (id, provider) in providers.iter().filter(|(_, provider)| provider.fails()) {
+                let is_unwritten = provider.cause() == Some(&Cause::NotWritten);
+                let time = match before.get(&(key.clone(), *id)) {
+                    // The former cause has just ended, and the bridge has had no time to write the provider.
+                    Some(earlier) if is_unwritten && !earlier.is_unwritten => now,
+                    Some(earlier) => earlier.time,
+                    None => now,
+                };
+                self.since.insert((key.clone(), *id), MissingSince { time, is_unwritten });
+            }
+            let since = |id| self.since.get(&(key.clone(), id)).map_or(now, |since| since.time);
             let verdict = verdict(providers, |id, _| now - since(id));
             if !verdict.fails() {
                 continue;
@@ -71,11 +70,12 @@ impl VerdictReporter {
                 message: verdict.to_string(),
             };
             let current = Vec::from_iter(subject(key, providers).map(problem));
-            let is_known = self.reported.get(key).is_some_and(|reported| reported.remedy == verdict.remedy);
+            let is_known =
+                self.reported.get(key).is_some_and(|(reported, _)| reported.remedy == verdict.remedy);
             let new = if is_known { Vec::new() } else { current.clone() };
             new.iter().for_each(Problem::log);
             self.problems.set(key.clone(), new, current);
-            failing.insert(key.clone(), verdict);
+            failing.insert(key.clone(), (verdict, impact(key)));
         }
         self.replace(failing);
     }
@@ -90,12 +90,11 @@ impl VerdictReporter {
         self.replace(BTreeMap::new());
     }
 
-    fn replace(&mut self, failing: BTreeMap<ServiceKey, Verdict>) {
+    fn replace(&mut self, failing: Failing) {
         self.problems.retain(|key| failing.contains_key(key));
-        self.unserved.verdicts.send_modify(|all| {
+        self.unserved.failing.send_modify(|all| {
             all.retain(|key, _| !self.reported.contains_key(key));
             all.extend(failing.clone());
-            self.unserved.gauge.set(all.len() as i64);
         });
         self.reported = failing;
     }

@@ -235,7 +235,9 @@ impl Exports {
                 Partition::of_registrations(service, rules, &with_pods(store, key, slices), &self.tracker)
             }
         };
-        partition.report(self.problem(key, source, now));
+        if !rules.is_staged_elsewhere(service) {
+            partition.report(self.problem(key, source, now));
+        }
         partition
     }
 

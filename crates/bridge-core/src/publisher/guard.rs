@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::former_directories::FormerDirectories;
 use super::further_directories::FurtherDirectories;
 use crate::exports::Tracker;
 use crate::guard::{
@@ -66,6 +67,8 @@ pub struct PublishGuard {
     pub(super) inherited_usage: Usage,
     /// The records for the tools.
     pub(super) further_directories: FurtherDirectories,
+    /// The records for the verdict.
+    pub(super) former_directories: FormerDirectories,
     /// Records that are to be stored.
     changed: BTreeMap<RecordKey, Option<Bytes>>,
 }
@@ -107,6 +110,7 @@ impl PublishGuard {
             began_ms,
             inherited_usage: Usage::stored(records, |key| last_good.contains_key(key)),
             further_directories: FurtherDirectories::replacing(records),
+            former_directories: FormerDirectories::stored(records),
             last_good,
             expiries: Expiries::new(records),
             applied: Applied::stored(records),
@@ -352,7 +356,10 @@ impl PublishGuard {
         if self.last_good.get(key) == record.as_ref() {
             return false;
         }
-        let is_new = last_good.is_none_or(|now| !self.last_good(key).has_same_request(now));
+        let before = self.last_good(key);
+        let is_new = last_good.is_none_or(|now| !before.has_same_request(now));
+        let directories = last_good.cloned().unwrap_or_default().directories();
+        self.former_directories.replaced(key, before.directories(), &directories);
         self.changed.insert(record_key(SERVICES, key), record.clone());
         match record {
             None => self.last_good.remove(key),
@@ -370,6 +377,7 @@ impl PublishGuard {
     pub(super) fn take_records(&mut self) -> BTreeMap<RecordKey, Option<Bytes>> {
         self.changed.extend(self.revocations.take_record());
         self.changed.extend(self.further_directories.take_records());
+        self.changed.extend(self.former_directories.take_records());
         std::mem::take(&mut self.changed)
     }
 }

@@ -9,6 +9,7 @@ mod directories;
 mod early_removal;
 mod event;
 mod exports;
+mod former_directories;
 mod further_directories;
 mod groups;
 mod guard;

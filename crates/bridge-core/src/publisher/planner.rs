@@ -15,6 +15,7 @@
 
 mod grants;
 mod other_providers;
+mod outages;
 mod pods;
 mod providers;
 mod queries;

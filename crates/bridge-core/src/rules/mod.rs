@@ -9,6 +9,7 @@ mod publication_key;
 mod remedy;
 mod rule;
 mod settings;
+mod staging;
 mod template;
 mod typo;
 

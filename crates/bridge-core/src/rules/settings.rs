@@ -3,6 +3,7 @@
 //! Programs build a `Config` with a struct literal, so it cannot gain a field. A new key is a field of [`Settings`] and of
 //! `File` in the crate `zoobridge`, and is read through `Rules::settings`.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::configured::FileBindings;
@@ -10,6 +11,7 @@ use super::limits::{Budgets, DEFAULT_WINDOW};
 use super::rule::Rules;
 use crate::format::Format;
 use crate::guard::DEFAULT_HOLD;
+use crate::model::EnsembleName;
 
 /// The settings that [`Rules`] carries. The crate `zoobridge` does not export this type, so it can gain fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +24,8 @@ pub struct Settings {
     pub budgets: Budgets,
     /// Whether Services may take their exports from the annotations of pods.
     pub pod_annotations: bool,
+    /// The ensembles that have a staging root.
+    pub staging_ensembles: BTreeSet<EnsembleName>,
     /// The custom formats that can be published.
     pub custom_formats: Vec<Format>,
     /// The bindings of the configuration file.
@@ -35,6 +39,7 @@ impl Default for Settings {
             coalesce_for: DEFAULT_WINDOW,
             budgets: Budgets::default(),
             pod_annotations: false,
+            staging_ensembles: BTreeSet::new(),
             custom_formats: Vec::new(),
             bindings: FileBindings::default(),
         }

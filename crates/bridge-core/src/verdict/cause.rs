@@ -11,6 +11,9 @@ pub enum Cause {
     /// The bridge refuses the request, or the rules have revoked it.
     #[error("{0}")]
     Refused(String),
+    /// An import of many names excludes the instance by its `addresses` or `ports`, as it does after a move to pods.
+    #[error("{0}")]
+    Excluded(String),
     /// The request of a strict pod is invalid.
     #[error("{0}")]
     Invalid(String),
@@ -28,6 +31,9 @@ pub enum Cause {
         /// Whether the pod may have registered itself since the last search for it.
         may_be_stale: bool,
     },
+    /// The pod's registrations are gone, and one of its names has no provider left.
+    #[error("it has lost its registration, and no other provider is left")]
+    RegistrationLost,
     /// A strict pod lacks the annotation of a format.
     #[error("neither the pod nor its Service has an annotation with a name to publish")]
     NoExports,
@@ -68,7 +74,25 @@ const STARTUP: Duration = Duration::from_secs(5 * 60);
 impl Cause {
     /// Whether it may be intended.
     pub fn is_refusal(&self) -> bool {
-        matches!(self, Cause::Refused(_))
+        matches!(self, Cause::Refused(_) | Cause::Excluded(_))
+    }
+
+    /// Its value of the label `cause`. Queries depend on these words, so they never change.
+    pub fn label(&self) -> &'static str {
+        match self {
+            Cause::Refused(_) | Cause::Excluded(_) => "refused",
+            Cause::Invalid(_) => "invalid-request",
+            Cause::Disabled(_) => "not-configured",
+            Cause::UnknownGate(_) => "unknown-gate",
+            Cause::Unregistered { .. } => "not-registered",
+            Cause::RegistrationLost => "registration-lost",
+            Cause::NoExports => "no-exports",
+            Cause::NotSelected | Cause::OnlyStaged(_) => "not-selected",
+            Cause::LoadBalancerPending | Cause::NoAddress => "no-address",
+            Cause::NotWritten => "not-written",
+            Cause::NotImported(_) => "not-imported",
+            Cause::OnlyInstance(_) => "only-instance",
+        }
     }
 
     /// Whether a new pod may have it for a while.
@@ -87,6 +111,13 @@ impl Cause {
     pub(crate) fn remedy(&self) -> &'static str {
         match self {
             Cause::Refused(_) => "unless this is intended, correct the request or the bridge's values",
+            Cause::Excluded(_) => {
+                "if no pod calls this Service, delete it; otherwise have an administrator extend the import, or give \
+                 the Service a selector if the provider is a pod"
+            }
+            Cause::RegistrationLost => {
+                "restart the pods if they hang, check that they reach ZooKeeper, or undo Dubbo's offline command"
+            }
             Cause::Invalid(_) => "correct the Service or the pod template",
             Cause::Disabled(_) => "have an administrator set that key under config in the bridge's values",
             Cause::UnknownGate(_) => "correct readinessGates in the pod template",

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The last result of a read for each key that needs one.
+/// The last result of a read for each key that needs one. `MAX_READS` start at a time.
 #[derive(Debug)]
-pub struct Lookups<K, V>(BTreeMap<K, Lookup<V>>);
+pub struct Lookups<K, V, const MAX_READS: usize = 8>(BTreeMap<K, Lookup<V>>);
 
 #[derive(Debug)]
 struct Lookup<V> {
@@ -20,15 +20,14 @@ const MIN_DELAY: Duration = Duration::from_secs(10);
 /// The longest delay after a read that has found something, and after any other.
 const REFRESH: Duration = Duration::from_secs(20);
 const MAX_DELAY: Duration = Duration::from_secs(5 * 60);
-const MAX_READS: usize = 8;
 
-impl<K, V> Default for Lookups<K, V> {
+impl<K, V, const MAX_READS: usize> Default for Lookups<K, V, MAX_READS> {
     fn default() -> Self {
         Lookups(BTreeMap::new())
     }
 }
 
-impl<K: Ord + Clone, V> Lookups<K, V> {
+impl<K: Ord + Clone, V, const MAX_READS: usize> Lookups<K, V, MAX_READS> {
     /// Forgets all other keys, and returns those to read now. Keys that were never read come first.
     pub fn take_due(&mut self, keys: BTreeSet<K>, now: Duration) -> Vec<K> {
         self.0.retain(|key, _| keys.contains(key));

@@ -6,12 +6,13 @@
 //! ```
 //!
 //! The list of providers starts from what runs, so a provider is in it even if no plan mentions it. No plan depends on a
-//! verdict.
+//! verdict. `outage.rs` decides whether a verdict that fails also pages.
 
 mod cause;
 mod instances;
 mod listed_pod;
 mod lookups;
+mod outage;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +26,7 @@ pub use cause::{Cause, GRACE, MAX_SEARCH_PAUSE};
 pub use instances::DubboInterface;
 pub use listed_pod::{ListedPod, ListedPods};
 pub use lookups::Lookups;
+pub use outage::{Impact, OutageCheck, count_lost_registrations};
 
 use crate::model::PodId;
 
@@ -49,6 +51,9 @@ pub enum Visibility {
     SelfRegistered,
     /// The evidence also fits an intended state. The text completes "the provider …".
     Unknown(&'static str),
+    /// Its registrations are gone. Dubbo's `offline` command leaves the same evidence as a hang, so this counts as
+    /// unknown until [`count_lost_registrations`] is called for an outage.
+    Lost,
     /// They do not.
     Missing(Cause),
 }
@@ -83,6 +88,9 @@ pub struct Verdict {
     /// What to do, if it is not served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remedy: Option<String>,
+    /// The [`Cause::label`] of the reason, if it is not served.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
 }
 
 /// Judges the providers of a Service. `lasted` says for how long a cause has applied to a provider.
@@ -94,6 +102,12 @@ pub fn verdict(providers: &Providers, lasted: impl Fn(PodId, &Cause) -> Duration
         match visibility {
             Visibility::Found | Visibility::SelfRegistered => {}
             Visibility::Unknown(why) => unknown.push((name, *why)),
+            Visibility::Lost => {
+                unknown.push((
+                    name,
+                    "has lost its registration: it is offline, hangs, or cannot reach ZooKeeper",
+                ));
+            }
             Visibility::Missing(cause) if lasted(*id, cause) < cause.grace(found > 0) => {
                 unknown.push((name, "is not found yet, and may be starting"));
             }
@@ -119,6 +133,7 @@ pub fn verdict(providers: &Providers, lasted: impl Fn(PodId, &Cause) -> Duration
         missing: missing.len(),
         reason,
         remedy: worst.map(|(_, cause)| cause.remedy().to_owned()),
+        cause: worst.map(|(_, cause)| cause.label().to_owned()),
     }
 }
 
@@ -144,6 +159,11 @@ impl Provider {
     /// Whether callers miss it for another cause than a refusal.
     pub fn fails(&self) -> bool {
         self.cause().is_some_and(|cause| !cause.is_refusal())
+    }
+
+    /// Whether it fails, or would do so in an outage.
+    pub fn may_fail(&self) -> bool {
+        self.fails() || self.visibility == Visibility::Lost
     }
 }
 

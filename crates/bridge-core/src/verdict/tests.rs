@@ -14,6 +14,8 @@ fn a_missing_provider_counts_after_its_grace_period() {
         (vec![SelfRegistered], 30, State::Served, false),
         (vec![Unknown("is offline")], 30, State::Unknown, false),
         (vec![Found, Unknown("is offline")], 30, State::Served, false),
+        (vec![Visibility::Lost], 30, State::Unknown, false),
+        (vec![Missing(Cause::Excluded("outside".to_owned()))], 30, State::NotServed, false),
         (vec![unregistered()], 29, State::Unknown, false),
         (vec![unregistered()], 30, State::NotServed, true),
         (vec![not_found(true)], 59, State::Unknown, false),

@@ -330,6 +330,15 @@ pub const CATALOGUE: &[Row] = &[
         "follow [ZoobridgeNotServed](../runbook.md#zoobridgenotserved)",
     ),
     row_of(
+        "zoobridge_service_not_served",
+        Gauge,
+        "Services",
+        &["service_namespace", "service_name", "cause", "impact"],
+        "1 for each Service that `zoobridge_unserved_services` counts. At most 200 are named, outages first; the series \
+         without a name count the others.",
+        "look up the `cause` in [ZoobridgeNotServed](../runbook.md#zoobridgenotserved)",
+    ),
+    row_of(
         "zoobridge_unselected_pods",
         Gauge,
         "pods",

@@ -39,6 +39,13 @@ pub fn gauge(name: &str) -> IntGauge {
     IntGauge::new(name, help(name)).expect(CONSTANT)
 }
 
+/// Gauges with the labels of their row, in its order. The caller must bound the number of their values.
+#[must_use]
+pub fn labelled_gauges(name: &str) -> IntGaugeVec {
+    let labels = catalogue::row(name).map(|row| row.labels).unwrap_or_default();
+    IntGaugeVec::new(Opts::new(name, help(name)), labels).expect(CONSTANT)
+}
+
 /// A histogram of seconds. The buckets go from half a millisecond, the shortest time of a write, to a minute, in steps
 /// of a factor of two to three.
 #[must_use]

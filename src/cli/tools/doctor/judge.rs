@@ -577,7 +577,7 @@ fn publishing(published: &Known<Published>) -> Vec<Check> {
         ..
     } = match published {
         Ok(published) => published,
-        Err(why) => return vec![Check::new(endpoints, Severity::CannotTell, why)],
+        Err(why) => return vec![Check::new(endpoints, Severity::CannotTell, why), providers::unread()],
     };
     let mut checks = vec![if *source == Source::Unread {
         let found = "this large installation has no leader that reports them; to read them all, add --full outside \

@@ -6,6 +6,7 @@ use zoobridge_core::format::dubbo_routes::{AdminRoute, ROUTERS};
 use zoobridge_core::format::dubbo_routing::ProviderSettings;
 use zoobridge_core::format::{Format, Overrides, Registered};
 use zoobridge_core::import::{DubboRules, Route, Routing, RuleTarget, route};
+use zoobridge_core::traffic;
 
 use super::Verified;
 
@@ -35,7 +36,8 @@ impl AdminRules {
         let overrides = reader.children(&format!("{interface}configurators")).await?;
         Ok(AdminRules {
             routes: routes.keys().filter_map(|name| AdminRoute::read(name)).collect(),
-            has_overrides: overrides.keys().any(|name| !is_rule_of_a_share(name)),
+            // The rule of a share disables no provider.
+            has_overrides: overrides.keys().any(|name| !traffic::is_rule(name)),
         })
     }
 
@@ -75,11 +77,6 @@ impl Provider<'_> {
         let target = RuleTarget { service: Some(service), application: None, host, port: *port };
         route(settings, &DubboRules::default(), &target)
     }
-}
-
-/// Whether this znode below `configurators` is the rule that a bridge writes for a share. It disables no provider.
-fn is_rule_of_a_share(name: &str) -> bool {
-    name.starts_with("absent%3A") && name.contains("zoobridge.service%3D")
 }
 
 #[cfg(test)]

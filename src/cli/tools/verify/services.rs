@@ -70,7 +70,7 @@ pub(super) fn problems(
     for (key, verdict) in verdicts.iter().filter(|(_, verdict)| verdict.fails()) {
         // An unwritten endpoint is a difference of its directory.
         let mut causes = evidence.providers[key].values().filter_map(Provider::cause);
-        if causes.any(|cause| !matches!(cause, Cause::NotWritten | Cause::Refused(_))) {
+        if causes.any(|cause| *cause != Cause::NotWritten && !cause.is_refusal()) {
             problems.failed.entry(key.clone()).or_insert_with(|| [format!("not served: {verdict}")].into());
         }
     }

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use super::ImportPlanner;
 use crate::format::Format;
-use crate::import::{Import, ObservedService, Source};
+use crate::import::instance::Denied;
+use crate::import::{Import, ImportReason, ObservedService, Source};
 use crate::model::{Known, ServiceKey, ZnodePath};
 use crate::verdict::{Cause, Provider, Providers, Visibility};
 
@@ -56,9 +57,9 @@ impl ImportPlanner {
         let providers = ready
             .map(|(address, _)| Provider::named(address.to_string(), Visibility::Missing(cause.clone())));
         let refused = self.refusals.instances_of(key).take(MAX_REFUSED).map(|(index, path, denied)| {
-            let format = self.registries[index].import().format;
-            let name = format.identity(&denied.service)[0].to_owned();
-            (path.clone(), format, name, Cause::NotImported(denied.why.clone()))
+            let import = self.registries[index].import();
+            let name = import.format.identity(&denied.service)[0];
+            (path.clone(), import.format, name.to_owned(), cause_of(denied, import, name))
         });
         let mut empty = EmptyImport {
             providers: providers.collect(),
@@ -82,6 +83,18 @@ impl ImportPlanner {
             empty.interface = Some((root.clone(), source.service));
         }
         Some(empty)
+    }
+}
+
+/// An import that lists a name says that pods call it. One with a wildcard does not, and its `addresses` and `ports`
+/// exclude each application that has moved to pods.
+fn cause_of(denied: &Denied, import: &Import, name: &str) -> Cause {
+    let is_excluded = matches!(denied.reason, ImportReason::AddressNotAllowed | ImportReason::PortNotAllowed);
+    let is_listed = import.names.iter().any(|pattern| pattern.text() == name);
+    if is_excluded && !is_listed {
+        Cause::Excluded(denied.why.clone())
+    } else {
+        Cause::NotImported(denied.why.clone())
     }
 }
 

@@ -76,7 +76,9 @@ impl Planner {
 
     /// Why consumers lack exports of a Service's ready pods.
     pub fn withheld(&self, store: &impl StoreView, service: &Service, now: Duration) -> BTreeSet<String> {
-        if self.guard.source(service, &self.rules) == ExportSource::Service {
+        if self.guard.source(service, &self.rules) == ExportSource::Service
+            || self.is_meant_for_another_ensemble(store, service)
+        {
             return BTreeSet::new();
         }
         let ServicePods { source, mut pods, .. } = self.service_pods(store, service, now);
@@ -140,6 +142,9 @@ impl Planner {
         pod: PodId,
         now: Duration,
     ) -> RegistrationState {
+        if self.rules.is_staged_elsewhere(service) {
+            return RegistrationState::NotPublished(BTreeSet::new());
+        }
         let key = &service.key;
         let addresses = match pods.get(&pod) {
             _ if *source == ExportSource::Service => {

@@ -14,7 +14,8 @@
 //! | is strict, and has an invalid request | missing | A typo goes unnoticed, although only the bridge publishes the pod. |
 //! | has staged only disabled or optional names, or is meant for another ensemble | no provider | An alert for a pod that does not want these calls. |
 //! | should be staged, has never been, and has no registration of its own | missing | A wrong registry address goes unnoticed, since the plan is empty too. |
-//! | has lost its staged registration, or the evidence has not been read | unknown | An alert for a pod that was taken `offline`, or for each takeover. |
+//! | has lost its staged registration | lost, which counts only in an outage | An alert for a pod that was taken `offline`. |
+//! | depends on evidence that has not been read | unknown | An alert for each takeover. |
 //!
 //! [`ServiceEvidence::of_pod`] collects one finding for each directory and one for the staging root, and returns the
 //! worst.
@@ -72,7 +73,7 @@ impl Rank {
         match visibility {
             Visibility::SelfRegistered => Rank::SelfRegistered,
             Visibility::Found => Rank::Found,
-            Visibility::Unknown(_) => Rank::Unknown,
+            Visibility::Unknown(_) | Visibility::Lost => Rank::Unknown,
             Visibility::Missing(cause) if cause.is_refusal() => Rank::Refused,
             Visibility::Missing(_) => Rank::Missing,
         }
@@ -101,15 +102,18 @@ struct ServiceEvidence<'a> {
 impl Planner {
     /// Whether a Service asks to be published at this ensemble, validly or not.
     pub(super) fn requests_publication(&self, service: &Service) -> bool {
-        let has_annotations =
-            || self.rules.are_about(service) && !self.rules.complete(service).annotations.is_empty();
+        let has_annotations = || {
+            self.rules.are_about(service)
+                && !self.rules.complete(service).annotations.is_empty()
+                && !self.rules.is_staged_elsewhere(service)
+        };
         !service.is_imported
             && (self.has_leaves(service) || has_annotations() || self.revoked_name(service).is_some())
     }
 
     /// Whether a Service has any instance znode.
     pub fn has_leaves(&self, service: &Service) -> bool {
-        self.service_state(&service.key).is_some_and(|state| state.has_leaves)
+        self.is_published(&service.key)
     }
 
     /// Whether a pod of a Service with `exports: registration` registers only where consumers read.
@@ -197,12 +201,38 @@ impl Planner {
         undesired.filter_map(|path| Some(self.roots.endpoint_of(&path)?.1)).collect()
     }
 
-    /// A Service that no rule selects may be meant for another bridge, so nothing about it is worse than a refusal.
+    /// A Service that is granted none of its formats may be meant for another bridge, so nothing about it is worse than
+    /// a refusal.
     pub(super) fn unless_ungranted(&self, service: &Service, cause: Cause) -> Cause {
-        if cause.is_refusal() || !self.rules.formats_of(service).is_empty() {
-            return cause;
+        if cause.is_refusal() {
+            cause
+        } else if self.rules.formats_of(service).is_empty() {
+            Cause::Refused("no rule grants anything to the Service".to_owned())
+        } else if self.rules.grants_no_staged_format(service) {
+            Cause::Refused("no rule grants a format that the Service requests".to_owned())
+        } else {
+            cause
         }
-        Cause::Refused("no rule grants anything to the Service".to_owned())
+    }
+
+    /// Whether the pods of a Service evidently register at another ensemble, of this bridge or of another one.
+    pub(super) fn is_meant_for_another_ensemble(&self, store: &impl StoreView, service: &Service) -> bool {
+        if self.rules.is_staged_elsewhere(service) {
+            return true;
+        }
+        if !self.rules.grants_no_staged_format(service) {
+            return false;
+        }
+        // A pod that registers here is meant for this ensemble, and lacks its rule.
+        let grants = Grants::new(service, &self.rules, self.guard.held_rules(), store.nodes());
+        let slices = store.slices_of(&service.key).map(|(slice, _)| slice);
+        let slices = Vec::from_iter(slices.zip(store.pods_of(&service.key)));
+        for member in members(&slices) {
+            if !matches!(self.exports.tracker.staged(&grants, &member), Staged::Nothing) {
+                return false;
+            }
+        }
+        true
     }
 
     /// The hosts in each directory that the Service asks for, or has leaves for in its plan.
@@ -434,10 +464,7 @@ impl ServiceEvidence<'_> {
             // The cause is the bridge's configuration.
             return Some(self.unregistered());
         }
-        // `offline` is intended, and leaves the same evidence as a failure.
-        Some(Visibility::Unknown(
-            "has lost its registration: it is offline, hangs, or cannot reach ZooKeeper",
-        ))
+        Some(Visibility::Lost)
     }
 
     /// Judges a pod whose staged registrations count as its exports.

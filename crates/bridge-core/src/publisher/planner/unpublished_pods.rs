@@ -33,9 +33,8 @@ impl UnpublishedRegistration<'_> {
 impl Planner {
     /// The staged registrations that callers miss if they belong to a running pod.
     pub fn unpublished_registrations(&self) -> UnpublishedRegistrations<'_> {
-        let is_published = |key: &ServiceKey| self.service_state(key).is_some_and(|state| state.has_leaves);
         let mut all = UnpublishedRegistrations::new();
-        for (ip, export, owner) in self.exports.tracker.untracked(is_published) {
+        for (ip, export, owner) in self.exports.tracker.untracked(|key| self.is_published(key)) {
             all.entry(ip).or_default().push(UnpublishedRegistration { export, owner });
         }
         all.values_mut().for_each(|all| all.sort_by_key(|registration| &registration.export.name));
@@ -108,7 +107,9 @@ impl Planner {
             pods.values().map(|(running, _)| running.pod).chain(gated.values().map(|(pod, _)| *pod));
         let namespaces: HashSet<_> = concerned.map(|pod| &pod.key.namespace).collect();
         let mut all = BTreeMap::<_, Providers>::new();
-        let mut idle = BTreeSet::new();
+        // The Services that may have lost these pods: deleted ones, and those that publish no pod.
+        let former = self.guard.former_directories.services();
+        let mut idle: BTreeSet<_> = former.filter(|key| store.service(key).is_none()).collect();
         let services = store.services().filter(|service| namespaces.contains(&service.key.namespace));
         for service in services.filter(|service| self.requests_publication(service)) {
             let key = &service.key;
@@ -141,14 +142,6 @@ impl Planner {
         }
         for (id, (running, visibility)) in pods {
             all.entry(service_of(&running, &idle)).or_default().insert(id, provider(running.pod, visibility));
-        }
-        for key in idle {
-            let unnamed = all.get(&ServiceKey::new(&key.namespace, UNNAMED));
-            let first = unnamed.and_then(|providers| providers.iter().find(|(_, provider)| provider.fails()));
-            let Some((id, name)) = first.map(|(id, provider)| (*id, provider.name.clone())) else { continue };
-            let visibility =
-                Visibility::Unknown("cannot be found by its callers, and may belong to this Service");
-            all.entry(key.clone()).or_default().entry(id).or_insert(Provider { name, visibility });
         }
         all
     }
@@ -196,8 +189,13 @@ fn closed_gate(pod: &ListedPod, context: VerdictContext<'_>) -> Option<Cause> {
 /// The Service that the pod's label names, or an `idle` one that is named after its workload, as by `adopt`.
 fn service_of(RunningPod { pod, service, .. }: &RunningPod<'_>, idle: &BTreeSet<&ServiceKey>) -> ServiceKey {
     let named = |name: &str| ServiceKey::new(&pod.key.namespace, name);
-    let name = &*pod.key.name;
-    let workloads = name.rmatch_indices('-').map(|(end, _)| &name[..end]);
-    let mut candidates = workloads.flat_map(|workload| [named(&format!("{workload}-zk")), named(workload)]);
+    let mut candidates = services_named_after(&pod.key);
     service.map(named).or_else(|| candidates.find(|key| idle.contains(key))).unwrap_or_else(|| named(UNNAMED))
+}
+
+/// The keys of the Services that would be named after the workload of this pod, the longest name first.
+pub(super) fn services_named_after(pod: &ServiceKey) -> impl Iterator<Item = ServiceKey> {
+    let workloads = pod.name.rmatch_indices('-').map(|(end, _)| &pod.name[..end]);
+    let names = workloads.flat_map(|workload| [format!("{workload}-zk"), workload.to_owned()]);
+    names.map(|name| ServiceKey::new(&pod.namespace, &name))
 }

@@ -33,6 +33,11 @@ pub(super) fn checks(Published { verdicts, unselected, refused, .. }: &Published
     checks
 }
 
+/// The result if the endpoints could not be read. It puts the providers into the summary's list of what was not checked.
+pub(super) fn unread() -> Check {
+    Check::new(CHECK, Severity::CannotTell, "the endpoints were not read, so an outage would not show")
+}
+
 fn worst(
     VerdictCounts { served, not_served, refused, unknown, .. }: &VerdictCounts,
     has_refusals: bool,

@@ -227,9 +227,10 @@ fn unknown_facts_are_not_reported_as_problems() {
     facts.published = Err("it took too long".to_owned());
     let findings = failed(&ensemble(&facts));
     assert!(
-        findings.iter().all(|finding| finding.starts_with("CannotTell: ")) && findings.len() == 2,
+        findings.iter().all(|finding| finding.starts_with("CannotTell: ")) && findings.len() == 3,
         "{findings:?}"
     );
+    assert!(findings[2].starts_with("CannotTell: providers: "), "{findings:?}");
     // A server without a limit has the value 0.
     facts = healthy();
     facts.servers.iter_mut().for_each(|server| server.conf = Some("maxClientCnxns=0\n".to_owned()));
