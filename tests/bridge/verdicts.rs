@@ -4,6 +4,7 @@ mod exclusions;
 mod mistakes;
 mod outages;
 pub(crate) mod setup;
+mod shares;
 
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::api::{Patch, PatchParams};

@@ -124,7 +124,9 @@ def test_the_events_of_a_month(processes, api, server):
     pods |= {name: application(name, interfaces="Api Other") for name in ("partial", "dropped")}
     pods |= {name: application(name, count) for name, count in (("lostone", 3), ("lostall", 3), ("lostonly", 1), ("offline", 1))}
     application("deleted", namespace="pay")
-    vm_names = ("withvm.Api", "offline.Api", "vm.Stops", "vm.Laptop", "vm.Moved", "vm.Stays", "listed.Api")
+    shop.service("standby", traffic="0%")
+    shop.start("standby")
+    vm_names = ("standby.Api", "withvm.Api", "offline.Api", "vm.Stops", "vm.Laptop", "vm.Moved", "vm.Stays", "listed.Api")
     vms = {name: register(client, "/dubbo", name, f"10.7.0.{last}") for last, name in enumerate(vm_names, 1)}
     imported = {"name": "vms", "format": "dubbo", "root": "/dubbo", "namespace": "default", "addresses": ["10.7.0.0/16"]}
     # The hold only delays the loss of `lostall`.
@@ -181,6 +183,7 @@ def test_the_events_of_a_month(processes, api, server):
     running = {name: pod for pod in shop.pods.values() for name in pod.provides}
     lost = (found_before & set(running)) - found()
     assert set(UNPAGED) < lost
+    assert "disabled%3Dtrue" in str(children(reader, "/dubbo/standby.Api/providers"))
     table = (ROOT / "docs/concepts/verdict.md").read_text().split("| Loss without a page |")[1].split("\n\n")[0]
     assert [row.split("|")[1].strip() for row in table.splitlines()[2:]] == list(UNPAGED.values())
     metadata = [api.request("GET", running[name].path)["metadata"] for name in lost - set(UNPAGED)]

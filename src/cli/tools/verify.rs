@@ -7,6 +7,7 @@ mod dubbo;
 mod imports;
 mod print;
 mod services;
+mod shares;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -29,6 +30,7 @@ use super::verdicts::{Evidence, PodList};
 use super::{SomeArgs, ToolResult};
 use crate::cli::kubernetes;
 use crate::config::Config;
+use shares::{PlannedShare, Share, Znode};
 
 // The command line of `verify`.
 #[derive(Debug, clap::Args)]
@@ -45,7 +47,7 @@ pub(in crate::cli) struct Args {
 }
 
 /// One directory, or without one, a Service that fails.
-#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Default, PartialEq, Serialize)]
 struct Verified {
     directory: String,
     services: Vec<String>,
@@ -73,6 +75,9 @@ struct Verified {
     /// Where an imported Service differs, what could not be compared, and how pods differ from other providers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
+    /// What the znodes give to the pods of each Service that has a share.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    shares: Vec<Share>,
     /// Whether callers find the providers of each Service.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     verdicts: BTreeMap<String, Verdict>,
@@ -107,6 +112,7 @@ struct Wanted {
     services: BTreeSet<ServiceKey>,
     registration_differs: Vec<String>,
     notes: Vec<String>,
+    shares: Vec<PlannedShare>,
 }
 
 type Instances = Result<BTreeMap<String, registry_reader::Instance>, String>;
@@ -252,6 +258,10 @@ async fn verify(
                 notes.push(format!("{key}: {difference}"));
             }
         }
+        for named in observed.dry_run.planner().traffic_shares(&key) {
+            let planned = PlannedShare::new(&key, named, &desired, &roots);
+            all.entry(named.directory.clone()).or_default().shares.push(planned);
+        }
         for (path, data) in &desired.leaves {
             let Some(directory) = path.parent() else { continue };
             let wanted = all.entry(directory).or_default();
@@ -261,7 +271,7 @@ async fn verify(
     }
     let selected = all.into_iter().filter(|(_, wanted)| wanted.services.iter().any(|key| args.is_about(key)));
     let mut verified = Vec::new();
-    for (path, Wanted { addresses, services, registration_differs, notes }) in selected {
+    for (path, Wanted { addresses, services, registration_differs, notes, shares }) in selected {
         let mut of = Verified {
             directory: path.to_string(),
             services: services.iter().map(ToString::to_string).collect(),
@@ -298,6 +308,18 @@ async fn verify(
                     .collect();
                 of.stale = ours.difference(&addresses).cloned().collect();
                 of.foreign = theirs;
+            }
+        }
+        if !shares.is_empty() && of.unreadable.is_none() {
+            match reader.children(&format!("{chroot}{path}")).await {
+                Err(error) => of.unreadable = Some(error.to_string()),
+                Ok(children) => {
+                    let znodes: Vec<_> = children
+                        .iter()
+                        .filter_map(|(name, (data, _))| Znode::read(&roots, &path.child(name).ok()?, data))
+                        .collect();
+                    shares.iter().for_each(|share| share.compare(&znodes, &mut of));
+                }
             }
         }
         verified.push(of);

@@ -23,7 +23,7 @@ pub(super) fn human(
         .iter()
         .chain(&equal)
         .map(|of| {
-            let mut details = Vec::new();
+            let mut details = Vec::from_iter(of.shares.iter().map(ToString::to_string));
             for (what, which) in [("missing", &of.missing), ("stale", &of.stale), ("foreign", &of.foreign)] {
                 if !which.is_empty() {
                     details.push(format!("{what}: {}", list(which)));
@@ -86,13 +86,14 @@ pub(super) fn human(
     terminal::line(&format!("{summary}{}", if *is_held { "; deletions are held" } else { "" }))
 }
 
-/// A directory without endpoints is never `ok`.
+/// A directory without endpoints is `ok` only if a share of 0 % intends that.
 fn result(of: &Verified) -> &'static str {
     let any = |is: fn(&Verdict) -> bool| of.verdicts.values().any(is);
     match of.seen {
         _ if of.differs() => "DIFFERS",
         1.. => "ok",
         0 if any(Verdict::fails) => "NOT SERVED",
+        0 if !of.shares.is_empty() => "ok",
         0 if any(|verdict| verdict.refused) => "refused",
         0 if any(|verdict| verdict.state == State::Unknown) => "unknown",
         0 if of.import.is_some() && !of.foreign.is_empty() => "not imported",
