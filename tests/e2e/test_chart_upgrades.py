@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import signal
+import threading
 from urllib.parse import quote
 
 import pytest
@@ -17,6 +18,7 @@ from e2e.chart import (
     RELEASE_0_2,
     RELEASE_0_3,
     RELEASE_0_5,
+    RELEASE_0_6,
     chart_at,
     chart_image,
     create_restricted_namespace,
@@ -24,13 +26,14 @@ from e2e.chart import (
     save_values,
     try_helm,
 )
-from e2e.prometheus import scrape
+from e2e.prometheus import Prometheus, scrape
 from e2e.registry import DUBBO, stats
 from e2e.running_chart import Consumer, is_ready, pod_log, publish_orders
 from e2e.service import Service
 from e2e.workloads import NAMESPACE, members, pod_ids
 from framework.kubernetes import items, kubectl
-from framework.process import TIMEOUT, attempt, eventually, run
+from framework.pages import BLOCK
+from framework.process import TIMEOUT, attempt, cleanup, eventually, run
 from framework.programs import ROOT, TESTS, build, kubernetes_program
 from framework.zookeeper import connect
 
@@ -102,14 +105,60 @@ def test_upgrade_guide(zoobridge, cluster, page, tmp_path, release, commit, valu
     consumer.is_undisturbed("its repetition")
 
 
+def printed_file(commit, page, name):
+    """The YAML documents of a file on an earlier release's page."""
+    blocks = BLOCK.findall(run("git", "show", f"{commit}:{page}", cwd=ROOT))
+    return yaml.safe_load_all(next(text for _, directive, text in blocks if directive == name))
+
+
+def warnings():
+    """The reason of each Warning of the bridge about the application, and the kind of its object."""
+    events = [event for event in items("events", "shop") if event["reportingComponent"].startswith("zoobridge")]
+    assert events
+    return {(event["reason"], event["involvedObject"]["kind"]) for event in events if event["type"] == "Warning"}
+
+
+class Alerts:
+    """Evaluates this release's rules for the replicas and keepers."""
+
+    def __init__(self, processes):
+        self.targets = processes.directory / "targets.json"
+        self.prometheus = Prometheus(processes, file_sd_configs=[{"files": [str(self.targets)], "refresh_interval": "1s"}])
+        stopped = threading.Event()
+        thread = threading.Thread(target=self.discover, args=(stopped,))
+        thread.start()
+        cleanup.callback(thread.join)
+        cleanup.callback(stopped.set)
+
+    def discover(self, stopped):
+        while not stopped.wait(2):
+            self.targets.write_text(json.dumps([{"targets": self.addresses()}]))
+
+    def addresses(self):
+        pods = items("pods", NAMESPACE, quote("app in (zoobridge, zoobridge-keeper)"))
+        return [f"{one['status']['podIP']}:9464" for one in pods if is_ready(one) and "deletionTimestamp" not in one["metadata"]]
+
+    def check(self):
+        """None has fired so far, and none stays pending for the current pods."""
+        # The rules are evaluated as often as the targets are scraped.
+        self.prometheus.wait_for_data(*(f'sum_over_time(up{{instance="{target}"}}[1m]) > 3' for target in self.addresses()))
+        self.prometheus.wait_for_data("zoobridge_leading == 1", "absent(ALERTS)")
+        assert not self.prometheus.get("query", query='last_over_time(ALERTS{alertstate="firing"}[1h])')["result"]
+
+
 @pytest.mark.parametrize("servers", ["apache", "ours"])
-def test_adopted_application_through_upgrade_and_rollback(zoobridge, cluster, network, processes, tmp_path, servers):
-    earlier = build(TESTS / "releases/build", "0.5")
-    assert run(earlier, "version").startswith("zoobridge 0.5.")
-    old = chart_at(RELEASE_0_5, tmp_path), chart_image(cluster, earlier, "0.5")
+@pytest.mark.parametrize(("version", "moved_by"), [("0.5", "adopt"), ("0.6", "tutorial")])
+def test_moved_application_through_upgrade_and_rollback(zoobridge, cluster, network, processes, version, moved_by, servers):
+    commit = {"0.5": RELEASE_0_5, "0.6": RELEASE_0_6}[version]
+    earlier = build(TESTS / "releases/build", version)
+    assert run(earlier, "version").startswith(f"zoobridge {version}.")
+    old = chart_at(commit, processes.directory), chart_image(cluster, earlier, version)
     new = CHART, chart_image(cluster, zoobridge, TAG)
     address = f"{applications.NODE}:2181"
     config = {"cluster": "shop-eu", "readinessGates": True, "paths": {"staging": "/staging"}}
+    if moved_by == "tutorial":
+        config = next(printed_file(commit, pages.INSTALL, "values.yaml"))["config"]
+        del config["zookeeper"]["connect"]
     values = {**SECURE, "keeper": {"enabled": True}, "server": {"enabled": servers == "ours"}, "config": config}
 
     def apply(chart, image):
@@ -133,7 +182,7 @@ def test_adopted_application_through_upgrade_and_rollback(zoobridge, cluster, ne
 
     if servers == "apache":
         applications.start_zookeeper(network, processes, "apache")
-        config["zookeeper"] = {"connect": address}
+        config.setdefault("zookeeper", {})["connect"] = address
     apply(*old)
     if servers == "ours":
         network.add_host("zookeeper.example", applications.NODE)
@@ -150,10 +199,18 @@ def test_adopted_application_through_upgrade_and_rollback(zoobridge, cluster, ne
     for consumer in consumers:
         consumer.require(applications.ORDERS)
         consumer.wait_for_answers(applications.ORDERS, applications.pod_addresses())
-    config["rules"] = yaml.safe_load(run(earlier, "adopt", "shop", "--rules"))["rules"]
-    apply(*old)
-    kubectl("apply", "-f-", stdin=run(earlier, "adopt", "shop"))
-    roll_out(earlier, "patch", "--patch", run(earlier, "adopt", "shop", "--patch=orders"))
+    if moved_by == "tutorial":
+        service, patch = map(json.dumps, printed_file(commit, pages.DUBBO, "orders.yaml"))
+        kubectl("apply", "-f-", namespace="shop", stdin=service)
+    else:
+        config["rules"] = yaml.safe_load(run(earlier, "adopt", "shop", "--rules"))["rules"]
+        apply(*old)
+        kubectl("apply", "-f-", stdin=run(earlier, "adopt", "shop"))
+        patch = run(earlier, "adopt", "shop", "--patch=orders")
+    roll_out(earlier, "patch", "--patch", patch)
+    earlier_warnings = warnings()
+    alerts = Alerts(processes)
+    alerts.check()
 
     for release, program in ((new, zoobridge), (old, earlier)):
         before = [stats(client, path) for path in directories]
@@ -161,7 +218,10 @@ def test_adopted_application_through_upgrade_and_rollback(zoobridge, cluster, ne
         eventually("doctor finds no problem", lambda program=program: attempt(program, "doctor").returncode == 0)
         # A consumer can hide a gap with its cache, but a recreated znode has another zxid.
         assert [client.retry(stats, client, path) for path in directories] == before
+        alerts.check()
         roll_out(program, "rollout", "restart")
+        alerts.check()
+        assert warnings() <= earlier_warnings
 
 
 def test_dropped_values_and_lost_passwords_beside_another_zookeeper(zoobridge, cluster, page):
