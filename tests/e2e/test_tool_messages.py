@@ -97,3 +97,54 @@ def test_an_import_annotation_without_effect_gets_an_event_and_is_no_refusal(api
     api.service({"import": "legacy"})
     assert eventually("a Service that asks for nothing else has it too", lambda: warnings("billing")) == [message]
     assert tool("explain", "billing").startswith(message)
+
+
+def test_explain_shows_the_share_that_the_znodes_give(api, server, processes, tool):
+    def shows(share, text):
+        api.service({"dubbo": f"{INTERFACE}:1.0.0", "port": "dubbo", "traffic": share})
+        eventually(text, lambda: f"share of {INTERFACE}:1.0.0: {text}\n" in tool("explain", "orders"))
+
+    registry = Registry(server.address)
+    registry.provide("orders", "10.0.0.1", INTERFACE)
+    registry.url(INTERFACE, "providers", f"dubbo://10.0.0.2:20880/{INTERFACE}?version=2.0.0")
+    api.ready(["10.244.0.1", "10.244.0.2"])
+    shows("0%", "2 pods get 0 % beside 1 other provider")
+    shows("50%", "2 pods get 50 % beside 1 other provider")
+    processes.running["bridge"].kill()
+    registry.provide("orders", "10.0.0.3", INTERFACE)
+    shows("5%", "2 pods get 33.3 % beside 2 other providers")
+    (share,) = json.loads(tool("explain", "orders", "-o=json"))["shares"]
+    assert (share["directory"], share["percent"], share["requested"]) == (PROVIDERS, 33.3, 50)
+
+
+def test_manifest_does_not_return_published_pods_to_0_percent(zoobridge, api, server, tool):
+    registry = Registry(server.address)
+    registry.provide("orders", "10.0.0.1", INTERFACE)
+    command = (zoobridge, "manifest", "orders", "--outside", "--server", server.address)
+    assert attempt(*command).returncode == 0
+    registry.provide("orders", "10.244.0.1", INTERFACE, root="/staging/dubbo")
+    api.service({"exports": "registration", "dubbo": ""})
+    api.ready(["10.244.0.1"], names_pods=True)
+    eventually("the pod joins the VM", lambda: len(children(registry.client, PROVIDERS)) == 2)
+    done = attempt(*command)
+    assert (done.returncode, done.stdout) == (1, "") and "omit --outside" in done.stderr
+
+
+def test_in_a_large_installation_a_canary_does_not_seem_to_have_taken_over(api, tool):
+    for number in range(4):
+        api.name = f"large-{number}"
+        api.service({"spring": api.name, "port": "http"})
+        api.ready([f"10.{number}.{host // 200}.{host % 200 + 1}" for host in range(800)])
+    for name, pod, more in [("stable", "10.244.0.1", {}), ("canary", "10.244.0.2", {"traffic": "20%"})]:
+        api.name = name
+        api.service({"dubbo": INTERFACE, "port": "dubbo", **more})
+        api.ready([pod])
+    share = "1 pod gets 20 % beside 1 other provider"
+
+    def uses_the_summary():
+        text = tool("explain", "canary")
+        return "add --full" in text and share in text and "TrafficTakenOver" not in text
+
+    eventually("it shows the share without the other Services", uses_the_summary)
+    text = tool("explain", "canary", "--full")
+    assert share in text and "not written" not in text

@@ -1,5 +1,6 @@
 //! `zoobridge explain`: why each endpoint of a Service is published or not, and who provides a registered name.
 
+mod shares;
 mod unready;
 mod workload;
 
@@ -14,12 +15,13 @@ use zoobridge_controllers::publish::{StoredRefusal, Summary};
 use zoobridge_core::format::printable;
 use zoobridge_core::import::ineffective_request;
 use zoobridge_core::model::{Known, MemberSource, ServiceKey, ZnodePath, is_label};
-use zoobridge_core::publish::{EndpointOutcome, Refused};
+use zoobridge_core::publish::{EndpointOutcome, Refusal, Refused};
 use zoobridge_core::verdict::Verdict;
 use zoobridge_dashboard::view::Details;
 use zoobridge_io::kubernetes::api_error::with_causes;
 use zoobridge_io::zookeeper::{FailedWrite, ForeignZnode, stored_failures};
 
+use self::shares::Share;
 use self::unready::UnreadyPod;
 use super::bindings::{self, Bound};
 use super::dashboard::{self, RegistryOptions};
@@ -94,6 +96,9 @@ pub(super) struct Explanation {
     pub(super) verdict: Option<Verdict>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unready_pods: Vec<UnreadyPod>,
+    /// The result of its `zoobridge.io/traffic`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) shares: Vec<Share>,
     /// Why its `zoobridge.io/import` has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) ineffective_import: Option<String>,
@@ -275,6 +280,19 @@ fn explain(
         }
         return Err(NoService(key.clone()).into());
     }
+    let mut leaves = BTreeSet::new();
+    for (_, outcome) in explained.iter().flatten().flat_map(|publication| &publication.endpoints) {
+        if let EndpointOutcome::Published(paths) = outcome {
+            leaves.extend(paths);
+        }
+    }
+    let shares = shares::read(&leaves, observed, &roots);
+    if observed.is_partial && shares.iter().any(|share| share.has_other_pods) {
+        terminal::error_line(
+            "note: the weights depend on other Services, which were not read, so a published pod may show as not written. \
+             The share is right. For the rest, add --full, outside the bridge's pod",
+        )?;
+    }
     let waiting = waiting(key, observed);
     let mut kept_at = BTreeMap::<_, Vec<_>>::new();
     for kept in &kept {
@@ -324,8 +342,11 @@ fn explain(
             })
             .collect(),
     });
-    let refusals = observed.dry_run_result.refusals.get(key);
-    let mut refusals: Vec<_> = refusals.into_iter().flatten().map(Refused::from).collect();
+    let refusals = observed.dry_run_result.refusals.get(key).into_iter().flatten();
+    // Planned alone, a canary would seem to have taken over the calls of the stable Service.
+    let refusals =
+        refusals.filter(|refusal| !(observed.is_partial && matches!(refusal, Refusal::Traffic(_))));
+    let mut refusals: Vec<_> = refusals.map(Refused::from).collect();
     if observed.is_partial {
         add_leaders_refusals(key, observed, &mut refusals);
     }
@@ -347,6 +368,7 @@ fn explain(
         ignored,
         verdict,
         unready_pods,
+        shares,
         ineffective_import,
     };
     Ok(explanation.into())
@@ -450,6 +472,7 @@ fn human(explanation: &Explanation) -> std::io::Result<()> {
         terminal::line(&format!("{} is {}", printable(&kept.path), kept.describe()))?;
     }
     unready::print(&explanation.unready_pods)?;
+    shares::print(&explanation.shares)?;
     ignored::print(ignored)?;
     for Refused { reason, message } in refusals {
         terminal::line(&format!("refused ({reason}): {}", printable(message)))?;
