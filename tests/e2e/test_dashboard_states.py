@@ -257,6 +257,42 @@ def test_the_next_step_follows_a_move(zoobridge, processes, api, server, registr
     assert "its pod is ready, but no Service publishes it" in run(*explain)
 
 
+@pytest.mark.parametrize("form", ["dubbo", "spring"])
+def test_a_share_is_shown_and_is_no_problem(zoobridge, processes, api, server, registry, form):
+    def share_is(percent, step):
+        def shown():
+            details = dashboard.get("details", kind="application", name="orders")
+            [row] = dashboard.get("overview")["applications"]
+            return [share["percent"] for share in details["shares"]], row["shares"], row["unpublished"], details["nextStep"]
+
+        eventually(f"the share is {percent}", lambda: shown() == ([percent], [percent], 0, step))
+        dashboard.has_problems({})
+
+    if form == "dubbo":
+        name, request = "a.Orders", {"dubbo": "a.Orders:1.0.0", "port": "dubbo"}
+        machine = registry.provide("orders", "10.0.0.1", name)
+    else:
+        name, request = "orders", {"spring": "orders", "port": "http"}
+        machine = registry.instance(name, "10.0.0.1")
+    add_pod(api, "orders-1", PODS[0])
+    api.service(request | {"traffic": "0%"})
+    api.ready(PODS[:1])
+    dashboard = start_bridge(zoobridge, processes, server, rules=[{"formats": [form], "names": ["*"], "shared": True}])
+    dashboard.has_problems({})
+    share_is(0, "raiseShare")
+    assert [row["pod"] for row in dashboard.name(name)["providers"] if row["standby"]] == ["default/orders-1"]
+    if form == "dubbo":
+        api.service(request | {"traffic": "20%"})
+        share_is(20, "raiseShare")
+        assert [rule[:6] for rule in registry.client.get_children(f"/dubbo/{name}/configurators")] == ["absent"]
+        dashboard.has_providers(name, "offered", {FIRST: "yes", f"{PODS[0]}:20880": "yes"})
+        assert "default/orders: 1 pod gets 20 % beside 1 other provider" in run(
+            zoobridge, "explain", name, "--server", server.address
+        )
+    registry.client.delete(machine)
+    share_is(100, "removeShare")
+
+
 def test_an_application_has_the_warnings_of_a_service_whose_pods_never_registered(zoobridge, processes, api, server, registry):
     registry.provide("orders", "10.0.0.1", "a.Orders")
     registry.provide("stock", "10.0.0.2", "a.Stock")

@@ -55,8 +55,8 @@ def test_each_text_of_the_scripts_is_translated():
 
 
 def test_each_message_of_the_json_is_translated():
+    """test_manifest.py checks the notes of a manifest."""
     paths = [path for path in (CRATE / "src").rglob("*.rs") if path.name not in ENGLISH_FILES]
-    paths.append(ROOT / "crates/bridge-core/src/manifest/notes.rs")
     messages = {text for path in paths for text in literals(path.read_text().split("#[cfg(test)]")[0]) if " " in text}
     assert {"left the registry", "No provider accepts calls."} <= messages
     missing = []

@@ -11,6 +11,7 @@ use zoobridge_core::exports::SERVICE_LABEL;
 use zoobridge_core::format::Format;
 use zoobridge_core::model::managed::{MANAGER, SERVICE_NAME};
 use zoobridge_core::model::{ANNOTATION_PREFIX, GATE};
+use zoobridge_core::traffic;
 use zoobridge_io::kubernetes::decode::{MANAGED_BY, OUR_SLICES, OURSELVES};
 
 #[derive(Default)]
@@ -59,6 +60,8 @@ pub(crate) struct Service {
     pub(crate) source: Option<String>,
     /// Whether it has an annotation of the bridge.
     pub(crate) is_annotated: bool,
+    /// Whether its `zoobridge.io/traffic` is 0 %.
+    pub(crate) has_zero_share: bool,
     /// The names under which its own annotations ask to be published.
     pub(crate) requests: Vec<String>,
     /// The application and each interface that its annotations list for Dubbo 3 instances.
@@ -188,6 +191,7 @@ impl Service {
             instance_interfaces: listed.map(|interface| (application.clone(), interface)).collect(),
             source: annotation("source").filter(|_| is_imported).map(str::to_owned),
             is_annotated: annotations.keys().any(|key| key.starts_with(ANNOTATION_PREFIX)),
+            has_zero_share: annotation(traffic::ANNOTATION).is_some_and(traffic::is_zero),
             requests,
         }
     }

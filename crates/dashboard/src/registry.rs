@@ -11,6 +11,7 @@ use zoobridge_core::format::dubbo_routing::ProviderSettings;
 use zoobridge_core::import::DubboRules;
 use zoobridge_core::manifest::RegistrationKind;
 use zoobridge_core::model::{Host, ZnodePath};
+use zoobridge_core::traffic::Weighting;
 
 /// How many changes are kept, for all names together.
 pub(crate) const MAX_CHANGES: usize = 20_000;
@@ -141,6 +142,8 @@ pub(crate) struct Offer {
     /// A hash of the scheme of a provider's URL.
     pub(crate) protocol: u64,
     pub(crate) settings: ProviderSettings,
+    /// Only read if the znode may have a weight or a share.
+    pub(crate) weighting: Weighting,
     /// Why `settings` may be incomplete.
     pub(crate) caveat: Option<&'static str>,
     /// Whether this is a consumer that finds no instances of applications.
@@ -213,6 +216,7 @@ impl Offer {
             parameters: String::new(),
             protocol: 0,
             settings: ProviderSettings::default(),
+            weighting: Weighting::default(),
             caveat: None,
             reads_only_interfaces: false,
             kind: RegistrationKind::Other,

@@ -10,6 +10,8 @@ const STEPS = {
   unknown: "Unknown, because some registrations or locations cannot be read.",
   fixPods: "Some pods are not published. Unless they are still starting, fix the cause that the Warnings and the providers below name.",
   fixProblems: "Solve the problems below before you move anything.",
+  raiseShare: "Check that its pods handle their share of the calls, and then raise `zoobridge.io/traffic` on its Service. Keep the VMs running.",
+  removeShare: "No other provider is left, so its pods get all calls. If that is intended, remove `zoobridge.io/traffic` from its Service.",
   deploy: "Check that its callers' machines reach pods. Then release it to Kubernetes with the manifest below, and keep the VMs running.",
   publish: "Its pods register themselves. Release it with the manifest below, and wait for `kubectl rollout status`.",
   checkPersistent: "The providers outside the cluster have persistent znodes. Check whether they still run, and delete the znodes of those that do not.",
@@ -42,6 +44,7 @@ export function details(data) {
     kind !== "address" && total(data.counts) && progress(data.counts, calledFrom(data.calls)),
     problems(data.problems),
     lastProviders(data),
+    shares(data),
     warnings(data),
     providerTable(data),
     data.manifest && manifest(data.manifest),
@@ -73,6 +76,15 @@ function importedAddresses({ services: all }) {
   return addresses.length && notice("imported", `${t("Pods without a ZooKeeper client call it at")} `, separated(addresses.slice(0, MAX_ADDRESSES)), addresses.length > MAX_ADDRESSES && " …");
 }
 
+function shares({ shares: rows }) {
+  const cells = ({ service, names: [first, ...further], pods, others, percent, requested }) => [
+    cell(make("strong", {}, t("{0}% of the calls go to {1}", percent, some(pods, "pod"))), make("small", {}, t("Requested: {0}%. Other providers: {1}.", Math.round(requested), count(others)))),
+    cell(service && link("service", service)),
+    cell(link("name", first), further.length && make("small", {}, t("and {0}", some(further.length, "other name")))),
+  ];
+  return rows.length && card("shares", t("Share of the calls"), dim(t("From the weights in the registry; calls are not measured")), table("shares", [], rows, 3, cells));
+}
+
 function lastProviders({ lastProviders: rows }) {
   const cells = ({ timeMs, application, owner, address, location, pod, service }) => [
     inline(age(timeMs)),
@@ -99,11 +111,11 @@ function warnings({ warnings: list, status }) {
 
 function providerTable({ kind, applications: all, providers, hasAllProviders, status }) {
   const showsApplications = kind === "address" || all.length > 1;
-  const cells = ({ address, applications, location, pod, offered, reason, importDifference, parameters }) => [
+  const cells = ({ address, applications, location, pod, offered, standby, reason, importDifference, parameters }) => [
     cell(location ? hostLink(address) : make("span", { class: "address" }, address)),
     showsApplications && cell(separated(applications.map((name) => link("application", name)))),
     inline(location ? key(location, t(LOCATIONS[location])) : key("none", t("Not registered"))),
-    inline(badge(STATES[offered][0], t(STATES[offered][1]))),
+    inline(standby ? badge("", t("Share {0}%", 0)) : badge(STATES[offered][0], t(STATES[offered][1]))),
     podCell(pod),
     cell(sentence(capitalized(translated(reason))), [importDifference && translated(importDifference), ...parameters].map((text) => text && make("small", {}, text))),
   ];

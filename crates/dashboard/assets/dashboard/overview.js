@@ -123,6 +123,7 @@ function applicationTable(data, isComplete) {
       { scope: "row" },
       link("application", row.name),
       row.problems && [" ", badge("bad", some(row.problems, "problem"))],
+      row.shares.length && [" ", badge("", t("Share {0}%", [...new Set([row.shares[0], row.shares.at(-1)])].join("–")))],
       row.unpublished && [" ", badge("warning", t("{0} not published", some(row.unpublished, "pod")))],
     ),
     cell(total(counted(row)) ? gauge(counted(row)) : dim(withoutProviders(row)), total(row.departed) && make("small", { class: "bad" }, t("All providers have left"))),

@@ -10,7 +10,7 @@ use super::key::parse_key;
 use super::last_providers::last_provider_rows;
 use super::{
     Calls, Consumer, Counts, Kind, LastProvider, ManifestCard, NextStep, Problem, Provider, RelatedService,
-    Status, View, Warning,
+    Share, Status, View, Warning,
 };
 use crate::departures::Departure;
 use crate::registry::{Hidden, Offer, Process, Registration};
@@ -41,6 +41,8 @@ pub struct Details {
     pub problems: Vec<Problem>,
     /// Its providers, and the pods of its Services that are not registered. Those that are not ready come first.
     pub providers: Vec<Provider>,
+    /// The shares of the calls to its names that `zoobridge.io/traffic` results in.
+    pub shares: Vec<Share>,
     /// The last providers of its names that have none now.
     pub last_providers: Vec<LastProvider>,
     /// The names that it provides.
@@ -190,6 +192,7 @@ impl<'m> View<'m> {
             applications: selection.applications.iter().map(ToString::to_string).collect(),
             counts: self.count(provided.values().flatten().copied().map(|provider| &*provider.process)),
             problems: self.problems_of(&selection),
+            shares: self.shares(&selection, &providers),
             providers,
             last_providers: last_provider_rows(&selection.departures),
             names: provided.keys().map(|name| self.name_row(name)).collect(),

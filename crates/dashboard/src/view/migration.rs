@@ -24,6 +24,10 @@ pub enum NextStep {
     FixPods,
     /// Solve the problems of the names that it provides.
     FixProblems,
+    /// Give its pods a larger share of the calls.
+    RaiseShare,
+    /// Remove a share that has no other provider beside it.
+    RemoveShare,
     /// Run it in pods.
     Deploy,
     /// Let the bridge publish the pods that register themselves.
@@ -129,7 +133,9 @@ impl<'m> View<'m> {
     pub(super) fn next_step(&self, selection: &Selection<'m>, details: &Details) -> NextStep {
         let counts = details.counts;
         let consumers = details.consumer_counts;
-        let mut unregistered = details.providers.iter().filter(|provider| provider.location.is_none());
+        let mut unregistered =
+            details.providers.iter().filter(|provider| provider.location.is_none() && !provider.standby);
+        let shares = || details.shares.iter().map(|share| share.listed);
         let is_terminating = |key: &String| {
             self.cluster.pods.all.get(key).is_some_and(|pod| pod.state == PodState::Terminating)
         };
@@ -149,6 +155,10 @@ impl<'m> View<'m> {
             || self.hidden_applications().contains(details.name.as_str())
         {
             NextStep::Unknown
+        } else if counts.outside > 0
+            && shares().any(|share| share.others > 0 && share.requested.round() < 100.0)
+        {
+            NextStep::RaiseShare
         } else if counts.outside > 0 && counts.outside == counts.total() {
             NextStep::Deploy
         } else if counts.self_registered > 0 {
@@ -162,6 +172,8 @@ impl<'m> View<'m> {
             NextStep::Unknown
         } else if counts.outside > 0 {
             NextStep::StopOutside
+        } else if !details.shares.is_empty() && shares().all(|share| share.others == 0) {
+            NextStep::RemoveShare
         } else if consumers.outside > 0 {
             NextStep::MoveConsumers
         } else if consumers.unknown > 0 || hides_consumers || counts.total() + consumers.total() == 0 {

@@ -14,6 +14,7 @@ mod providers;
 mod readiness;
 mod search;
 mod services;
+mod shares;
 mod status;
 
 use std::cell::OnceCell;
@@ -39,6 +40,7 @@ pub use self::readiness::Offered;
 pub use self::search::{Match, Matches};
 use self::services::ServiceIndex;
 pub use self::services::{RelatedService, ServiceAddress};
+pub use self::shares::Share;
 pub use self::status::Status;
 use crate::cluster::Cluster;
 pub use crate::cluster::Warning;

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::last_providers::count_departures;
 use super::{Counts, Location, Problem, Status, View, namespace_of};
+use crate::cluster::PodState;
 use crate::registry::{Directory, Hidden};
 
 /// The whole registry.
@@ -52,6 +53,8 @@ pub struct Application {
     pub callers_outside: usize,
     /// The number of its pods that ask to be published, by staging or by their own annotations, and are not.
     pub unpublished: usize,
+    /// The different percentages of the calls that `zoobridge.io/traffic` gives its pods.
+    pub shares: Vec<f64>,
     /// Those of its pods, and of the Services that request its names.
     pub namespaces: BTreeSet<String>,
     /// The owners in its Dubbo URLs.
@@ -99,7 +102,17 @@ impl<'m> View<'m> {
                 let application = own[0].process.application.as_str();
                 let Some(row) = rows.get_mut(application) else { continue };
                 row.names += 1;
+                if own.iter().any(|provider| provider.offer.weighting.mark.is_some()) {
+                    row.shares.extend(self.shares_of(name).into_iter().map(|(_, share)| share.percent));
+                }
                 let services = self.service_index().requests.get(name).into_iter().flatten();
+                for service in services.clone().filter(|service| self.requests_no_calls(service)) {
+                    let is_omitted = own.iter().all(|provider| {
+                        provider.offer.weighting.mark.is_none()
+                            && self.omits_pods(service, &[&provider.process])
+                    });
+                    row.shares.extend(is_omitted.then_some(0.0));
+                }
                 row.namespaces.extend(services.map(|key| namespace_of(key).to_owned()));
                 let groups = self.registry.directories(name).iter().flat_map(Directory::consumer_groups);
                 let served = groups
@@ -110,6 +123,8 @@ impl<'m> View<'m> {
             }
         }
         for (application, row) in &mut rows {
+            row.shares.sort_by(f64::total_cmp);
+            row.shares.dedup();
             let processes = callers.remove(application).unwrap_or_default().into_values();
             let outside = processes.filter(|process| self.locate(process).0 == Location::Outside);
             row.callers_outside = outside.map(|process| &process.host).collect::<HashSet<_>>().len();
@@ -157,12 +172,18 @@ impl<'m> View<'m> {
             let all = processes.iter().copied().chain(departed.iter().map(|departure| &departure.process));
             let owners = all.flat_map(|process| process.team.split(',')).map(str::trim);
             let may_wait = !requesting.is_empty() && self.has_all_names() && !hidden.contains(name);
+            let unlisted = if may_wait { self.unpublished(&requesting, &processes) } else { Vec::new() };
+            let (omitted, unpublished): (Vec<_>, Vec<_>) = unlisted.into_iter().partition(|(key, pod)| {
+                pod.state == PodState::Ready
+                    && self.services_of_pod(key).iter().any(|service| self.omits_pods(service, &processes))
+            });
             let row = Application {
                 name: name.to_owned(),
                 providers,
                 departed: count_departures(&departed),
                 consumers: self.count_consumers(processes.iter().copied()),
-                unpublished: if may_wait { self.unpublished(&requesting, &processes).len() } else { 0 },
+                unpublished: unpublished.len(),
+                shares: if omitted.is_empty() { Vec::new() } else { vec![0.0] },
                 namespaces: pods
                     .chain(requesting.iter().copied())
                     .map(|key| namespace_of(key).to_owned())

@@ -187,7 +187,17 @@ impl View<'_> {
         }
         let has_ready_pods =
             |service: &&&str| self.endpoints(service, false).values().any(|is_ready| *is_ready);
-        if let Some(service) = services.iter().find(has_ready_pods) {
+        let mut with_ready_pods = services.iter().filter(has_ready_pods).peekable();
+        if with_ready_pods.peek().is_some() {
+            // At 0 %, the bridge omits the instances of an application that has other providers.
+            let is_provided = || {
+                self.registry
+                    .processes
+                    .iter()
+                    .any(|process| process.port.is_some() && process.application == name)
+            };
+            let service =
+                with_ready_pods.find(|service| !(self.requests_no_calls(service) && is_provided()))?;
             let message = format!(
                 "The ready pods of {service} are not in the registry. `{}` says why.",
                 self.diagnosis(service)

@@ -6,7 +6,7 @@ use serde::Serialize;
 use zoobridge_core::model::Host;
 
 use super::details::Selection;
-use super::readiness::{OTHER_INTERFACES, OTHER_KEY, Restriction};
+use super::readiness::{OTHER_INTERFACES, OTHER_KEY, Restriction, ZERO_SHARE};
 use super::{Location, Offered, View};
 use crate::cluster::PodState;
 use crate::registry::{Offer, Owner, Process, Registration};
@@ -27,6 +27,8 @@ pub struct Provider {
     pub ready: bool,
     /// The same, with the cases in between.
     pub offered: Offered,
+    /// Whether a share of 0 % keeps calls from it on purpose.
+    pub standby: bool,
     /// Why that is so.
     pub reason: String,
     /// A sentence, if an imported Service treats it differently.
@@ -129,6 +131,7 @@ impl<'m> View<'m> {
             location: Some(location),
             pod: pod.map(|(_, key)| key.to_owned()),
             ready,
+            standby: all.iter().all(|judged| judged.restriction == Some((Offered::No, ZERO_SHARE))),
             offered: match strongest {
                 Some((Offered::No, _)) if ready => Offered::Limited,
                 Some((offered, _)) => *offered,
@@ -175,7 +178,9 @@ impl<'m> View<'m> {
                 {
                     continue;
                 }
-                let reason = if is_ready {
+                let reason = if is_ready && self.omits_pods(service, &processes) {
+                    ZERO_SHARE.to_owned()
+                } else if is_ready {
                     format!("its pod is ready; `{}` says why it is not published", self.diagnosis(service))
                 } else {
                     pod.and_then(|(state, _)| pod_fault(state))
@@ -203,6 +208,7 @@ impl<'m> View<'m> {
             location: None,
             pod: pod.map(str::to_owned),
             ready: false,
+            standby: gate.is_none() && reason == ZERO_SHARE,
             offered: Offered::No,
             reason: gate.map_or(reason, |message| format!("its readiness gate is closed: {message}")),
             import_difference: None,

@@ -40,6 +40,8 @@ pub(super) type AddressIndex<'m> = HashSet<(&'m str, &'m str, Registers)>;
 pub(super) const OTHER_KEY: Restriction = (Offered::No, "it has another version or group");
 pub(super) const OTHER_INTERFACES: Restriction =
     (Offered::No, "the mapping still names its application, but it registers only other interfaces");
+pub(super) const ZERO_SHARE: &str =
+    "its Service has a share of 0%, so it gets calls only if the other providers leave";
 const BY_MAPPING: &str = "it is found by the mapping, which does not show whether it still provides this interface, or in which version";
 const PERSISTENT: &str = "its znode is persistent, so it stays if the provider stops";
 const LAST_DISABLED: &str =
@@ -109,6 +111,9 @@ impl<'m> View<'m> {
         let reason = self.route(name, provider).reason;
         let has_instance = self.also_registers(process, Registers::Instance);
         let routed = reason.map(|reason| match reason {
+            RoutingReason::Disabled if offer.weighting.mark == Some(0) && peers.exist => {
+                (Offered::No, ZERO_SHARE)
+            }
             RoutingReason::DisabledByOverride if has_instance => (
                 Offered::Unknown,
                 "an override excludes its interface, but consumers of its instance may call it",

@@ -13,6 +13,7 @@ use zoobridge_core::format::dubbo_routing::{ProviderSettings, revision};
 use zoobridge_core::format::{Format, Overrides, Registered};
 use zoobridge_core::manifest::RegistrationKind;
 use zoobridge_core::model::ZnodePath;
+use zoobridge_core::traffic::Weighting;
 use zoobridge_io::zookeeper::Own;
 use zoobridge_io::zookeeper::own::created::CreationRecord;
 
@@ -196,7 +197,7 @@ impl Round<'_> {
         let owner = self.owner_of(path, &stat).await?;
         let description = Description { application: context.name.to_owned(), ..Description::default() };
         let kind = RegistrationKind::of_instance(format, context.name, path.name(), &data);
-        let mut offer = Offer { kind, ..Offer::new(format) };
+        let mut offer = Offer { kind, weighting: Weighting::read(path.name(), &data), ..Offer::new(format) };
         if !is_dubbo3 {
             offer.settings = ProviderSettings::of_readiness(&registered);
         } else if revision(&data).is_some() {
@@ -233,7 +234,14 @@ impl Round<'_> {
         } else {
             (Registers::Interfaces, RegistrationKind::of_url(path.name(), release))
         };
+        // Most URLs have no weight, and need not be decoded again.
+        let weighting = if path.name().contains("weight") {
+            Weighting::read(path.name(), &[])
+        } else {
+            Weighting::default()
+        };
         let offer = Offer {
+            weighting,
             settings: ProviderSettings::of_url(&context.overrides, &registered, path.name()),
             protocol: id_of(protocol),
             kind,

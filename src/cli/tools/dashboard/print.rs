@@ -98,6 +98,10 @@ pub(in crate::cli::tools) fn details(details: &Details) -> io::Result<()> {
         ("called by", neighbours(&details.calls.callers)),
         ("calls", neighbours(&details.calls.callees)),
     ];
+    for share in &details.shares {
+        let service = share.service.as_ref().map(|service| format!("{service}: ")).unwrap_or_default();
+        facts.push(("share", format!("{service}{} for {}", share.listed, join(share.names.iter()))));
+    }
     facts.extend(details.calls.hosts.iter().map(|host| ("caller", consumer(host))));
     facts.extend(details.consumers.iter().map(|host| ("consumer", consumer(host))));
     for provider in &details.providers {
