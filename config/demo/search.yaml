@@ -1,4 +1,4 @@
-# A Service in the other five formats.
+# A Service in the other four formats.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -22,11 +22,9 @@ kind: Service
 metadata:
   name: search
   annotations:
-    zoobridge.io/dubbo3: com.acme.SearchService
-    zoobridge.io/dubbo3-application: search-api
     zoobridge.io/spring: search
-    zoobridge.io/serverset: prod/search
-    zoobridge.io/nerve: prod/search
+    zoobridge.io/serverset: search
+    zoobridge.io/nerve: search
     zoobridge.io/hostport: search
 spec:
   selector: {app: search}

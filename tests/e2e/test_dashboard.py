@@ -34,8 +34,18 @@ def pod_addresses(application, count):
 
 
 def test_a_migration_in_a_browser(zoobridge, processes, demo):
-    processes.wait("demo", "the story ends", lambda: "billing has moved" in processes.log("demo"))
+    processes.wait("demo", "the story ends", lambda: "shipping stays halfway" in processes.log("demo"))
     orders = "com.acme.OrderService"
+    page = Page()
+    page.driver.get(demo.dashboard)
+    page.shows("#progress", f"Published pods {len(kubectl('get', 'pods', '-o=name').split())}")
+    page.shows("#applications", "Moving 1", "shipping Share 50% 50% 2 – 2")
+    page.click("#applications a", "shipping")
+    page.shows("#shares", "50% of the calls go to 2 pods", "default/shipping")
+    kubectl("annotate", "service", "shipping", "zoobridge.io/traffic=0%", "--overwrite")
+    page.shows("#providers", "Published pod Share 0%")
+    page.check_both_languages("share")
+    kubectl("annotate", "service", "shipping", "zoobridge.io/traffic=20%", "--overwrite")
     registry = Registry(demo.zookeeper)
     kubectl("create", "deployment", "inventory", "--image=x", "--replicas=2")
     for address in pod_addresses("inventory", 2):
@@ -45,12 +55,11 @@ def test_a_migration_in_a_browser(zoobridge, processes, demo):
     for interface in ("BillingService", "StockService", "CouponService"):
         registry.consume("orders", "10.0.5.11", f"com.acme.{interface}")
 
-    page = Page()
     page.driver.get(demo.dashboard)
     page.shows("#applications tbody tr", "orders 1 problem 60% 3 – 2")
     page.shows("#applications", "billing 100% 2 – –", "inventory 40% – 2 3", "ledger 0% – – 2", "storefront Only a consumer")
     page.shows("#problems", "No provider", "ago com.acme.CouponService Called by orders")
-    page.check_layout("overview")
+    page.check_both_languages("demo")
     page.click("button", "Moving")
     eventually("the filter applies", lambda: "ledger" not in page.text("#applications"))
 
@@ -63,7 +72,7 @@ def test_a_migration_in_a_browser(zoobridge, processes, demo):
     page.shows("#hosts", "storefront 10.0.", "Pod default/inventory-")
     page.shows("#progress", "Called from 1 host outside the cluster")
     page.shows("#callees", "CouponService No provider billing inventory")
-    page.shows("#calls", "What the published pods of orders call is unknown", "billing and search-api may also call it")
+    page.shows("#calls", "What the published pods of orders call is unknown", "billing, search-api and shipping may also call it")
     pod = re.search(r"default/(orders-\S+)", page.text("#providers"))[1]
     kubectl("annotate", "pod", pod, "kube-dev/ready=false")
     registry.client.delete(machines[1])
@@ -73,6 +82,7 @@ def test_a_migration_in_a_browser(zoobridge, processes, demo):
 
     page.click("#callees a", "billing")
     page.shows("#services", "default/billing Source of published pods 2 ready", "legacy/com-acme-billingservice Imported")
+    page.shows(".imported", "com-acme-billingservice.legacy:20880")
     page.driver.back()
     page.shows("h1", orders)
     for text, title, provider in [
@@ -432,7 +442,7 @@ def test_viewers_send_nothing_to_zookeeper_and_need_a_listed_host(zoobridge, pro
 
 
 def test_dashboard_page(demo, page, processes):
-    processes.wait("demo", "the story ends", lambda: "billing has moved" in processes.log("demo"))
+    processes.wait("demo", "the story ends", lambda: "shipping stays halfway" in processes.log("demo"))
     assert "root does not exist" not in processes.log("demo")
     guide = page(pages.DASHBOARD)
     guide.environment |= {"KUBECONFIG": os.environ["KUBECONFIG"], "ZOOBRIDGE_CONFIG": demo.config}

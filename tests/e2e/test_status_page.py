@@ -133,7 +133,7 @@ def names_the_leader(page, processes, zoobridge, zookeeper):
 
 
 def test_status_page_in_a_browser(zoobridge, processes, demo):
-    processes.wait("demo", "the story ends", lambda: "billing has moved" in processes.log("demo"))
+    processes.wait("demo", "the story ends", lambda: "shipping stays halfway" in processes.log("demo"))
     page = StatusPage()
     follows_changes(page, demo.status_page)
     if picture := os.environ.get("STATUS_PAGE_PICTURE"):

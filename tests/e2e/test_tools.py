@@ -40,7 +40,7 @@ def on_terminal(*command, until=None, typed="", **variables):
 
 
 def test_output_fits_and_verdicts_have_colours(demo, processes, zoobridge, monkeypatch):
-    processes.wait("demo", "the story ends", lambda: "billing has moved" in processes.log("demo"))
+    processes.wait("demo", "the story ends", lambda: "shipping stays halfway" in processes.log("demo"))
     monkeypatch.setenv("ZOOBRIDGE_CONFIG", demo.config)
     service = eventually("a Service has znodes", lambda: re.search(r"(\S+) +znode", run(zoobridge, "plan")))[1]
     commands = ["--help", "explain -h", "doctor --help", "server tool -h", "status", "doctor", "verify", "diff", "plan", "confirm"]

@@ -101,9 +101,9 @@ fn subjects() -> Vec<Subject> {
         subject("payments", "", Directory::Curator, "/services/payments"),
         // Spring and Dubbo 3 consumers read the same records as Curator consumers.
         subject("search", "", Directory::Curator, "/services/search"),
-        subject("search", "", Directory::Curator, "/services/search-api"),
-        subject("search", "", Directory::Serverset, "/twitter/service/prod/search"),
-        subject("search", "", Directory::Nerve, "/nerve/services/prod/search"),
+        subject("search-api", "", Directory::Curator, "/services/search-api"),
+        subject("search", "", Directory::Serverset, "/twitter/service/search"),
+        subject("search", "", Directory::Nerve, "/nerve/services/search"),
         subject("search", "", Directory::Hostport, "/hosts/search"),
     ]
 }

@@ -19,6 +19,7 @@ pub(super) struct Application {
 }
 
 pub(super) const BILLING_INTERFACE: &str = "com.acme.BillingService";
+pub(super) const SHIPPING_INTERFACE: &str = "com.acme.ShippingService";
 const STOCK: &str = "com.acme.StockService";
 const LEDGER: &str = "com.acme.LedgerService";
 
@@ -30,8 +31,14 @@ pub(super) const BILLING: Application = Application {
     calls: &[LEDGER],
 };
 
-/// The applications that stay.
-pub(super) const OTHERS: [Application; 3] = [
+/// The applications whose VMs stay.
+pub(super) const OTHERS: [Application; 4] = [
+    Application {
+        name: "shipping",
+        hosts: &["10.0.6.11", "10.0.6.12"],
+        provides: &[SHIPPING_INTERFACE],
+        calls: &[],
+    },
     Application { name: "ledger", hosts: &["10.0.2.11", "10.0.2.12"], provides: &[LEDGER], calls: &[] },
     Application {
         name: "inventory",
@@ -43,7 +50,7 @@ pub(super) const OTHERS: [Application; 3] = [
         name: "storefront",
         hosts: &["10.0.4.11"],
         provides: &[],
-        calls: &[BILLING_INTERFACE, STOCK, "com.acme.OrderService"],
+        calls: &[BILLING_INTERFACE, SHIPPING_INTERFACE, STOCK, "com.acme.OrderService"],
     },
 ];
 

@@ -44,15 +44,21 @@ const FAST_STEP: Duration = Duration::from_millis(800);
 const CONFIG: &str = include_str!("../../../config/demo/zoobridge.yaml");
 /// The address in that configuration, which is replaced with the server's.
 const PLACEHOLDER: &str = "127.0.0.1:2181";
-const MANIFESTS: [&str; 4] = [
+const MANIFESTS: [&str; 5] = [
     "{apiVersion: v1, kind: Namespace, metadata: {name: legacy}}",
     include_str!("../../../config/demo/orders.yaml"),
     include_str!("../../../config/demo/payments.yaml"),
     include_str!("../../../config/demo/search.yaml"),
+    include_str!("../../../config/demo/search-api.yaml"),
 ];
+const INTRODUCTION: &str = "\
+This demo moves applications from VMs to Kubernetes, while their consumers keep
+finding them in ZooKeeper.
+";
 const TRY: &str = "\
 In another terminal, run the two `export` commands above, and then for example:
 
+  kubectl annotate service shipping zoobridge.io/traffic=100% --overwrite
   kubectl scale deployment orders --replicas 5
   kubectl create deployment carts --image nginx --port 80
   kubectl expose deployment carts
@@ -94,6 +100,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let page = HttpServer::start_page(any_port, local.bridge.overview()).await?;
     let dashboard = HttpServer::start_dashboard(any_port, &[], model).await?;
     let mut out = std::io::stdout();
+    writeln!(out, "{INTRODUCTION}")?;
     writeln!(out, "ZooKeeper    {}", local.zookeeper())?;
     writeln!(out, "Kubernetes   export KUBECONFIG={}", kubeconfig.display())?;
     writeln!(out, "Tools        export ZOOBRIDGE_CONFIG={}", config.display())?;

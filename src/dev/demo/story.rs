@@ -1,5 +1,7 @@
 //! The migration that the demo shows: `billing` starts on VMs, is imported, and moves to pods. A consumer on each side
 //! looks it up all the time, and each sentence is printed only after both have seen its step.
+//!
+//! Then the calls of `shipping` shift in steps. It stays halfway, so that the dashboard shows a move at any later time.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -13,12 +15,14 @@ use kube::api::{ListParams, Patch, PatchParams};
 use registry_reader::{Directory, Reader};
 use serde_json::json;
 use zk_client::Session;
+use zoobridge_core::traffic::{Weighting, listed_share};
 
-use super::machines::{BILLING, BILLING_INTERFACE};
+use super::machines::{BILLING, BILLING_INTERFACE, SHIPPING_INTERFACE};
 use super::screen::Screen;
 use crate::dev::local::Local;
 
-const MANIFEST: &str = include_str!("../../../config/demo/billing.yaml");
+const SHIPPING_MANIFEST: &str = include_str!("../../../config/demo/shipping.yaml");
+const BILLING_MANIFEST: &str = include_str!("../../../config/demo/billing.yaml");
 /// The name of the imported Service in the namespace `legacy`.
 const IMPORTED: &str = "com-acme-billingservice";
 const POD_NETWORK: &str = "10.244.";
@@ -45,9 +49,48 @@ impl<'s> Story<'s> {
     /// The user may change the same objects meanwhile, so an error ends only the story. `machines` keeps the VMs that
     /// then still run.
     pub(super) async fn run(mut self, machines: &mut Vec<Session>) -> std::io::Result<()> {
-        match self.migrate(machines).await {
-            Ok(()) => Ok(()),
-            Err(error) => self.screen.print(&format!("The migration of billing has stopped: {error:#}")),
+        if let Err(error) = self.migrate(machines).await {
+            self.screen.print(&format!("The migration of billing has stopped: {error:#}"))?;
+        }
+        if let Err(error) = self.shift_calls().await {
+            self.screen.print(&format!("The migration of shipping has stopped: {error:#}"))?;
+        }
+        Ok(())
+    }
+
+    async fn shift_calls(&mut self) -> anyhow::Result<()> {
+        self.local.kube.apply_manifests(SHIPPING_MANIFEST)?;
+        let services = Api::<Service>::default_namespaced(self.local.client.clone());
+        self.screen.print("\nshipping moves in steps, with two pods beside its two VMs:")?;
+        for requested in [0, 5, 50] {
+            let annotation =
+                json!({"metadata": {"annotations": {"zoobridge.io/traffic": format!("{requested}%")}}});
+            services.patch("shipping", &PatchParams::default(), &Patch::Merge(annotation)).await?;
+            let percent = self.wait_for_share(requested).await?;
+            self.print_step(&format!(
+                "With zoobridge.io/traffic={requested}%, the znodes give the pods {percent}% of the calls."
+            ))?;
+            tokio::time::sleep(self.pause).await;
+        }
+        Ok(self.screen.print("shipping stays halfway; the next step is yours.")?)
+    }
+
+    /// Waits until a consumer finds both pods of `shipping` with this request. Returns the percentage of their weights.
+    async fn wait_for_share(&mut self, requested: u8) -> anyhow::Result<f64> {
+        let began = Instant::now();
+        loop {
+            let znodes =
+                self.consumer_on_vm.children(&format!("/dubbo/{SHIPPING_INTERFACE}/providers")).await?;
+            let providers =
+                znodes.keys().map(|name| (name, Weighting::read(name, &[]), name.contains(POD_NETWORK)));
+            if let Some(share) = listed_share(providers)
+                && share.pods == 2
+                && share.requested == f64::from(requested)
+            {
+                return Ok(share.percent);
+            }
+            ensure!(began.elapsed() < STEP_TIMEOUT, "the consumer does not find two pods at {requested}%");
+            tokio::time::sleep(LOOKUP_INTERVAL).await;
         }
     }
 
@@ -57,7 +100,7 @@ impl<'s> Story<'s> {
         self.step(2, 0, "billing runs on two VMs, and a consumer on a VM finds it in ZooKeeper.").await?;
         self.step(2, 0, "The bridge imports it as a Service, so a consumer in a pod finds it too.").await?;
 
-        self.local.kube.apply_manifests(MANIFEST)?;
+        self.local.kube.apply_manifests(BILLING_MANIFEST)?;
         self.step(2, 0, "A pod of billing starts, without a ZooKeeper client.").await?;
 
         let annotation = json!({"metadata": {"annotations": {"zoobridge.io/dubbo": format!("{BILLING_INTERFACE}:1.0.0")}}});
@@ -89,13 +132,17 @@ impl<'s> Story<'s> {
                 "the consumers do not find {machines} VMs and {pods} pods"
             );
         }
-        self.steps += 1;
-        self.screen.print(&format!("{}. {sentence}", self.steps))?;
+        self.print_step(sentence)?;
         let printed = Instant::now();
         while printed.elapsed() < self.pause {
             self.look_up().await?;
         }
         Ok(())
+    }
+
+    fn print_step(&mut self, sentence: &str) -> std::io::Result<()> {
+        self.steps += 1;
+        self.screen.print(&format!("{}. {sentence}", self.steps))
     }
 
     /// The providers in ZooKeeper, and the ready endpoints of the imported Service.

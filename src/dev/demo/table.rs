@@ -4,7 +4,7 @@ use zoobridge_controllers::publish::{Overview, Publication, Published};
 use zoobridge_core::format::printable;
 
 /// The maximum number of Services in the table, and its width, so that it fits into any terminal.
-const MAX_SERVICES: usize = 6;
+const MAX_SERVICES: usize = 7;
 const WIDTH: usize = 79;
 
 /// The endpoints of each directory, and the refusals.

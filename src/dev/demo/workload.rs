@@ -33,6 +33,7 @@ impl WorkloadChanger {
             tokio::time::sleep(STEP).await;
             self.scale("payments", 5).await;
             self.scale("search", 4).await;
+            self.scale("search-api", 4).await;
             self.fail_probe("orders", false).await;
             tokio::time::sleep(STEP).await;
             self.roll("orders", round).await;
@@ -42,6 +43,7 @@ impl WorkloadChanger {
             tokio::time::sleep(STEP).await;
             self.scale("payments", 2).await;
             self.scale("search", 2).await;
+            self.scale("search-api", 2).await;
             self.fail_probe("orders", true).await;
         }
     }
