@@ -563,7 +563,11 @@
 # A new leader computes a share before it knows the other Services of a name.
 - name: shares-before-siblings
   violation: is enabled beside another Service
-  scenario: {controllers: [shares], conditions: {takeover-seconds: 4}, is-scripted: true, script: [[10, stop, 1]]}
+  scenario:
+    controllers: [shares]
+    conditions: {takeover-seconds: 4}
+    is-scripted: true
+    script: [[10, stop, 1], [11, {user: replace-pods}, 0]]
 
 # A canary keeps its weights when the stable Service is scaled.
 - name: ignores-sibling-change

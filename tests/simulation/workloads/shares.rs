@@ -46,7 +46,7 @@ const REMOTE: &str = "remote";
 const PROVIDERS: &str = "/dubbo/acme.orders/providers";
 const RULES: &str = "/dubbo/acme.orders/configurators";
 const INSTANCES: &str = "/services/orders";
-/// The pod of a Service that stays at 0 %, in the application `stock`.
+/// The Service `a-standby` of the application `stock` stays at 0 %. The addresses of its pods begin with this.
 const STANDBY: &str = "10.9.0.1";
 /// In percentage points. It covers the rounding of three Services beside one VM, and the cap.
 const MAX_ERROR: f64 = 1.5;
@@ -233,6 +233,9 @@ impl Workload for Shares {
             self.changed = cluster.now;
             self.teams[1].pods = (0..3).map(|_| self.next_address()).collect();
             self.teams[1].apply("orders", cluster);
+            // With a new pod, its plans overtake the first plans of a new leader.
+            let pods = vec![STANDBY.to_owned(), format!("{STANDBY}0")];
+            Team { service: "a-standby", percent: Some(0), pods }.apply("stock", cluster);
         }
     }
 

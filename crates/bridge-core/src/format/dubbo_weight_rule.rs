@@ -38,3 +38,8 @@ pub(crate) fn rule_for(provider: &ZnodePath, interface: &str, owner: &str) -> Op
     );
     rule_directory(&provider.parent()?)?.child(&form_encode(&rule)).ok()
 }
+
+/// Whether a rule names a version or a group. Dubbo 3.2 compares those with a URL that has lost them, and skips the rule.
+pub(crate) fn is_skipped_by_dubbo_3_2(name: &str) -> bool {
+    name.contains("%26version%3D") || name.contains("%26group%3D")
+}

@@ -261,3 +261,16 @@ fn an_instance_is_copied_without_interfaces_and_opens_no_gate() {
         assert!(shop.published().is_empty());
     }
 }
+
+#[test]
+fn a_copy_without_interfaces_gets_the_weight_and_only_a_granted_tag() {
+    for (parameters, tag) in [(DUBBO3_INSTANCE, None), ("dubbo3Instance, dubbo.tag", Some("blue"))] {
+        let mut shop = with_instance(parameters);
+        shop.edit(&[STAGED[0], ("dubbo3", ""), ("dubbo3-parameters", "weight=5&dubbo.tag=blue")]);
+        shop.expire(&[1]);
+        shop.now += GRACE;
+        let (_, copy) = shop.plan().leaves.pop_first().unwrap();
+        let metadata = &serde_json::from_slice::<Value>(&copy).unwrap()["payload"]["metadata"];
+        assert_eq!([metadata["weight"].as_str(), metadata["dubbo.tag"].as_str()], [Some("5"), tag]);
+    }
+}

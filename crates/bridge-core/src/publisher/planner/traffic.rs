@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::Planner;
 use crate::exports::Difference;
-use crate::format::dubbo_weight_rule::{is_rule_of, rule_directory};
+use crate::format::dubbo_weight_rule::{is_rule_of, is_skipped_by_dubbo_3_2, rule_directory};
 use crate::format::weighting::{WEIGHT, unweighted};
 use crate::format::{Format, instance_metadata};
 use crate::model::{Fingerprint, Service, ServiceKey, SharedZnode, ZnodePath};
@@ -29,6 +29,8 @@ pub(super) struct ServiceShare {
     pub(super) rule_directories: BTreeSet<ZnodePath>,
     /// Empty while the plan waits.
     names: Vec<NamedShare>,
+    /// Whether its weights need a rule that Dubbo 3.2 skips.
+    has_skipped_rule: bool,
     /// The message of its last Event.
     reported: Option<String>,
 }
@@ -57,7 +59,12 @@ impl Planner {
     /// The message about the share of a Service, if it has changed since the last call.
     pub fn take_share_report(&mut self, key: &ServiceKey) -> Option<String> {
         let share = self.shares.get_mut(key)?;
-        let message = NamedShare::summary(&share.names)?;
+        let mut message = NamedShare::summary(&share.names)?;
+        // This is no warning, because the bridge does not see whether there are such consumers.
+        if share.has_skipped_rule {
+            message +=
+                "; Dubbo 3.2 consumers by interface may ignore this until the other providers set weight=100";
+        }
         (share.reported.replace(message.clone()).as_ref() != Some(&message)).then_some(message)
     }
 
@@ -119,6 +126,8 @@ impl Planner {
         kept.extend(listed.map(|(path, reason)| (plan.renamed.get(&path).cloned().unwrap_or(path), reason)));
         kept.extend(undetermined.into_iter().map(|path| (path, self.undetermined_reason(key, now))));
 
+        let has_skipped_rule = request.record.dubbo > Some(Percent::NONE)
+            && plan.rules.keys().any(|rule| is_skipped_by_dubbo_3_2(rule.name()));
         let rule_directories: BTreeSet<_> = plan.rules.keys().filter_map(ZnodePath::parent).collect();
         desired.companions.extend(rule_directories.iter().cloned().map(SharedZnode::directory));
         for (path, is_static) in plan.rules {
@@ -140,7 +149,14 @@ impl Planner {
         let names = if desired.waits { Vec::new() } else { plan.shares };
         self.shares.insert(
             key.clone(),
-            ServiceShare { request, unlisted: plan.unlisted, rule_directories, names, reported },
+            ServiceShare {
+                request,
+                unlisted: plan.unlisted,
+                rule_directories,
+                names,
+                has_skipped_rule,
+                reported,
+            },
         );
     }
 
