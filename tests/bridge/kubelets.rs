@@ -404,6 +404,14 @@ async fn holds_and_draining_keep_a_share_and_pods_at_zero_end_no_hold() {
     until_weights(&["-", "-", "0", "0"]).await;
     cluster.holds(&[HOLD]).await;
 
+    annotate(client, "orders", "drain", Some("weight")).await;
+    annotate(client, "orders", "drain-grace", Some("1h")).await;
+    cluster.pods("orders", "r1").await;
+    until_weights(&["100", "0", "0"]).await;
+    cluster.pods("orders", "d1").await;
+    until_weights(&["0", "100", "100"]).await;
+
+    annotate(client, "orders", "drain", None).await;
     cluster.pods("orders", "r1").await;
     annotate(client, "carts", "traffic", Some("50")).await;
     until_weights(&["-", "50", "50"]).await;

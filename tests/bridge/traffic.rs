@@ -365,3 +365,45 @@ async fn a_copied_instance_gets_a_weight_a_tag_and_a_share_and_loses_no_key() {
     until_values(reader, DIRECTORY, "weight", &["100"]).await;
     assert_eq!(values(reader, DIRECTORY, "dubbo.tag").await, [""]);
 }
+
+#[tokio::test]
+async fn the_only_instances_stay_while_another_provider_starts() {
+    let world = start(KEYS).await;
+    application(&world, "orders", &[("traffic", "0")], &[1]).await;
+    until_weights(&world, &["100"]).await;
+    register_url(&world.eye, 1, "release=3.3.6").await;
+    until_values(&world.eye, PROVIDERS, "disabled", &["true"]).await;
+    catch_up(&world.local.client).await;
+    assert_eq!(world.leaves(DIRECTORY).await, ["10.0.0.1:8080"]);
+    register_instance(&world.eye, DIRECTORY, "192.0.2.1", DUBBO3).await;
+    world.until(DIRECTORY, &["192.0.2.1:20880"]).await;
+}
+
+#[tokio::test]
+async fn a_canary_takes_over_before_the_last_stable_pod_is_removed() {
+    let world = start(KEYS).await;
+    application(&world, "orders", &[], &[1]).await;
+    until_weights(&world, &["-"]).await;
+    application(&world, "canary", &[("traffic", "0")], &[9]).await;
+    until_values(&world.eye, PROVIDERS, "disabled", &["-", "true"]).await;
+    world.slice("orders", &[]).await;
+    until_weights(&world, &["100"]).await;
+    for directory in [PROVIDERS, DIRECTORY] {
+        let (_, canary) = world.stats(directory).await.pop_first().unwrap();
+        assert!(canary.czxid < world.eye.exists(directory).await.unwrap().unwrap().pzxid, "{directory}");
+    }
+}
+
+#[tokio::test]
+async fn tagged_pods_share_the_calls_of_their_tag_also_after_a_wrong_prefix() {
+    let world = start(KEYS).await;
+    register_url(&world.eye, 1, "dubbo.tag=blue").await;
+    register_url(&world.eye, 2, "dubbo.tag=green").await;
+    world.service("orders", &[("dubbo", "shop.A?dubbo.tag=blue"), ("traffic", "20")]).await;
+    world.slice("orders", &[1]).await;
+    world.event_about("orders", "TrafficShare", "1 pod gets 20 % beside 1 other provider").await;
+    world.annotate("orders", "dubbo-traffic", Some("20")).await;
+    world.annotate("orders", "traffic", None).await;
+    catch_up(&world.local.client).await;
+    assert_eq!(values(&world.eye, PROVIDERS, "weight").await, ["25"]);
+}

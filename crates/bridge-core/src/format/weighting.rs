@@ -141,3 +141,14 @@ fn with_weighting(url: &str, added: &[String]) -> String {
     }
     [location, "%3F", &parameters.join("%26")].concat()
 }
+
+/// The tag in an encoded URL.
+pub(crate) fn tag_of(url: &str) -> Option<&str> {
+    url.split_once("dubbo.tag%3D")?.1.split("%26").next()
+}
+
+/// Whether the provider of an encoded URL also registers an instance. It does so last, and removes it first.
+pub(crate) fn registers_instance(url: &str) -> bool {
+    url.contains("service-name-mapping%3Dtrue")
+        || url.contains("release%3D3.") && !url.contains("register-mode%3Dinterface")
+}

@@ -90,6 +90,8 @@ pub struct Planner {
     shares: HashMap<ServiceKey, traffic::ServiceShare>,
     /// What the other Services list in their directories.
     siblings: siblings::Siblings,
+    /// The Services whose last plan has left its new weights to the next one.
+    postponed_weights: BTreeSet<ServiceKey>,
     /// The Services whose shares wait until all Services are planned.
     awaiting_siblings: BTreeSet<ServiceKey>,
     /// What each Service and namespace takes of its budget.
@@ -215,6 +217,7 @@ impl Planner {
             roots,
             shares: HashMap::new(),
             siblings: HashMap::new(),
+            postponed_weights: BTreeSet::new(),
             awaiting_siblings: BTreeSet::new(),
             usage: Usage::default(),
             draining: HashMap::new(),
@@ -562,15 +565,11 @@ impl Planner {
             draft.changes.gone.extend(unlisted.map(|(path, _)| path));
             let specific = self.undetermined_reason(key, now);
             draft.kept.values_mut().for_each(|reason| *reason = specific);
-            // After the loss of a node, the removals of all Services precede the new weights of their other pods.
-            let may_postpone =
-                self.shares.contains_key(key) && self.ledger.is_busy() && !self.draining.contains_key(key);
-            if may_postpone && draft.changes.postpone_reweighting() {
-                self.ledger.push_reweighting(owner.clone());
-            }
         }
         self.limits.apply(&mut draft, &self.ledger, now);
         self.ledger.await_creates(&mut draft, |directory| self.directories.users(directory));
+        self.await_takeover(&mut draft, now);
+        self.remove_before_reweighting(&mut draft);
         kept.append(&mut draft.kept);
         self.kept.remove(&owner);
         if !kept.is_empty() {
@@ -583,7 +582,7 @@ impl Planner {
         if change.is_none() {
             self.guard.further_directories.update(&owner, &self.ledger, &self.comparison);
         }
-        self.update_listings(&owner, change.as_ref().map_or(&BTreeSet::new(), |change| &change.changes.gone));
+        self.update_listings(&owner);
         Planned { owner, change, foreign, waits, kept }
     }
 
@@ -618,7 +617,7 @@ impl Planner {
         listed.iter().for_each(|(directory, names)| self.ledger.directory_listed(directory, names));
         self.ledger.written(owner, shared_znodes, &settled, refusals, failed_at, is_live);
         self.guard.further_directories.update(owner, &self.ledger, &self.comparison);
-        self.update_listings(owner, &BTreeSet::new());
+        self.update_listings(owner);
         self.observed(can_retry.then(|| owner.clone()));
         for (directory, names) in &listed {
             self.directories.listed(directory, names, |path| self.ledger.expects(path.as_str()));

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::format::dubbo_weight_rule::rule_for;
 use crate::format::weighting::{
-    DEFAULT_WEIGHT, WEIGHT, balancer_without_weights, has_weight, unweighted, weighted,
+    DEFAULT_WEIGHT, WEIGHT, balancer_without_weights, has_weight, registers_instance, unweighted, weighted,
 };
 use crate::format::{Format, first_ready_by_data, first_ready_by_name, instance_metadata};
 use crate::model::{Endpoint, Protocol, RequiredContent, SharedZnode, ZnodePath};
@@ -140,14 +140,14 @@ impl Planning<'_> {
         let mut by_name = BTreeMap::<_, Vec<_>>::new();
         for leaf in leaves {
             by_name
-                .entry((leaf.provider.name.clone(), leaf.provider.weighting.is_tagged))
+                .entry((leaf.provider.name.clone(), leaf.provider.tag().map(str::to_owned)))
                 .or_default()
                 .push(leaf);
         }
-        for ((name, _), leaves) in by_name {
+        for ((name, tag), leaves) in by_name {
             let all = foreign.iter().chain(&preceding).chain(&following);
-            let others: Vec<_> =
-                all.filter(|other| other.name == name && other.weighting.is_callable()).collect();
+            let others = competing(all.filter(|other| other.name == name), tag.as_deref());
+            let others = Vec::from_iter(&others);
             let competitors = Competitors::of(others.iter().map(|other| other.weighting));
             let name = SharedName { directory, name: &name, format, percent, others, competitors };
             match format {
@@ -222,10 +222,15 @@ impl Planning<'_> {
         // Once a consumer finds an instance, it stops calling the providers that have none.
         let of_interfaces = Competitors::of(by_interface.iter().map(|other| other.weighting));
         let is_one_sided = percent.is_partial() && competitors.unmarked == 0 && of_interfaces.unmarked > 0;
-        if is_one_sided {
-            self.plan.warn(TrafficProblem::OnlyInstances(directory.clone()));
-        }
-        if is_one_sided || competitors.are_absent() && of_interfaces.displace(percent) {
+        // Another provider is starting or stopping. Without the pods' instances, the application would have none meanwhile.
+        let must_stay = || {
+            by_interface.iter().any(|other| registers_instance(other.path.name()))
+                && !(self.context.existing)(directory).is_empty()
+        };
+        if (is_one_sided || competitors.are_absent() && of_interfaces.displace(percent)) && !must_stay() {
+            if is_one_sided {
+                self.plan.warn(TrafficProblem::OnlyInstances(directory.clone()));
+            }
             return self.unlist(leaves);
         }
 
@@ -310,7 +315,13 @@ impl Planning<'_> {
     fn list(&mut self, name: &SharedName<'_>, leaves: Vec<PodLeaf>) {
         let SharedName { percent, competitors, .. } = *name;
         let (draining, ready): (Vec<_>, Vec<_>) = leaves.into_iter().partition(|leaf| leaf.is_draining);
-        self.note_share(name, &ready, competitors.resulting_percent(percent));
+        // All pods that have taken over at 0 % have the same weight, whichever Service they belong to.
+        let result = if percent == Percent::NONE && competitors.are_absent() {
+            100.0 * ready.len() as f64 / (ready.len() + name.others.len()).max(1) as f64
+        } else {
+            competitors.resulting_percent(percent)
+        };
+        self.note_share(name, &ready, result);
         if let Some(problem) = name.problem().filter(|_| !ready.is_empty()) {
             self.plan.warn(problem);
         }
@@ -370,7 +381,7 @@ impl Planning<'_> {
     }
 
     fn note_share(&mut self, name: &SharedName<'_>, leaves: &[PodLeaf], percent: f64) {
-        let pods = leaves.iter().filter(|leaf| !leaf.is_draining && !leaf.provider.weighting.is_tagged);
+        let pods = leaves.iter().filter(|leaf| !leaf.is_draining);
         let share = ListedShare {
             pods: pods.map(|leaf| &leaf.provider.host).collect::<HashSet<_>>().len(),
             others: name.others.iter().map(|other| &other.host).collect::<HashSet<_>>().len(),
@@ -385,6 +396,23 @@ impl Planning<'_> {
             });
         }
     }
+}
+
+/// The enabled providers that get the calls with this tag if the pods do not, each as if it had no tag. Without any that
+/// has the tag, Dubbo calls those that have none.
+fn competing<'p>(providers: impl Iterator<Item = &'p Provider> + Clone, tag: Option<&str>) -> Vec<Provider> {
+    let mut same: Vec<_> = providers
+        .clone()
+        .filter(|other| !other.weighting.is_disabled && other.tag() == tag)
+        .cloned()
+        .collect();
+    for other in &mut same {
+        other.weighting.is_tagged = false;
+    }
+    if tag.is_some() && Competitors::of(same.iter().map(|other| other.weighting)).are_absent() {
+        return competing(providers, None);
+    }
+    same
 }
 
 impl SharedName<'_> {

@@ -2,6 +2,7 @@
 
 use super::Weighting;
 use crate::format::Registered;
+use crate::format::weighting::tag_of;
 use crate::model::{Host, ZnodePath};
 use crate::publish::Roots;
 
@@ -49,6 +50,11 @@ impl Provider {
             port: path.name().rsplit_once(':')?.1.parse().ok()?,
             weighting: Weighting { mark, ..Weighting::default() },
         })
+    }
+
+    /// Its tag, if it has one. That of an instance is not kept, and so is empty.
+    pub(super) fn tag(&self) -> Option<&str> {
+        self.weighting.is_tagged.then(|| tag_of(self.path.name()).unwrap_or_default())
     }
 
     pub(super) fn endpoint(&self) -> (&str, &Host, u16) {

@@ -92,7 +92,12 @@ impl TrafficRecord {
     /// The shares that apply now. A mistake never raises them.
     pub(crate) fn next(service: &Service, rules: &Rules, last_good: &LastGood) -> TrafficRecord {
         let before = last_good.traffic();
-        let is_misspelled = || service.annotations.keys().any(|name| nearest(name, [ANNOTATION]).is_some());
+        let is_misspelled = || {
+            service
+                .annotations
+                .keys()
+                .any(|name| name.contains(ANNOTATION) || nearest(name, [ANNOTATION]).is_some())
+        };
         let requested = match Percent::of(service, rules) {
             Some(requested) => requested,
             None if before.has_share() && is_misspelled() => return before,

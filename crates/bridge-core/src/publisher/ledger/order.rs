@@ -72,9 +72,9 @@ impl Ledger {
         }
     }
 
-    /// Whether other owners wait for their plans.
-    pub(in crate::publisher) fn is_busy(&self) -> bool {
-        self.queue.queued() > MAX_REWEIGHTINGS
+    /// Whether an owner waits for its plan or its write.
+    pub(in crate::publisher) fn is_busy(&self, owner: &Owner) -> bool {
+        self.queue.is_queued(owner) || self.queue.is_in_flight(owner)
     }
 
     /// Queues an owner, and lets its plans overtake the first plans of the others. Those keep every second turn, so

@@ -62,7 +62,7 @@ impl Planner {
             Some(service) => self.plan_traffic(store, service, traffic, &mut desired, &mut kept, now),
             None => drop(self.shares.remove(key)),
         }
-        self.record_sibling(key, &desired);
+        self.record_sibling(key, &mut desired);
         Some((desired, kept))
     }
 

@@ -5,11 +5,14 @@
 //! providers that ZooKeeper has refused.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
 
-use super::Planner;
+use super::{Alarm, Planner};
+use crate::exports::Difference;
 use crate::model::{ServiceKey, ZnodePath};
 use crate::owner::Owner;
-use crate::publish::Desired;
+use crate::publish::{Desired, ExportProblem, KeepReason, Refusal};
+use crate::publisher::ledger::Draft;
 use crate::traffic::{Neighbors, Percent, Provider, split};
 
 /// By Service and directory.
@@ -20,6 +23,10 @@ pub(super) type Siblings = HashMap<ServiceKey, BTreeMap<ZnodePath, Sibling>>;
 pub(super) struct Sibling {
     /// The leaves of its last plan.
     planned: BTreeMap<ZnodePath, Provider>,
+    /// The leaves that it is about to delete. They no longer count.
+    deleting: BTreeSet<ZnodePath>,
+    /// Since when those have been its last ones.
+    emptied_at: Option<Duration>,
     /// `None` until that plan is recorded in the ledger.
     listing: Option<SiblingListing>,
 }
@@ -32,6 +39,11 @@ struct SiblingListing {
     /// Whether its first leaves are about to be created, as after the expiry of a session.
     is_pending: bool,
 }
+
+/// How long the last leaves of a Service wait for its siblings at most. A dead pod must go within 2 s.
+const MAX_TAKEOVER: Duration = Duration::from_secs(1);
+/// How often it is planned meanwhile.
+const TAKEOVER_CHECK: Duration = Duration::from_millis(50);
 
 impl Planner {
     /// The other providers in a directory in which a Service has this share; `None` while any is unknown.
@@ -72,7 +84,7 @@ impl Planner {
     }
 
     /// Records the plan of a Service for its siblings. [`Planner::update_listings`] must follow.
-    pub(super) fn record_sibling(&mut self, key: &ServiceKey, desired: &Desired) {
+    pub(super) fn record_sibling(&mut self, key: &ServiceKey, desired: &mut Desired) {
         if self.shares.is_empty() && self.siblings.is_empty() {
             return;
         }
@@ -81,11 +93,21 @@ impl Planner {
             if self.others_with_share(key, directory).is_empty() {
                 continue;
             }
-            let leaves = desired.leaves_in(directory);
-            let planned = leaves
-                .filter_map(|(path, data)| Some((path.clone(), Provider::read(&self.roots, path, data)?)));
-            let sibling =
-                Sibling { planned: planned.collect(), ..before.remove(directory).unwrap_or_default() };
+            let mut sibling = before.remove(directory).unwrap_or_default();
+            sibling.planned.clear();
+            for (path, data) in desired.leaves_in(directory) {
+                let Some(mut provider) = Provider::read(&self.roots, path, data) else { continue };
+                // Ready pods must not make way for one that terminates.
+                provider.weighting.is_disabled |=
+                    desired.draining.keys().any(|endpoint| endpoint.host == provider.host);
+                sibling.planned.insert(path.clone(), provider);
+            }
+            if self.directories.foreign(directory).is_some_and(|foreign| foreign.is_empty()) {
+                // The pods of a sibling with a share lack their instances on purpose.
+                desired.refusals.retain(|refusal| {
+        !matches!(refusal, Refusal::Exports(ExportProblem::DiffersFromOthers(Difference::OnlyInstance(path, _))) if path == directory)
+    });
+            }
             self.siblings.entry(key.clone()).or_default().insert(directory.clone(), sibling);
         }
         for directory in before.keys() {
@@ -93,9 +115,35 @@ impl Planner {
         }
     }
 
-    /// Queues the siblings for which a plan or a write has changed anything. The leaves that are being deleted no longer
-    /// count, so that pods at 0 % take over at the same time.
-    pub(super) fn update_listings(&mut self, owner: &Owner, deleting: &BTreeSet<ZnodePath>) {
+    /// Postpones the deletion of a Service's last leaves in a directory until its siblings have taken over. Dubbo 3 fails
+    /// calls for 5 s after it has seen an empty list.
+    pub(super) fn await_takeover(&mut self, Draft { owner, changes, kept, .. }: &mut Draft, now: Duration) {
+        let Some(key) = owner.service() else { return };
+        let mut emptied = Vec::new();
+        for (directory, sibling) in self.siblings.get_mut(key).into_iter().flatten() {
+            sibling.deleting = changes.gone.iter().filter(|path| path.is_below(directory)).cloned().collect();
+            if !sibling.planned.is_empty() || sibling.deleting.is_empty() {
+                sibling.emptied_at = None;
+            } else if now < *sibling.emptied_at.get_or_insert(now) + MAX_TAKEOVER {
+                emptied.push(directory.clone());
+            }
+        }
+        // No time passes in a dry run.
+        if emptied.is_empty() || self.began_ms.is_none() {
+            return;
+        }
+        self.update_listings(owner);
+        for directory in emptied {
+            if self.others_with_share(key, &directory).iter().any(|other| self.ledger.is_busy(other)) {
+                let last = changes.gone.extract_if(.., |path| path.is_below(&directory));
+                kept.extend(last.map(|path| (path, KeepReason::PendingCreate)));
+                self.alarms.no_later_than(Alarm::Replan(owner.clone()), now + TAKEOVER_CHECK);
+            }
+        }
+    }
+
+    /// Queues the siblings for which a plan or a write has changed anything.
+    pub(super) fn update_listings(&mut self, owner: &Owner) {
         let Some((key, mut all)) = owner.service().and_then(|key| self.siblings.remove_entry(key)) else {
             return;
         };
@@ -104,7 +152,7 @@ impl Planner {
             // It may be waiting for a leaf that a Service with a share is about to hand over.
             let is_its = |path: &ZnodePath| {
                 sibling.planned.contains_key(path)
-                    || self.ledger.holder(path) == Some(owner) && !deleting.contains(path)
+                    || self.ledger.holder(path) == Some(owner) && !sibling.deleting.contains(path)
             };
             let paths: Vec<_> = self.ledger.leaves_in(directory).filter(is_its).collect();
             let mut marks = percent.into_iter().flat_map(|percent| split(percent.marks(), paths.len()));

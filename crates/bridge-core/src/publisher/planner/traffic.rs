@@ -14,6 +14,7 @@ use crate::format::{Format, instance_metadata};
 use crate::model::{Fingerprint, Service, ServiceKey, SharedZnode, ZnodePath};
 use crate::owner::Owner;
 use crate::publish::{Desired, ExportProblem, Held, KeptZnodes, Refusal, may_still_be_ready};
+use crate::publisher::ledger::Draft;
 use crate::publisher::store::StoreView;
 use crate::rules::Policy;
 use crate::traffic::{
@@ -95,6 +96,22 @@ impl Planner {
                 self.ledger.push_reweighting(owner)
             }
             _ => self.changed(store, owner),
+        }
+    }
+
+    /// Deletes the leaves of dead pods first, and leaves the new weights of the others to the next plan. That one postpones
+    /// nothing, so the weights follow even if a deletion keeps failing.
+    pub(super) fn remove_before_reweighting(&mut self, draft: &mut Draft) {
+        let Some(key) = draft.owner.service() else { return };
+        if self.postponed_weights.remove(key)
+            || !self.shares.contains_key(key)
+            || self.draining.contains_key(key)
+        {
+            return;
+        }
+        if draft.changes.postpone_reweighting() {
+            self.postponed_weights.insert(key.clone());
+            self.ledger.push_reweighting(draft.owner.clone());
         }
     }
 
