@@ -133,8 +133,9 @@ class Calls:
 class Consumer(Calls):
     """A consumer outside the cluster, which calls each key ten times a second."""
 
-    def __init__(self, processes, module, keys, *properties):
-        super().__init__(processes, f"consumer-{module}")
+    def __init__(self, processes, module, keys, *properties, name=None):
+        super().__init__(processes, name or f"consumer-{module}")
+        self.keys = keys
         command = dubbo(module, "consumer", REGISTRY, *properties, call=keys, address=NODE, home=processes.directory / self.name)
         self.process = processes.start(self.name, *command, stdin=subprocess.PIPE)
         processes.wait(self.name, "the consumer calls", lambda: all(self.results(key) for key in keys))

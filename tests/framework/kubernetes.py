@@ -77,13 +77,14 @@ class StandInApi:
         spec = {"selector": {"app": "orders"}, "ports": [{"name": "http", "port": 8080}, {"name": "dubbo", "port": 20880}], **spec}
         self.apply(f"api/v1/namespaces/{self.namespace}/services/{self.name}", "v1", "Service", metadata, spec=spec)
 
-    def ready(self, pods: list[str], names_pods: bool = False) -> None:
+    def ready(self, pods: list[str], names_pods: bool = False, uids: dict[str, str] | None = None) -> None:
         labels = {"kubernetes.io/service-name": self.name, "endpointslice.kubernetes.io/managed-by": self.manager}
         metadata = {"name": f"{self.name}-1", "labels": labels}
         endpoints = [{"addresses": [pod], "conditions": {"ready": True}} for pod in pods]
         if names_pods:
             for pod, endpoint in zip(pods, endpoints):
-                endpoint["targetRef"] = {"kind": "Pod", "namespace": self.namespace, "name": f"pod-{pod}", "uid": pod}
+                uid = uids[pod] if uids else pod
+                endpoint["targetRef"] = {"kind": "Pod", "namespace": self.namespace, "name": f"pod-{pod}", "uid": uid}
         ports = [{"name": "http", "port": 8080, "protocol": "TCP"}, {"name": "dubbo", "port": 20880, "protocol": "TCP"}]
         path = f"apis/discovery.k8s.io/v1/namespaces/{self.namespace}/endpointslices/{self.name}-1"
         self.apply(path, "discovery.k8s.io/v1", "EndpointSlice", metadata, addressType="IPv4", endpoints=endpoints, ports=ports)

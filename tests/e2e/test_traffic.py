@@ -1,0 +1,241 @@
+"""Real Dubbo consumers give staged pods the share of `zoobridge.io/traffic`, beside real providers on VMs.
+
+Each JVM starts once. A pod comes and goes with its endpoint in the stand-in API, and a VM with Dubbo's commands `online`
+and `offline`. Consumers keep their default load balancer, but do not retry, since a retry would hide a failed call.
+"""
+
+import json
+import math
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from e2e.applications import ORDERS, REGISTRY, STOCK, ZOOKEEPER, Consumer, dubbo, has_failed, start_zookeeper
+from e2e.first_steps import recommended_values
+from e2e.registry import dubbo_urls
+from e2e.team import GATE
+from framework.network import listens
+from framework.process import eventually, run
+from framework.programs import need, zoobridge
+from framework.zookeeper import children, connect
+
+WITHOUT_VERSION = "com.acme.RefundService:?version="
+# The VMs set the default weight explicitly for this one, and no weight for the others.
+WITH_WEIGHT = "com.acme.StockService:2.0.0"
+# Dubbo 3 ignores all weights if the first provider in its hash order has none. Each interface has another order.
+KEYS = (ORDERS, STOCK, WITHOUT_VERSION)
+# The bridge's rule prevents that, but Dubbo 3.2 applies no rule of an interface with a version. The guide has this limit.
+KEYS_OF_3_2_BY_INTERFACE = (WITHOUT_VERSION, WITH_WEIGHT)
+VMS = ["10.244.1.1", "10.244.1.2"]
+PODS = ["10.244.2.1", "10.244.2.2", "10.244.2.3"]
+STAGING = (
+    f"{REGISTRY}?register=false&subscribe=true"
+    f"|zookeeper://{ZOOKEEPER}?group=staging/dubbo&register=true&subscribe=false&register-mode=all&registry-type=interface"
+)
+FAST_START = ("-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")
+BY_INTERFACE = "-Ddubbo.application.service-discovery.migration=FORCE_INTERFACE"
+BY_APPLICATION = "-Ddubbo.application.service-discovery.migration=FORCE_APPLICATION"
+# The module and the properties of each consumer.
+CONSUMERS = {
+    "2.6": ("dubbo26",),
+    "2.7": ("dubbo2",),
+    "3.2-interface": ("dubbo32", BY_INTERFACE),
+    "3.2-application": ("dubbo32", BY_APPLICATION),
+    "3.3-interface": ("dubbo3", BY_INTERFACE),
+    "3.3-application": ("dubbo3", BY_APPLICATION),
+    "3.3-default": ("dubbo3",),
+}
+CALLS_PER_KEY = 400
+# Dubbo 3 applies a change up to 5 s late, and later on a busy machine. So a sample may be repeated.
+NOTIFICATION_SECONDS = 5
+ATTEMPTS = 4
+
+
+def is_within_sampling_error(answers, percent):
+    """Allows four standard deviations, and so no call at all for 0 %."""
+    # The sum of the pods' weights is limited, so 100 % leaves each VM a thousandth of the calls.
+    share = min(percent / 100, 1 - len(VMS) / 1000)
+    expected = len(answers) * share
+    return abs(calls_of_pods(answers) - expected) <= 4 * math.sqrt(expected * (1 - share))
+
+
+def calls_of_pods(answers):
+    return sum(answer in PODS for answer in answers)
+
+
+def sample(consumer, percent, providers):
+    """The pods' percentage of the calls, once each interface and all together have the expected share."""
+    for _ in range(ATTEMPTS):
+        time.sleep(NOTIFICATION_SECONDS)
+        by_key = [consumer.call(key, "repeat", CALLS_PER_KEY).split("\t") for key in consumer.keys]
+        answers = sum(by_key, [])
+        assert not list(filter(has_failed, answers))[:1], consumer.name
+        are_providers_right = set(answers) == providers if 0 < percent < 100 else set(answers) <= providers
+        if are_providers_right and all(is_within_sampling_error(part, percent) for part in (answers, *by_key)):
+            return 100 * calls_of_pods(answers) / len(answers)
+        print(f"{consumer.name}: pods got {list(map(calls_of_pods, by_key))} of {CALLS_PER_KEY}; {set(answers)} answered")
+    raise AssertionError(f"{consumer.name} does not give the pods {percent} % among {providers}")
+
+
+class Shop:
+    """The application `orders`, whose pods are not ready yet, and its consumers."""
+
+    def __init__(self, network, processes, api, vms, pods, consumers):
+        self.network, self.processes, self.api = network, processes, api
+        self.vms, self.pods = set(vms), set()
+        self.uids = {}
+        self.client = connect(start_zookeeper(network, processes).address, timeout=40)
+        config = recommended_values()["config"] | {"http": {"address": "127.0.0.1:0"}}
+        config["rules"][-1]["namespaces"] = [api.namespace]
+        (processes.directory / "zoobridge.yaml").write_text(json.dumps(config))
+        processes.start("bridge", zoobridge(), "run", "--config", processes.directory / "zoobridge.yaml")
+        for address in (*vms, *pods):
+            self.start_provider(address, REGISTRY if address in vms else STAGING)
+        for address in (*vms, *pods):
+            processes.wait(address, "the provider has started", lambda address=address: listens(8080, address))
+        self.wait_for_vms()
+        assert {(url.get("weight"), url["warmup"]) for url in dubbo_urls(self.client)} == {(None, "0")}
+        self.consumers = [self.start_consumer(name, *CONSUMERS[name]) for name in consumers]
+        for consumer in self.consumers:
+            consumer.require(*consumer.keys)
+        for consumer in self.consumers:
+            eventually(
+                f"{consumer.name} calls the VMs",
+                lambda consumer=consumer: all(self.vms <= set(consumer.results(key)) for key in consumer.keys),
+            )
+
+    def start_provider(self, address, registry):
+        self.network.add_machine(address, f"{address}/16", "zb-pods")
+        properties = (*FAST_START, registry, "-Ddubbo.application.qos.enable=true")
+        keys = [f"{key.partition('?')[0]}?warmup=0" for key in (*KEYS, WITH_WEIGHT)]
+        if address in VMS:
+            keys[-1] += "&weight=100"
+        command = dubbo("dubbo3", "orders", *properties, provide=keys, address=address, home=self.processes.directory / address)
+        self.processes.start(address, "ip", "netns", "exec", address, *command)
+
+    def start_consumer(self, name, module, *properties):
+        settings = (*FAST_START, "-Ddubbo.consumer.retries=0", "-Ddubbo.consumer.timeout=30000", *properties)
+        keys = KEYS_OF_3_2_BY_INTERFACE if name == "3.2-interface" else KEYS
+        return Consumer(self.processes, module, keys, *settings, name=name)
+
+    def set_share(self, value):
+        annotations = {"exports": "registration", "dubbo": "", "dubbo3": ""} | ({"traffic": value} if value else {})
+        self.api.service(annotations, ports=[{"name": "dubbo", "port": 20880}])
+
+    def create_pod(self, address):
+        """It is strict, as in the tutorial, so the bridge copies its Dubbo 3 instance."""
+        path = f"api/v1/namespaces/{self.api.namespace}/pods"
+        metadata = {"name": f"pod-{address}", "labels": {"app": "orders"}, "annotations": {"zoobridge.io/strict": "true"}}
+        spec = {"containers": [{"name": "orders", "image": "orders"}], "readinessGates": [{"conditionType": GATE}]}
+        pod = self.api.request("POST", path, json.dumps({"metadata": metadata, "spec": spec}).encode())
+        conditions = [{"type": kind, "status": "True"} for kind in ("ContainersReady", GATE, "Ready")]
+        pod["status"] = {"phase": "Running", "podIP": address, "conditions": conditions}
+        self.api.request("PUT", f"{path}/pod-{address}/status", json.dumps(pod).encode())
+        self.uids[address] = pod["metadata"]["uid"]
+
+    def set_pods(self, pods):
+        for address in set(pods) - self.pods:
+            self.create_pod(address)
+        self.api.ready(pods, names_pods=True, uids=self.uids)
+        for address in self.pods - set(pods):
+            self.api.request("DELETE", f"api/v1/namespaces/{self.api.namespace}/pods/pod-{address}?gracePeriodSeconds=0")
+        self.pods = set(pods)
+        eventually(
+            "exactly these pods are listed", lambda: {url["host"] for url in dubbo_urls(self.client)} - self.vms == self.pods
+        )
+
+    def set_vms(self, vms):
+        need("curl")
+        for address in self.vms ^ set(vms):
+            command = "online" if address in vms else "offline"
+            assert run("ip", "netns", "exec", address, "curl", "-s", "--noproxy", "*", f"127.0.0.1:22222/{command}") == "OK"
+        self.vms = set(vms)
+        self.wait_for_vms()
+
+    def wait_for_vms(self):
+        def are_registered():
+            by_interface = {url["host"] for url in dubbo_urls(self.client)}
+            by_application = {name.partition(":")[0] for name in children(self.client, "/services/orders")}
+            return by_interface - set(PODS) == by_application - set(PODS) == self.vms
+
+        eventually(f"exactly the VMs {self.vms} are registered", are_registered)
+
+    def expect(self, percent):
+        """Each consumer gives the pods this share, and none of its calls has failed."""
+        with ThreadPoolExecutor(len(self.consumers)) as threads:
+            shares = list(threads.map(lambda consumer: sample(consumer, percent, self.vms | self.pods), self.consumers))
+        results = ", ".join(f"{consumer.name}: {share:.1f}" for consumer, share in zip(self.consumers, shares))
+        print(f"{percent:.0f} % for {len(self.pods)} pods beside {len(self.vms)} VMs: {results}", flush=True)
+        for consumer in self.consumers:
+            consumer.check()
+
+    def release_at_zero(self, pods):
+        self.set_share("0%")
+        self.set_pods(pods)
+        self.expect(0)
+        assert not [consumer.name for consumer in self.consumers for key in consumer.keys if calls_of_pods(consumer.results(key))]
+
+    def shift(self, percent):
+        self.set_share(f"{percent}%")
+        self.expect(percent)
+
+    def lose_all_vms_at_zero(self):
+        """The pods have no instances until the bridge has seen that, so calls by application may fail meanwhile."""
+        by_application = [consumer for consumer in self.consumers if consumer.name.endswith(("application", "default"))]
+        for consumer in by_application:
+            consumer.require()
+        earlier = {(consumer, key): len(consumer.results(key)) for consumer in by_application for key in KEYS}
+        self.set_vms([])
+        eventually("they call the pods", lambda: all(consumer.results(key)[-1] in PODS for consumer, key in earlier))
+        for consumer in by_application:
+            failures = [sum(map(has_failed, consumer.results(key)[earlier[consumer, key] :])) for key in KEYS]
+            print(f"{consumer.name}: {failures} calls of each interface have failed, at ten a second")
+            # Dubbo may apply the empty list, and delay the next one.
+            assert max(failures) <= 2 * 10 * NOTIFICATION_SECONDS
+            consumer.require(*consumer.keys)
+
+    def warnings(self):
+        events = self.api.request("GET", f"api/v1/namespaces/{self.api.namespace}/events")["items"]
+        return [event["message"] for event in events if event["type"] == "Warning"]
+
+
+@pytest.mark.load_sensitive
+@pytest.mark.xdist_group("jvms")
+def test_a_pod_gets_no_calls_and_then_its_share(network, api, processes):
+    shop = Shop(network, processes, api, VMS[:1], PODS[:1], ["3.3-interface", "3.3-application"])
+    shop.release_at_zero(PODS[:1])
+    shop.shift(20)
+    assert not shop.warnings()
+
+
+@pytest.mark.long(name="traffic")
+def test_consumers_follow_each_step_while_pods_and_vms_come_and_go(network, api, processes):
+    shop = Shop(network, processes, api, VMS, PODS, CONSUMERS)
+    shop.release_at_zero(PODS[:2])
+    shop.shift(5)
+    shop.shift(50)
+
+    # With unchanged weights, the pods would get 75 %.
+    shop.set_vms(VMS[:1])
+    shop.set_pods(PODS)
+    shop.expect(50)
+    # And now 25 %.
+    shop.set_vms(VMS)
+    shop.set_pods(PODS[1:])
+    shop.expect(50)
+
+    shop.shift(100)
+    shop.shift(0)
+    assert not shop.warnings()
+
+    shop.lose_all_vms_at_zero()
+    shop.expect(100)
+    eventually("the team learns that the pods have taken over", shop.warnings)
+    shop.set_vms(VMS)
+    shop.expect(0)
+
+    # Dubbo 3 would keep the weight of an instance that merely loses this key.
+    shop.shift(5)
+    shop.set_share(None)
+    shop.expect(50)
