@@ -573,3 +573,8 @@
 - name: ignores-sibling-change
   violation: the shares have not converged
   scenario: {controllers: [shares], is-scripted: true, script: [[10, {user: replace-pods}, 0]]}
+
+# A rule is deleted while it is read back after a lost connection.
+- name: deletes-dirty-rules
+  violation: a rule is deleted
+  scenario: {controllers: [shares], is-scripted: true, script: [[10, reset, 1]]}

@@ -2,7 +2,7 @@
 //!
 //! - At each quiet point the weights give each Service its share, by interface and by application.
 //! - At each quiet point the rules exist that Dubbo 3 needs, and no bridge writes any more.
-//! - A Service at 0 % is never enabled while another one has ready pods, whatever the faults.
+//! - A Service at 0 % is never enabled while another one has ready pods, and keeps its rule, whatever the faults.
 //! - No instance ever loses its weight.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -248,6 +248,13 @@ impl Workload for Shares {
             let path = &change.path;
             if cluster.is_overdue(self.changed, PROMPT) {
                 return Err(format!("nothing has changed, and {path} is written"));
+            }
+            if change.after.is_none()
+                && commit.by.is_some()
+                && commit.closed.is_none()
+                && path.contains("a-standby")
+            {
+                return Err(format!("a rule is deleted although it is needed: {path}"));
             }
             let Some(after) = &change.after else { continue };
             if path.contains(STANDBY) && Listed::read(path, &after.data).is_enabled() {

@@ -12,6 +12,7 @@
 //! | is held and not desired, but its endpoint is ready and *undetermined*: its correct leaf is unknown | keeps it | A mistyped annotation unpublishes a Service. |
 //! | is held and not desired, and another owner waits for it | hands it over | Consumers miss it between a delete and a create. |
 //! | is a dirty member of a group | keeps it | A reconnect, which makes all leaves dirty, empties the group. |
+//! | is a dirty rule of a share | keeps it | A reconnect or an audit deletes it, and Dubbo 3 ignores the weights. |
 //! | is the new holder of a Lease, while the old one may exist unnoticed | postpones it | Consumers see two holders. |
 //!
 //! The resulting [`Draft`] is not final. `limit.rs` and `pending_creates.rs` may postpone more of it, before
@@ -26,6 +27,7 @@ use crate::model::{Known, ZnodePath};
 use crate::owner::Owner;
 use crate::publish::{Cause, Changes, Desired, KeepReason, KeptZnodes, diff};
 use crate::publisher::owned::Owned;
+use crate::traffic::is_rule;
 
 /// The changes of a plan before they are limited and recorded.
 #[derive(Debug)]
@@ -99,6 +101,7 @@ impl Ledger {
 
         // 3. Take back the changes that depend on something unknown.
         draft.keep_dirty_members(&dirty_members);
+        self.keep_dirty_rules(&mut draft.changes);
         if has_successions && self.await_old_holder(&draft, &dirty_members) {
             draft.postpone_leaves();
         }
@@ -121,6 +124,13 @@ impl Ledger {
         let held = self.owners.get(owner).into_iter().flat_map(|state| &state.leaves);
         let is_dirty = |path: &ZnodePath| self.leaves.get(path.key()).is_some_and(|leaf| leaf.dirty);
         held.map(CompactPath::expand).chain(desired.leaves.keys().cloned()).filter(is_dirty).collect()
+    }
+
+    /// A rule has no endpoint that the claim could make undetermined. Its read triggers another plan.
+    fn keep_dirty_rules(&self, changes: &mut Changes) {
+        if !failpoints::is_active("deletes-dirty-rules") {
+            changes.gone.retain(|path| !is_rule(path.name()) || self.is_settled(path));
+        }
     }
 
     /// Replaces what the owner's last plan has asked for. Afterwards `desired` has only the leaves that the owner may

@@ -163,8 +163,11 @@ impl Planner {
                 known.or_else(|| Provider::of_instance(&self.roots, path, mark))
             };
             let providers = paths.iter().filter_map(read).collect();
-            let is_pending =
-                paths.is_empty() && self.ledger.pending_creates(owner, directory).next().is_some();
+            // Only its next plan notes a lost leaf as missing.
+            let is_repairing =
+                !sibling.planned.is_empty() && self.ledger.has_lost(owner) && self.ledger.is_busy(owner);
+            let is_pending = paths.is_empty()
+                && (is_repairing || self.ledger.pending_creates(owner, directory).next().is_some());
             let listing = Some(SiblingListing { percent, providers, is_pending });
             if sibling.listing != listing
                 && !(sibling.listing.is_some() && failpoints::is_active("ignores-sibling-change"))
