@@ -295,7 +295,7 @@ def test_locations_beside_a_bridge(zoobridge, processes, api, server, monkeypatc
         assert printed["history"][0]["service"] == printed["services"][0]["name"] == "default/orders"
     assert json.loads(run(zoobridge, "explain", "orders", "-o", "json"))["service"] == "default/orders"
     assert run(zoobridge, "explain", "blue/a.Orders:1.0.0").startswith("a.Orders: ")
-    assert re.search("no Service default/order: .* similar: orders", attempt(zoobridge, "explain", "order").stderr)
+    assert re.search("no Service default/order .* similar: orders", attempt(zoobridge, "explain", "order").stderr)
 
     api.request("DELETE", f"{pods}/own?gracePeriodSeconds=0")
     eventually("a dead pod is recognized", lambda: "its pod has stopped" in str(dashboard.name("a.Orders")))

@@ -61,6 +61,15 @@ def test_explain_lists_crashed_pods_and_finds_their_service(api, tool):
     assert tool("explain", "pod/orders-1").startswith("pod/orders-1 does not request publication")
 
 
+def test_explain_lists_a_pending_pod_beside_ready_endpoints(api, tool):
+    api.service({"dubbo": INTERFACE, "port": "dubbo"})
+    api.ready(["10.244.0.1"])
+    path, metadata = "api/v1/namespaces/default/pods/orders-2", {"name": "orders-2", "labels": {"app": "orders"}}
+    api.apply(path, "v1", "Pod", metadata, spec={"containers": [{"name": "main"}]})
+    api.apply(f"{path}/status", "v1", "Pod", metadata, status={"phase": "Pending"})
+    assert "orders-2 - it is Pending" in " ".join(tool("explain", "orders").split())
+
+
 def test_commands_for_services_send_an_interface_to_explain(api, server, tool):
     api.service({"dubbo": INTERFACE, "port": "dubbo"})
     api.ready(["10.244.0.1"])
@@ -70,6 +79,10 @@ def test_commands_for_services_send_an_interface_to_explain(api, server, tool):
     history = tool("history", INTERFACE)
     assert history.startswith(advice) and "has written nothing" not in history
     assert tool("verify", INTERFACE, "--within=0s", code=3).startswith(f"note: {advice}")
+    key = f"eu/{INTERFACE}:1.0.0"
+    assert f"`zoobridge explain {key}`" in tool("history", key)
+    assert "`zoobridge explain`" in tool("verify", "pod/orders-1", "--within=0s", code=3)
+    assert "use pod/NAME" in tool("explain", "sts/orders", code=1)
     explained = tool("explain", INTERFACE)
     assert "default/orders" in explained and "history" in explained
 
@@ -97,6 +110,16 @@ def test_an_import_annotation_without_effect_gets_an_event_and_is_no_refusal(api
     api.service({"import": "legacy"})
     assert eventually("a Service that asks for nothing else has it too", lambda: warnings("billing")) == [message]
     assert tool("explain", "billing").startswith(message)
+
+
+def test_explain_says_that_an_import_has_no_instance_for_a_misspelled_service(zoobridge, api, server, tmp_path):
+    legacy = {"name": "legacy", "format": "curator", "root": "/services", "namespace": "default", "addresses": ["10.0.0.0/24"]}
+    config = tmp_path / "imports.yaml"
+    config.write_text(json.dumps({"zookeeper": {"connect": server.address}, "rules": [], "imports": [legacy]}))
+    Registry(server.address).instance("billing", "10.0.0.1")
+    api.name = "biling"
+    api.service({"import": "legacy"}, selector=None)
+    assert "no instance was found for it" in attempt(zoobridge, "explain", "biling", "--config", config).stdout
 
 
 def test_explain_shows_the_share_that_the_znodes_give(api, server, processes, tool):

@@ -73,7 +73,7 @@ enum Answer {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("there is no Service {0}")]
+#[error("there is no Service {0} (for a workload, use pod/NAME or deployment/NAME)")]
 struct NoService(ServiceKey);
 
 #[derive(Default, Serialize)]
@@ -102,6 +102,9 @@ pub(super) struct Explanation {
     /// Why its `zoobridge.io/import` has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) ineffective_import: Option<String>,
+    /// Whether it has a `zoobridge.io/import` that can have an effect.
+    #[serde(skip)]
+    pub(super) requests_import: bool,
 }
 
 #[derive(Serialize)]
@@ -369,6 +372,7 @@ fn explain(
         verdict,
         unready_pods,
         shares,
+        requests_import: requested_import.is_some() && ineffective_import.is_none(),
         ineffective_import,
     };
     Ok(explanation.into())
@@ -484,13 +488,16 @@ fn human(explanation: &Explanation) -> std::io::Result<()> {
 
 /// Explains a Service without any publication or refusal.
 fn explain_unpublished(
-    Explanation { service, verdict, unready_pods, .. }: &Explanation,
+    Explanation { service, verdict, unready_pods, requests_import, .. }: &Explanation,
 ) -> std::io::Result<()> {
     let why = if verdict.is_some() && !unready_pods.is_empty() {
         "has pods that are not ready, and publishes nothing. Check them with `kubectl describe pod` and `kubectl logs`:"
     } else if verdict.is_some() {
         "publishes nothing. With zoobridge.io/exports, check that its selector matches ready pods; otherwise it needs \
          the annotation of a format"
+    } else if *requests_import {
+        "has zoobridge.io/import, but no instance was found for it. Compare its name with the registered name, and check \
+         that the providers run"
     } else {
         "does not request publication, and no rule publishes it automatically. The annotations and registrations of \
          pods count only with zoobridge.io/exports on the Service"

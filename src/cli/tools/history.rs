@@ -17,7 +17,7 @@ use zoobridge_io::zookeeper::{Own, ServiceHash, read_last_expiry};
 
 use super::OneArgs;
 use super::observed::session;
-use super::selection::{Selected, advice_for_registered_name};
+use super::selection::Selected;
 use super::table::table;
 use crate::config::Config;
 
@@ -50,7 +50,7 @@ struct Entry {
 
 /// Reads only ZooKeeper, since the Service may no longer exist.
 pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
-    let Args { of: OneArgs { common, service }, since, last } = args;
+    let Args { of: OneArgs { common, service, advice }, since, last } = args;
     let Selected::Key(service) = service else {
         anyhow::bail!("bindings have a separate history; run `zoobridge config log BINDING`");
     };
@@ -64,7 +64,7 @@ pub(in crate::cli) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         Ok(history.split_off(first).into())
     };
     let is_whole = since == Timestamp::MIN;
-    common.each(&common.load()?, about, |entries| human(&service, is_whole, entries)).await
+    common.each(&common.load()?, about, |entries| human(&service, advice.as_deref(), is_whole, entries)).await
 }
 
 async fn history(service: &str, since: Timestamp, config: &Config) -> anyhow::Result<Vec<Entry>> {
@@ -121,10 +121,15 @@ async fn last_expiry_in_history(
     Ok(None)
 }
 
-fn human(service: &ServiceKey, is_whole: bool, history: &[Entry]) -> std::io::Result<()> {
+fn human(
+    service: &ServiceKey,
+    advice: Option<&str>,
+    is_whole: bool,
+    history: &[Entry],
+) -> std::io::Result<()> {
     if history.is_empty() {
-        if let Some(advice) = advice_for_registered_name(service) {
-            return super::terminal::line(&advice);
+        if let Some(advice) = advice {
+            return super::terminal::line(advice);
         }
         let why = if is_whole {
             "the bridge has written nothing for a Service of that name, or the record has been pruned; `zoobridge \

@@ -36,6 +36,9 @@ pub(in crate::cli) struct OneArgs {
     /// `configmap/NAMESPACE/NAME` and `secret/NAMESPACE/NAME` for bindings. With -n, leave out the namespace.
     #[arg(value_name = "[NAMESPACE/]SERVICE", value_parser = service)]
     pub(super) service: Selected,
+    /// What to run instead, if no Service can have this name.
+    #[arg(skip)]
+    pub(super) advice: Option<String>,
 }
 
 /// What a name on the command line stands for.
@@ -93,12 +96,10 @@ impl SomeArgs {
     /// Applies `-n`.
     pub(in crate::cli) async fn qualify(&mut self, namespace: Option<String>) -> anyhow::Result<()> {
         for selected in &mut self.services {
-            *selected = resolved(selected, namespace.as_deref()).await?;
-            if let Selected::Key(key) = selected
-                && let Some(advice) = advice_for_registered_name(key)
-            {
+            if let Some(advice) = advice_for_registered_name(selected) {
                 error_line(&format!("note: {advice}"))?;
             }
+            *selected = resolved(selected, namespace.as_deref()).await?;
         }
         self.within_namespace = namespace;
         Ok(())
@@ -156,19 +157,23 @@ impl SomeArgs {
 impl OneArgs {
     /// Applies `-n`.
     pub(in crate::cli) async fn qualify(&mut self, namespace: Option<&str>) -> anyhow::Result<()> {
+        self.advice = advice_for_registered_name(&self.service);
         self.service = resolved(&self.service, namespace).await?;
         Ok(())
     }
 }
 
 /// What to run instead, if no Service can have this name. It is then probably an interface or an address.
-pub(super) fn advice_for_registered_name(key: &ServiceKey) -> Option<String> {
-    if is_label(&key.name) || MemberSource::of(key).is_some() {
+fn advice_for_registered_name(typed: &Selected) -> Option<String> {
+    let Selected::Key(key) = typed else { return None };
+    if is_label(&key.name) || is_kind(&key.namespace) || MemberSource::of(key).is_some() {
         return None;
     }
+    // What looks like a namespace is the group of a Dubbo key.
+    let name = if key.namespace.is_empty() { key.name.to_string() } else { key.to_string() };
     // The name becomes part of a command that is meant to be copied.
-    let is_plain = key.name.chars().all(|c| c.is_ascii_alphanumeric() || "._-:".contains(c));
-    let argument = if is_plain { &*key.name } else { "NAME" };
+    let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || "._-:/".contains(c));
+    let argument = if is_plain { name.as_str() } else { "NAME" };
     Some(format!(
         "run `zoobridge explain {argument}` for the providers, Services and history of a registered name; this command \
          takes a Service, and none can be named {:?}",

@@ -25,16 +25,14 @@ pub(in crate::cli::tools) struct UnreadyPod {
     because: String,
 }
 
-/// Lists no pods for a Service that has endpoints, all of them ready.
+/// If a Service has endpoints and all are ready, it lists only the pending pods, which may have no endpoint yet.
 pub(super) async fn read(client: &Client, store: &Store, key: &ServiceKey) -> Vec<UnreadyPod> {
     let Some(service) = store.service(key).filter(|service| service.has_selector) else { return Vec::new() };
     let endpoints = || store.slices_of(key).flat_map(|(slice, _)| &slice.endpoints);
     let unready: BTreeSet<_> =
         endpoints().filter(|endpoint| !endpoint.conditions.ready).map(|endpoint| endpoint.ip).collect();
-    if unready.is_empty() && endpoints().next().is_some() {
-        return Vec::new();
-    }
-    list(client, service).await.unwrap_or_else(|error| {
+    let only_pending = unready.is_empty() && endpoints().next().is_some();
+    list(client, service, only_pending).await.unwrap_or_else(|error| {
         // Not every configuration gives the bridge this permission.
         tracing::debug!("cannot list the pods of {key}: {}", refused(&error));
         let because = "its EndpointSlice says so, and pods cannot be listed";
@@ -58,10 +56,13 @@ pub(super) fn print(pods: &[UnreadyPod]) -> io::Result<()> {
     table(["  UNREADY POD", "ADDRESS", "BECAUSE"], &Vec::from_iter(rows))
 }
 
-async fn list(client: &Client, service: &Service) -> kube::Result<Vec<UnreadyPod>> {
+async fn list(client: &Client, service: &Service, only_pending: bool) -> kube::Result<Vec<UnreadyPod>> {
     let api = Api::<Pod>::namespaced(client.clone(), &service.key.namespace);
     let selector = Vec::from_iter(service.selector.iter().map(|(name, value)| format!("{name}={value}")));
     let mut params = ListParams::default().labels(&selector.join(",")).limit(PAGE);
+    if only_pending {
+        params = params.fields("status.phase=Pending");
+    }
     let mut unready = Vec::new();
     loop {
         let page = api.list(&params).await?;

@@ -54,7 +54,8 @@ pub(super) fn problems(
     }
     // The members of groups have no namespace.
     for key in args.named_keys().filter(|key| !key.namespace.is_empty() && !existing.contains(key)) {
-        problems.failed.insert(key.clone(), ["there is no such Service".to_owned()].into());
+        let reason = "there is no such Service; `zoobridge explain` also takes a registered name or pod/NAME";
+        problems.failed.insert(key.clone(), [reason.to_owned()].into());
     }
     if let Some(namespace) =
         args.within_namespace.as_ref().filter(|_| args.services.is_empty() && existing.is_empty())
