@@ -227,6 +227,8 @@ def test_the_next_step_follows_a_move(zoobridge, processes, api, server, registr
     step_is("fixProblems")
     registry.provide("refunds", "10.0.0.2", "a.Refunds")
     step_is("stopOutside")
+    # Otherwise the machine would be the last provider below this root, and its removal an outage.
+    registry.provide("other", "10.0.0.3", "a.Orders", root="/prod")
     for only_on_the_machine in (
         lambda: registry.provide("orders", "10.0.0.1", "a.Orders", root="/prod"),
         lambda: registry.provide("orders", "10.0.0.1", "a.Orders", "&dubbo.tag=blue"),

@@ -146,7 +146,7 @@ impl Dashboard {
                 continue;
             };
             self.model_mut().problem_times.record(problems, now_ms());
-            self.model_mut().prune_departures(now_ms());
+            self.model_mut().prune_departures(&self.sources, now_ms());
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }

@@ -169,6 +169,7 @@ pub(crate) struct Transition {
     pub(crate) name: String,
     pub(crate) directory: ZnodePath,
     pub(crate) process: Arc<Process>,
+    pub(crate) offer: Arc<Offer>,
     pub(crate) has_left: bool,
 }
 
@@ -270,10 +271,11 @@ impl Registry {
             let after = self.providers_by_address(new.as_ref());
             for (these, others, has_left) in [(&before, &after, true), (&after, &before, false)] {
                 let different = these.iter().filter(|(key, _)| !others.contains_key(key));
-                self.transitions.extend(different.map(|(_, process)| Transition {
+                self.transitions.extend(different.map(|(_, provider)| Transition {
                     name: name.to_owned(),
                     directory: path.clone(),
-                    process: Arc::clone(process),
+                    process: Arc::clone(&provider.process),
+                    offer: Arc::clone(&provider.offer),
                     has_left,
                 }));
             }
@@ -320,14 +322,18 @@ impl Registry {
         self.offers.retain(|offer| Arc::strong_count(offer) > 1);
     }
 
-    /// The key also says whether a bridge publishes the address.
+    /// The key also says whether a bridge publishes the address, and has the version and the group.
     fn providers_by_address<'d>(
         &self,
         directory: Option<&'d Directory>,
-    ) -> BTreeMap<(&'d str, bool), &'d Arc<Process>> {
+    ) -> BTreeMap<(&'d str, bool, &'d str, &'d str), &'d Registration> {
         let providers = directory.into_iter().flat_map(|directory| &directory.providers);
-        let processes = providers.map(|provider| &provider.process);
-        processes.map(|process| ((process.address.as_str(), self.is_published(process)), process)).collect()
+        let entries = providers.map(|provider| {
+            let Registration { process, offer, .. } = provider;
+            let is_published = self.is_published(process);
+            ((process.address.as_str(), is_published, offer.version.as_str(), offer.group.as_str()), provider)
+        });
+        entries.collect()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use crate::departures::Scope;
 use crate::registry::{Change, Hidden, Transition};
 use crate::view::{Location, View};
 use crate::{Model, Sources};
@@ -42,14 +43,18 @@ impl Model {
     pub(crate) fn record_transitions(&mut self, sources: &Sources, now_ms: i64) {
         let transitions = std::mem::take(&mut self.registry.transitions);
         let view = View::new(self, sources, now_ms);
-        // All names of a process share one record.
+        // All names of a process with the same offer share one record.
         let mut records = HashMap::new();
-        for Transition { name, process, .. } in transitions.iter().filter(|transition| transition.has_left) {
-            records.entry(Arc::clone(process)).or_insert_with(|| Arc::new(view.departure(name, process)));
+        for Transition { name, process, offer, .. } in
+            transitions.iter().filter(|transition| transition.has_left)
+        {
+            records
+                .entry((Arc::as_ptr(process), Arc::as_ptr(offer)))
+                .or_insert_with(|| Arc::new(view.departure(name, process, offer)));
         }
         let reads_history = self.registry.last_record.is_some() && !self.registry.hides(Hidden::History);
-        for Transition { name, directory, process, has_left } in transitions {
-            let departure = records.get(&process).filter(|_| has_left);
+        for Transition { name, directory, process, offer, has_left } in transitions {
+            let departure = records.get(&(Arc::as_ptr(&process), Arc::as_ptr(&offer))).filter(|_| has_left);
             let is_published = self.registry.is_published(&process);
             let what = match departure {
                 Some(departure) if departure.location == Location::Published => "withdrawn by the bridge",
@@ -61,25 +66,27 @@ impl Model {
             if !(is_published && reads_history) {
                 self.registry.record(Change {
                     time_ms: now_ms,
-                    directory,
+                    directory: directory.clone(),
                     address: process.address.clone(),
                     what,
                     service: departure.and_then(|departure| departure.service.clone()),
                     application: Some(process.application.clone()),
                 });
             }
+            let scope = Scope { name, directory, version: offer.version.clone(), group: offer.group.clone() };
             match departure {
-                Some(departure) => self.departures.record(name, Arc::clone(departure)),
-                None => self.departures.record_arrival(&name, &process.address),
+                Some(departure) => self.departures.record(scope, Arc::clone(departure)),
+                None => self.departures.record_arrival(&scope, &process.address),
             }
         }
-        self.prune_departures(now_ms);
+        self.prune_departures(sources, now_ms);
     }
 
-    pub(crate) fn prune_departures(&mut self, now_ms: i64) {
-        self.departures.prune(now_ms, |name| {
-            self.registry.directories(name).iter().any(|directory| !directory.providers.is_empty())
-        });
+    pub(crate) fn prune_departures(&mut self, sources: &Sources, now_ms: i64) {
+        let mut departures = std::mem::take(&mut self.departures);
+        let view = View::new(self, sources, now_ms);
+        departures.prune(now_ms, |scope| view.has_ready_provider(scope));
+        self.departures = departures;
     }
 }
 

@@ -92,12 +92,13 @@ export const TEXTS = {
   "No percentage: some applications that have not started to move name no owner, and are missing here. Filter only by name to include them.": "不显示百分比：部分尚未开始迁移的应用未标明负责人，不在此列表中。只按名称筛选即可包含它们。",
   // Outages
   "Includes {0} that left within the last hour": "含最近一小时内下线的 {0}",
+  "All ready providers have left": "就绪的提供者已全部下线",
   "All providers have left": "提供者已全部下线",
   "Earlier": "更早",
   "The dashboard has not seen it begin": "仪表盘未观察到它何时开始",
   "Last provided by": "最后提供它的应用：",
   "Last providers": "最后的提供者",
-  "Of names that have none now": "这些服务名现已没有提供者",
+  "No ready provider replaces them": "没有就绪的提供者接替它们",
   "Left": "下线时间",
   "Owner: {0}": "负责人：{0}",
   // Shares
@@ -173,6 +174,7 @@ export const TEXTS = {
   "Solve the problems below before you move anything.": "请先解决下列问题，再继续迁移。",
   "Check that its callers' machines reach pods. Then release it to Kubernetes with the manifest below, and keep the VMs running.": "先确认调用方的机器能访问 Pod，再用下方的清单部署到 Kubernetes，并保持虚拟机运行。",
   "Its pods register themselves. Release it with the manifest below, and wait for `kubectl rollout status`.": "它的 Pod 仍在自注册。请用下方的清单发版，并等待 `kubectl rollout status` 完成。",
+  "Read below why no manifest can be written for it, and keep its providers running.": "请查看下方无法生成清单的原因，并保持其提供者运行。",
   "The providers outside the cluster have persistent znodes. Check whether they still run, and delete the znodes of those that do not.": "集群外的提供者使用持久节点。请确认它们是否仍在运行，并删除已停止者的节点。",
   "Keep the VMs running. No ready pod has one of their names, roots, protocols, versions, groups or tags, or a rule may keep calls away from the pods.": "请保持虚拟机运行：有些服务名、根路径、协议、版本、分组或标签还没有就绪的 Pod 提供，或者有规则可能使 Pod 收不到调用。",
   "Its pods are published in the roots that were read. Check that they get calls for each name, and then stop the providers outside the cluster, one at a time.": "在已读取的根路径中，它的 Pod 已发布。确认 Pod 的每个服务都收到调用后，再逐个停止集群外的提供者。",
@@ -272,6 +274,7 @@ export const MESSAGES = {
   "The imported Service reaches it only if all providers have a tag.": "只有所有提供者都带标签时，导入的 Service 才会访问它。",
   // Problems
   "Called by {0}, but {1} in /{2}.": "{0} 在调用它，但{1}（/{2}）。",
+  "The last provider of one version, group or root has left. Consumers that do not register may still call it.": "某个版本、分组或根路径的最后一个提供者已下线。未注册的消费者可能仍在调用它。",
   "Its last provider has left. Consumers that do not register may still call it.": "最后一个提供者已下线。未注册的消费者可能仍在调用它。",
   "For this key, {0}.": "对于该服务键，{0}。",
   "no provider is registered": "没有已注册的提供者",

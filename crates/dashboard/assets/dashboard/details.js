@@ -14,6 +14,7 @@ const STEPS = {
   removeShare: "No other provider is left, so its pods get all calls. If that is intended, remove `zoobridge.io/traffic` from its Service.",
   deploy: "Check that its callers' machines reach pods. Then release it to Kubernetes with the manifest below, and keep the VMs running.",
   publish: "Its pods register themselves. Release it with the manifest below, and wait for `kubectl rollout status`.",
+  withoutManifest: "Read below why no manifest can be written for it, and keep its providers running.",
   checkPersistent: "The providers outside the cluster have persistent znodes. Check whether they still run, and delete the znodes of those that do not.",
   completePods: "Keep the VMs running. No ready pod has one of their names, roots, protocols, versions, groups or tags, or a rule may keep calls away from the pods.",
   stopOutside: "Its pods are published in the roots that were read. Check that they get calls for each name, and then stop the providers outside the cluster, one at a time.",
@@ -24,6 +25,11 @@ const MAX_ADDRESSES = 3;
 
 const podCell = (pod) => make("td", { class: !pod && "zero" }, pod ? wrapped(pod) : "–");
 const calledFrom = ({ hostsOutside }) => hostsOutside && key("outside", t("Called from {0} outside the cluster", some(hostsOutside, "host")));
+
+function nextStep(data) {
+  const needsManifest = ["deploy", "publish"].includes(data.nextStep);
+  return needsManifest && data.manifest?.obstacle ? STEPS.withoutManifest : STEPS[data.nextStep];
+}
 
 export function details(data) {
   const { kind, name, status } = data;
@@ -39,7 +45,7 @@ export function details(data) {
     trail,
     heading(title, owners, directories),
     caveats,
-    data.nextStep && make("p", { id: "step", class: "notice" }, make("strong", {}, t("Next step:")), " ", sentence(t(STEPS[data.nextStep]))),
+    data.nextStep && make("p", { id: "step", class: "notice" }, make("strong", {}, t("Next step:")), " ", sentence(t(nextStep(data)))),
     kind !== "address" && importedAddresses(data),
     kind !== "address" && total(data.counts) && progress(data.counts, calledFrom(data.calls)),
     problems(data.problems),
@@ -95,7 +101,7 @@ function lastProviders({ lastProviders: rows }) {
     make("td", { class: !service && "zero" }, service ? link("service", service) : "–"),
   ];
   const headings = ["Left", "Application", "Address", "Location", "Pod", "Service"];
-  return rows.length && card("departed", t("Last providers"), dim(t("Of names that have none now")), table("departed", headings, rows, 4, cells));
+  return rows.length && card("departed", t("Last providers"), dim(t("No ready provider replaces them")), table("departed", headings, rows, 4, cells));
 }
 
 function warnings({ warnings: list, status }) {

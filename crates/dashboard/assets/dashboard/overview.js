@@ -126,7 +126,7 @@ function applicationTable(data, isComplete) {
       row.shares.length && [" ", badge("", t("Share {0}%", [...new Set([row.shares[0], row.shares.at(-1)])].join("–")))],
       row.unpublished && [" ", badge("warning", t("{0} not published", some(row.unpublished, "pod")))],
     ),
-    cell(total(counted(row)) ? gauge(counted(row)) : dim(withoutProviders(row)), total(row.departed) && make("small", { class: "bad" }, t("All providers have left"))),
+    cell(total(counted(row)) ? gauge(counted(row)) : dim(withoutProviders(row)), total(row.departed) && make("small", { class: "bad" }, total(row.providers) ? t("All ready providers have left") : t("All providers have left"))),
     columns.map((name) => number(COLUMNS[name][0], COLUMNS[name][1](row))),
   ];
   const filters = (hasLocations || option("stage")) && make("div", { class: "filters", role: "group", "aria-label": t("Progress") }, stages);

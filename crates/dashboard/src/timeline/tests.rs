@@ -87,7 +87,7 @@ fn a_name_without_consumers_is_a_problem_for_an_hour_and_remembered_for_a_day() 
     let overview = world.view(71).overview();
     assert!(overview.problems.is_empty() && overview.applications.is_empty());
     for (minute, remembered) in [(24 * 60, 2), (25 * 60, 0)] {
-        world.model.prune_departures(minute * MINUTE);
+        world.model.prune_departures(&world.sources, minute * MINUTE);
         assert_eq!(world.view(minute).explain("pay").unwrap().last_providers.len(), remembered);
     }
 }
@@ -111,7 +111,13 @@ fn departures_are_bounded_and_an_outage_is_forgotten_last() {
     world.register(0, "pay", 1..3);
     world.register(1, "pay", 0..0);
     world.register(2, "large", 1..2);
-    assert_eq!((world.model.departures.all().count(), world.model.departures.of("pay").count()), (50_000, 2));
+    assert_eq!(
+        (
+            world.model.departures.all().count(),
+            world.model.departures.all().filter(|one| one.process.application == "pay").count()
+        ),
+        (50_000, 2)
+    );
 }
 
 #[test]

@@ -64,9 +64,11 @@ impl<'m> View<'m> {
         let mut callers = Edges::new();
         let mut processes = HashSet::new();
         for (name, providers) in &selection.provided {
+            let departures = selection.departures.get(name).map_or(&[][..], Vec::as_slice);
             for consumer in self.consumers(name) {
                 if selection.has_whole_names
                     || providers.iter().any(|provider| provider.offer.serves(&consumer.offer))
+                    || departures.iter().any(|departure| departure.offer.serves(&consumer.offer))
                 {
                     processes.insert(&*consumer.process);
                     callers

@@ -43,7 +43,7 @@ pub struct Details {
     pub providers: Vec<Provider>,
     /// The shares of the calls to its names that `zoobridge.io/traffic` results in.
     pub shares: Vec<Share>,
-    /// The last providers of its names that have none now.
+    /// The last providers of each version, group and root of its names that has no ready one now, newest first.
     pub last_providers: Vec<LastProvider>,
     /// The names that it provides.
     pub names: Vec<NameRow>,
@@ -109,8 +109,8 @@ pub(super) struct Selection<'m> {
     pub(super) wanted: Option<Offer>,
     /// The pods that ask to be published as this application or name.
     pub(super) requesting_pods: BTreeSet<&'m str>,
-    /// Its last providers of the names that have none now.
-    departures: Vec<&'m Departure>,
+    /// Its last providers of each name that has any.
+    pub(super) departures: BTreeMap<&'m str, Vec<&'m Departure>>,
     /// The subject's own processes that consume.
     consumers: HashSet<&'m Process>,
 }
@@ -136,7 +136,7 @@ impl<'m> View<'m> {
         let (interface, wanted) =
             parse_key(typed).filter(|_| is_name && !self.names().contains(&typed)).unzip();
         let subject = interface.unwrap_or(typed);
-        let selection = Selection { wanted, ..self.select(kind, subject) };
+        let selection = self.select(kind, subject, wanted);
         let provided = &selection.provided;
         let mut keys: BTreeSet<&str> =
             provided.iter().flat_map(|(name, providers)| self.services_of(name, providers)).collect();
@@ -194,7 +194,9 @@ impl<'m> View<'m> {
             problems: self.problems_of(&selection),
             shares: self.shares(&selection, &providers),
             providers,
-            last_providers: last_provider_rows(&selection.departures),
+            last_providers: last_provider_rows(&Vec::from_iter(
+                selection.departures.values().flatten().copied(),
+            )),
             names: provided.keys().map(|name| self.name_row(name)).collect(),
             calls: self.calls(&selection, services.iter().any(|service| service.imported)),
             services,
@@ -204,14 +206,14 @@ impl<'m> View<'m> {
         details
     }
 
-    fn select(&self, kind: Kind, subject: &str) -> Selection<'m> {
+    fn select(&self, kind: Kind, subject: &str, wanted: Option<Offer>) -> Selection<'m> {
         let (host, port) = if kind == Kind::Address { parse_address(subject) } else { (None, None) };
         let is_selected = |process: &Process| match kind {
             Kind::Application => process.application == subject,
             _ => Some(&process.host) == host.as_ref() && (port.is_none() || port == process.port),
         };
         let has_whole_names = matches!(kind, Kind::Name | Kind::Service);
-        let mut selection = Selection { has_whole_names, host: host.clone(), ..Selection::default() };
+        let mut selection = Selection { has_whole_names, host: host.clone(), wanted, ..Selection::default() };
         selection.requesting_pods = match kind {
             Kind::Application => self.requesting_pods().remove(subject).unwrap_or_default(),
             Kind::Name => self.staged_pods(subject),
@@ -222,18 +224,26 @@ impl<'m> View<'m> {
             providers.retain(|provider| has_whole_names || is_selected(&provider.process));
             let mut departures = self.last_providers(name).to_vec();
             departures.retain(|departure| has_whole_names || is_selected(&departure.process));
+            // Other versions and groups than those of a key may belong to other teams.
+            let is_wanted =
+                |offer: &Offer| selection.wanted.as_ref().is_none_or(|wanted| offer.serves(wanted));
+            departures.retain(|departure| providers.is_empty() || is_wanted(&departure.offer));
             let belongs = match kind {
                 Kind::Service => self.services_of(name, &providers).contains(subject),
                 _ => name == subject || !providers.is_empty() || !departures.is_empty(),
             };
             if belongs {
-                selection
-                    .applications
-                    .extend(providers.iter().copied().map(|provider| provider.process.application.as_str()));
+                let current = providers
+                    .iter()
+                    .copied()
+                    .filter(|provider| departures.is_empty() || is_wanted(&provider.offer));
+                selection.applications.extend(current.map(|provider| provider.process.application.as_str()));
                 selection
                     .applications
                     .extend(departures.iter().map(|departure| departure.process.application.as_str()));
-                selection.departures.extend(departures);
+                if !departures.is_empty() {
+                    selection.departures.insert(name, departures);
+                }
                 selection.provided.insert(name, providers);
             }
         }
@@ -262,14 +272,16 @@ impl<'m> View<'m> {
         let mut problems =
             Vec::from_iter(names.into_iter().filter_map(|name| self.problem(name, &self.providers(name))));
         problems.retain(|problem| {
-            selection.provided.contains_key(problem.name.as_str())
+            let concerns_all = selection.has_whole_names || problem.last_applications.is_empty();
+            concerns_all && selection.provided.contains_key(problem.name.as_str())
                 || selection
                     .applications
                     .iter()
                     .any(|application| problem.applications.contains(*application))
         });
-        // Without any provider, the version and the group add nothing to a known problem.
-        let is_explained = problems.iter().any(|problem| !problem.last_applications.is_empty());
+        // A key adds nothing to a problem that names its last providers.
+        let is_explained = !selection.departures.is_empty()
+            && problems.iter().any(|problem| !problem.last_applications.is_empty());
         if let Some(wanted) = selection.wanted.as_ref().filter(|_| !is_explained) {
             problems.extend(selection.provided.keys().filter_map(|name| self.problem_of_key(name, wanted)));
         }

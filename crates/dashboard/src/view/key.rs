@@ -29,10 +29,15 @@ pub(super) fn parse_key(text: &str) -> Option<(&str, Offer)> {
 /// The known names in a line of a log, each with its first key in that line.
 pub(super) fn names_in_line(line: &str, is_name: impl Fn(&str) -> bool) -> BTreeMap<&str, Option<&str>> {
     let mut found = BTreeMap::new();
-    for word in line.split(|c: char| c.is_whitespace() || ",;()[]{}<>\"'=?&#".contains(c)) {
+    let is_separator = |c: char| !c.is_alphanumeric() && !".:/-_$*@+~%".contains(c);
+    // Chinese has no spaces around a name, but a name may also be Chinese.
+    let ascii_words = line.split(|c: char| is_separator(c) || !c.is_ascii());
+    for word in line.split(is_separator).chain(ascii_words) {
         let word = word.trim_end_matches(['.', ':']);
-        // The path of a URL is an interface, and what precedes it is no group.
-        let word = word.rsplit_once('/').filter(|_| word.contains("://")).map_or(word, |(_, path)| path);
+        let word = word.split_once("://").map_or(word, |(_, rest)| name_in_url(rest, &is_name));
+        // As in `service:a.Pay`. What precedes the first colon of a key has a dot.
+        let labelled = word.split_once(':').filter(|(label, _)| !label.contains('.') && !is_name(word));
+        let word = labelled.map_or(word, |(_, rest)| rest);
         let as_key = parse_key(word).map(|(interface, _)| (interface, Some(word)));
         let as_method = word.rsplit_once('.').map(|(interface, _)| (interface, None));
         let mut readings = [Some((word, None)), as_key, as_method].into_iter().flatten();
@@ -46,6 +51,14 @@ pub(super) fn names_in_line(line: &str, is_name: impl Fn(&str) -> bool) -> BTree
         found.retain(|name, _| name.contains('.'));
     }
     found
+}
+
+/// After the scheme, Spring Cloud has the name as the host. Dubbo has it as the path, and what precedes it is no group.
+fn name_in_url(url: &str, is_name: impl Fn(&str) -> bool) -> &str {
+    let host = url.split_once([':', '/']).map_or(url, |(host, _)| host);
+    let path = url.rsplit_once('/').map_or(url, |(_, path)| path);
+    let is_interface = path.contains('.') && is_name(path);
+    if is_name(host) && !is_interface { host } else { path }
 }
 
 #[cfg(test)]

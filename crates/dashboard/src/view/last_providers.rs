@@ -1,13 +1,15 @@
-//! Who provided a name that has no provider now.
+//! Who provided a version and group of a name that has no ready provider in its directory now.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use serde::Serialize;
+use zoobridge_core::model::Host;
 
 use super::{Counts, Location, View};
-use crate::departures::Departure;
-use crate::registry::{Process, Registers};
+use crate::departures::{Departure, SAME_OUTAGE_MS, Scope};
+use crate::registry::{Directory, Offer, Process, Registers, Registration};
 
 /// For this long, a problem counts as new, and a name without providers is one even without consumers.
 const RECENT_MS: i64 = 3_600_000;
@@ -32,12 +34,12 @@ pub struct LastProvider {
     pub service: Option<String>,
 }
 
-/// The last providers of each name that has none now.
+/// The last providers of each scope that has no ready one now, by name.
 pub(super) type LastProviderIndex<'m> = HashMap<&'m str, Vec<&'m Departure>>;
 
 impl<'m> View<'m> {
     /// The record of a provider that has just left a name.
-    pub(crate) fn departure(&self, name: &str, process: &Process) -> Departure {
+    pub(crate) fn departure(&self, name: &str, process: &Process, offer: &Arc<Offer>) -> Departure {
         let pod = self.pod_at(&process.host, process.port).map(|(_, key)| key);
         let location = match self.locate(process).0 {
             // It left because its pod has stopped.
@@ -49,6 +51,7 @@ impl<'m> View<'m> {
         Departure {
             time_ms: self.now_ms,
             process: process.clone(),
+            offer: Arc::clone(offer),
             location,
             pod: pod.map(str::to_owned),
             service: service.map(Arc::from),
@@ -59,14 +62,56 @@ impl<'m> View<'m> {
         self.now_ms - time_ms < RECENT_MS
     }
 
-    /// Empty if the name has a provider, or if the dashboard has seen none leave.
+    fn directory_of(&self, scope: &Scope) -> Option<&'m Directory> {
+        self.registry.directories(&scope.name).iter().find(|directory| directory.path == scope.directory)
+    }
+
+    pub(crate) fn has_ready_provider(&self, scope: &Scope) -> bool {
+        self.directory_of(scope).into_iter().flat_map(|directory| &directory.providers).any(|provider| {
+            provider.offer.version == scope.version
+                && provider.offer.group == scope.group
+                && self.is_ready(&scope.name, provider)
+        })
+    }
+
+    /// The version and the group of a mapped instance are unknown, so it may replace any provider.
+    fn has_ready_instance(&self, scope: &Scope) -> bool {
+        self.mapped_instances(&scope.name, self.directory_of(scope)).any(|instance| {
+            !self.has_left(&scope.name, &instance.process) && self.is_ready(&scope.name, instance)
+        })
+    }
+
+    /// Empty if a ready provider replaces each one that the dashboard has seen leave.
     pub(super) fn last_providers(&self, name: &str) -> &[&'m Departure] {
         self.last_provider_index().get(name).map_or(&[], Vec::as_slice)
     }
 
-    /// When the last provider of a name left.
-    pub(super) fn empty_since_ms(&self, name: &str) -> Option<i64> {
-        self.last_providers(name).iter().map(|departure| departure.time_ms).max()
+    /// The last providers that served a consumer with this version and group.
+    pub(super) fn last_providers_for(&self, name: &str, wanted: &Offer) -> Vec<&'m Departure> {
+        self.last_providers(name).iter().copied().filter(|departure| departure.offer.serves(wanted)).collect()
+    }
+
+    /// Whether a last provider has left recently, and not because its application has changed to another version.
+    pub(super) fn is_recent_loss(&self, departure: &Departure, providers: &[&Registration]) -> bool {
+        self.is_recent(departure.time_ms)
+            && !providers.iter().any(|provider| {
+                provider.process.application == departure.process.application
+                    && provider.offer.group == departure.offer.group
+                    && provider.offer.version != departure.offer.version
+            })
+    }
+
+    /// The providers that are still registered for names with last providers, and accept no calls.
+    pub(super) fn remaining_unready(&self) -> HashSet<(&'m str, &'m Host)> {
+        let mut unready = HashSet::new();
+        for name in self.last_provider_index().keys() {
+            for provider in self.providers(name) {
+                if !self.is_ready(name, provider) {
+                    unready.insert(provider.process.application_and_host());
+                }
+            }
+        }
+        unready
     }
 
     /// The last providers of the names that have recently lost all, by application.
@@ -74,7 +119,9 @@ impl<'m> View<'m> {
         let mut applications: HashMap<&str, Vec<&Departure>> = HashMap::new();
         for departures in self.last_provider_index().values() {
             if departures.iter().any(|departure| self.is_recent(departure.time_ms)) {
-                for departure in departures {
+                // Another version or group may have been retired long before.
+                for departure in departures.iter().filter(|one| self.is_recent(one.time_ms + SAME_OUTAGE_MS))
+                {
                     applications.entry(&departure.process.application).or_default().push(departure);
                 }
             }
@@ -85,8 +132,10 @@ impl<'m> View<'m> {
     pub(super) fn last_provider_index(&self) -> &LastProviderIndex<'m> {
         self.last_providers.get_or_init(|| {
             let mut index = LastProviderIndex::new();
-            for name in self.departures.names().filter(|name| self.providers(name).is_empty()) {
-                index.insert(name, self.departures.of(name).collect());
+            for (scope, departures) in self.departures.by_scope() {
+                if !self.has_ready_provider(scope) && !self.has_ready_instance(scope) {
+                    index.entry(scope.name.as_str()).or_default().extend(departures.iter().map(Arc::as_ref));
+                }
             }
             if index.values().flatten().any(|departure| is_instance(departure)) {
                 self.resolve_instances(&mut index);
@@ -116,7 +165,7 @@ impl<'m> View<'m> {
     }
 }
 
-/// One row for each application and address.
+/// One row for each application and address, newest first.
 pub(super) fn last_provider_rows(departures: &[&Departure]) -> Vec<LastProvider> {
     let mut oldest_first = departures.to_vec();
     oldest_first.sort_by_key(|departure| departure.time_ms);
@@ -125,7 +174,7 @@ pub(super) fn last_provider_rows(departures: &[&Departure]) -> Vec<LastProvider>
         latest.insert((departure.process.application_and_host(), departure.process.port), departure);
     }
     let rows =
-        latest.into_values().map(|Departure { time_ms, process, location, pod, service }| LastProvider {
+        latest.into_values().map(|Departure { time_ms, process, location, pod, service, .. }| LastProvider {
             time_ms: *time_ms,
             application: process.application.clone(),
             owner: process.team.clone(),
@@ -134,7 +183,9 @@ pub(super) fn last_provider_rows(departures: &[&Departure]) -> Vec<LastProvider>
             pod: pod.clone(),
             service: service.as_deref().map(str::to_owned),
         });
-    rows.collect()
+    let mut rows = Vec::from_iter(rows);
+    rows.sort_by_key(|row| Reverse(row.time_ms));
+    rows
 }
 
 pub(super) fn count_departures(departures: &[&Departure]) -> Counts {

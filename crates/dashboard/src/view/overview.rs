@@ -40,8 +40,8 @@ pub struct Application {
     pub name: String,
     /// Its providers.
     pub providers: Counts,
-    /// Its last providers, if all have left within the last hour. They are not in `providers`, but the page counts them,
-    /// so that an outage does not look like progress.
+    /// Its last providers, if all ready ones have left within the last hour. They are not in `providers`, but the page
+    /// counts them, so that an outage does not look like progress.
     pub departed: Counts,
     /// The number of names that it provides.
     pub names: usize,
@@ -122,6 +122,15 @@ impl<'m> View<'m> {
                 callers.entry(application).or_default().extend(processes);
             }
         }
+        for (name, departures) in self.last_provider_index() {
+            for alike in departures.chunk_by(|one, other| {
+                one.process.application == other.process.application && one.offer == other.offer
+            }) {
+                let served = self.consumers(name).filter(|consumer| alike[0].offer.serves(&consumer.offer));
+                let processes = served.map(|consumer| (Arc::as_ptr(&consumer.process), &*consumer.process));
+                callers.entry(alike[0].process.application.as_str()).or_default().extend(processes);
+            }
+        }
         for (application, row) in &mut rows {
             row.shares.sort_by(f64::total_cmp);
             row.shares.dedup();
@@ -160,6 +169,7 @@ impl<'m> View<'m> {
         for name in requesting.keys().chain(departures.keys()) {
             applications.entry(name).or_default();
         }
+        let unready = self.remaining_unready();
         let hidden = self.hidden_applications();
         let mut rows = BTreeMap::new();
         for (name, processes) in applications {
@@ -167,7 +177,12 @@ impl<'m> View<'m> {
             let pods =
                 processes.iter().filter_map(|process| Some(self.pod_at(&process.host, process.port)?.1));
             let providers = self.count(processes.iter().copied());
-            let departed = departures.remove(name).filter(|_| providers.total() == 0).unwrap_or_default();
+            let is_down = || {
+                processes.iter().all(|process| {
+                    process.port.is_none() || unready.contains(&process.application_and_host())
+                })
+            };
+            let departed = departures.remove(name).filter(|_| is_down()).unwrap_or_default();
             let pods = pods.chain(departed.iter().filter_map(|departure| departure.pod.as_deref()));
             let all = processes.iter().copied().chain(departed.iter().map(|departure| &departure.process));
             let owners = all.flat_map(|process| process.team.split(',')).map(str::trim);

@@ -68,20 +68,34 @@ impl View<'_> {
     /// The worst problem of a name with these providers.
     pub(super) fn problem(&self, name: &str, providers: &[&Registration]) -> Option<Problem> {
         let problem = |reason: &'static str, message: String, consumers: &[&Registration]| {
-            let affected = providers.iter().chain(consumers).map(|one| one.process.application.clone());
+            let lacks_provider = matches!(reason, "NoProvider" | "NoReadyProvider");
+            let mut last = self.last_providers(name).to_vec();
+            if !providers.is_empty() {
+                // Those of another version or group may have nothing to do with this problem.
+                last.retain(|departure| {
+                    let is_missed =
+                        || consumers.iter().any(|consumer| departure.offer.serves(&consumer.offer));
+                    lacks_provider && (self.is_recent_loss(departure, providers) || is_missed())
+                });
+            }
+            // An outage is no problem of those who still provide another version or group.
+            let involved =
+                providers.iter().filter(|provider| last.is_empty() || !self.is_ready(name, provider));
+            let affected = involved.chain(consumers).map(|one| one.process.application.clone());
             let services = self.service_index().requests.get(name).into_iter().flatten();
             let namespaces = services.map(|key| namespace_of(key).to_owned()).collect();
-            let last =
-                self.last_providers(name).iter().map(|departure| departure.process.application.clone());
-            let last_applications = BTreeSet::from_iter(last);
+            let last_applications =
+                BTreeSet::from_iter(last.iter().map(|departure| departure.process.application.clone()));
             Some(Problem {
                 reason,
                 name: name.to_owned(),
                 message,
                 applications: affected.chain(last_applications.iter().cloned()).collect(),
                 namespaces,
-                since_ms: self
-                    .empty_since_ms(name)
+                since_ms: last
+                    .iter()
+                    .map(|departure| departure.time_ms)
+                    .max()
                     .or_else(|| self.problem_times.since_ms(name, reason, self.now_ms)),
                 last_applications,
             })
@@ -119,7 +133,7 @@ impl View<'_> {
         let (reason, message) = self
             .empty_import(name)
             .or_else(|| self.unmet_request(name, providers))
-            .or_else(|| self.recent_loss(name))?;
+            .or_else(|| self.recent_loss(name, providers))?;
         problem(reason, message, &[])
     }
 
@@ -135,7 +149,7 @@ impl View<'_> {
             message: format!("For this key, {fault}."),
             applications: BTreeSet::new(),
             namespaces: BTreeSet::new(),
-            since_ms: self.empty_since_ms(name),
+            since_ms: self.last_providers_for(name, wanted).iter().map(|departure| departure.time_ms).max(),
             last_applications: BTreeSet::new(),
         })
     }
@@ -212,9 +226,15 @@ impl View<'_> {
 
     /// Many consumers do not register, so the loss of all providers is a problem by itself. It ends after a while, since
     /// the name may have been retired.
-    fn recent_loss(&self, name: &str) -> Option<(&'static str, String)> {
-        let message = "Its last provider has left. Consumers that do not register may still call it.";
-        self.is_recent(self.empty_since_ms(name)?).then(|| ("NoProvider", message.to_owned()))
+    fn recent_loss(&self, name: &str, providers: &[&Registration]) -> Option<(&'static str, String)> {
+        let message = if providers.is_empty() {
+            "Its last provider has left. Consumers that do not register may still call it."
+        } else {
+            "The last provider of one version, group or root has left. Consumers that do not register may still call it."
+        };
+        let is_lost =
+            self.last_providers(name).iter().any(|departure| self.is_recent_loss(departure, providers));
+        is_lost.then(|| ("NoProvider", message.to_owned()))
     }
 
     /// Whether what Services request must be in this registry.

@@ -109,7 +109,12 @@ impl<'m> View<'m> {
         if matches.is_empty() {
             matches = self.matching_pods(sought);
             if matches.is_empty() {
-                let found = names_in_line(sought, |word| names.binary_search(&word).is_ok());
+                let mut found =
+                    Vec::from_iter(names_in_line(sought, |word| names.binary_search(&word).is_ok()));
+                // An error also names the healthy service that made the call.
+                found.sort_by_cached_key(|(name, key)| {
+                    (self.problem(name, &self.providers(name)).is_none(), key.is_none())
+                });
                 matches.extend(found.into_iter().map(|(name, key)| self.name_match(name, key)));
             }
             truncated = matches.len() > MAX_MATCHES;
@@ -168,7 +173,12 @@ impl<'m> View<'m> {
 
     fn name_match(&self, name: &str, key: Option<&str>) -> Match {
         let current = self.providers(name).pop().map(|provider| &*provider.process);
-        let process = current.or_else(|| Some(&self.last_providers(name).last()?.process));
+        let departed =
+            key.and_then(parse_key).and_then(|(_, wanted)| self.last_providers_for(name, &wanted).pop());
+        let process = departed
+            .map(|departure| &departure.process)
+            .or(current)
+            .or_else(|| Some(&self.last_providers(name).last()?.process));
         Match {
             kind: Kind::Name,
             name: name.to_owned(),
@@ -180,7 +190,8 @@ impl<'m> View<'m> {
 
     /// A pod leads to its application, or else to its Service, or else to its address.
     fn matching_pods(&self, sought: &str) -> Vec<Match> {
-        let mut pattern = Pattern::new(sought.strip_prefix("pod/").unwrap_or(sought));
+        let name = ["pod/", "pods/", "po/"].into_iter().find_map(|kind| sought.strip_prefix(kind));
+        let mut pattern = Pattern::new(name.unwrap_or(sought));
         let departed = self.departures.all().filter_map(|departure| departure.pod.as_ref());
         let mut keys =
             Vec::from_iter(self.cluster.pods.all.keys().chain(departed).filter(|key| pattern.matches(key)));

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use serde::Serialize;
 
-use super::View;
+use super::{View, namespace_of};
 use crate::cluster::Slice;
 use crate::registry::Registration;
 
@@ -106,7 +106,17 @@ impl<'m> View<'m> {
         };
         let requesting = index.requests.get(name).into_iter().flatten().copied().find(has_pod);
         let selecting = || pod.ips.iter().find_map(|ip| index.by_pod.get(ip)?.first().copied());
-        requesting.or(pod.service.as_deref()).or_else(selecting)
+        // A deleted pod leaves its EndpointSlice before it leaves the registry.
+        let only_candidate = || {
+            let mut candidates = index
+                .requests
+                .get(name)?
+                .iter()
+                .copied()
+                .filter(|service| namespace_of(service) == namespace_of(pod_key));
+            candidates.next().filter(|_| candidates.next().is_none())
+        };
+        requesting.or(pod.service.as_deref()).or_else(selecting).or_else(only_candidate)
     }
 
     /// The existing Services that may publish what a pod requests.
