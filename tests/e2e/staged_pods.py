@@ -12,6 +12,7 @@ from framework.kubernetes import StandInApi
 
 GATE = "zoobridge.io/registered"
 LABEL = "zoobridge.io/service"
+PORTS = [{"name": "dubbo", "port": 20880, "protocol": "TCP"}]
 
 
 def register(client: KazooClient, root: str, name: str, address: str) -> str:
@@ -46,7 +47,10 @@ class StagedPods:
         name = f"{application}-zk"
         annotations = {f"zoobridge.io/{key}": value for key, value in {"exports": "registration", "dubbo": "", **more}.items()}
         self.api.apply(f"api/v1/namespaces/{namespace}", "v1", "Namespace", {"name": namespace})
-        metadata, spec = {"name": name, "annotations": annotations}, {"clusterIP": "None", "selector": {LABEL: name}}
+        metadata, spec = (
+            {"name": name, "annotations": annotations},
+            {"clusterIP": "None", "selector": {LABEL: name}, "ports": PORTS},
+        )
         self.api.apply(f"api/v1/namespaces/{namespace}/services/{name}", "v1", "Service", metadata, spec=spec)
         self.services[namespace, name] = None
 
@@ -110,7 +114,9 @@ class StagedPods:
                 labels = {"kubernetes.io/service-name": name, "endpointslice.kubernetes.io/managed-by": self.api.manager}
                 path = f"apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices/{name}"
                 metadata = {"name": name, "labels": labels}
-                self.api.apply(path, "discovery.k8s.io/v1", "EndpointSlice", metadata, addressType="IPv4", endpoints=wanted)
+                self.api.apply(
+                    path, "discovery.k8s.io/v1", "EndpointSlice", metadata, addressType="IPv4", endpoints=wanted, ports=PORTS
+                )
                 self.services[namespace, name] = wanted
         return all(pod.is_ready for pod in self.pods.values())
 

@@ -27,6 +27,9 @@ RULE = {
 UNPAGED = {
     "partial.Other": "All pods lose some of their names, and keep others",
     "unmarked.Api": "A release is neither strict, staged nor selected, and does not register",
+    "disabled.Api": "All pods register as disabled",
+    "firstmove.Api": "The first pods of a new or renamed Service replace all others, and do not register",
+    "ungated.Api": "The Service is deleted, and its pods are neither gated nor staged",
 }
 
 
@@ -123,6 +126,11 @@ def test_the_events_of_a_month(processes, api, server):
     pods = {name: application(name) for name in names.split()}
     pods |= {name: application(name, interfaces="Api Other") for name in ("partial", "dropped")}
     pods |= {name: application(name, count) for name, count in (("lostone", 3), ("lostall", 3), ("lostonly", 1), ("offline", 1))}
+    pods |= {name: application(name, 1) for name in ("mixed", "disabled")}
+    other_workload = shop.start("mixed", interfaces="Other")
+    pods["firstmove"] = application("firstmove", root="/dubbo", has_gate=False, labels={}, annotations={})
+    shop.service("ungated", exports="service", dubbo="ungated.Api")
+    shop.start("ungated", root=None, has_gate=False)
     application("deleted", namespace="pay")
     shop.service("standby", traffic="0%")
     shop.start("standby")
@@ -151,22 +159,28 @@ def test_the_events_of_a_month(processes, api, server):
     release("rollback", root="/dubbo", has_gate=False, labels={}, annotations={})
     release("unmarked", root=None, has_gate=False, labels={}, annotations={})
     release("typo", root="/stageing/dubbo")
+    release("firstmove", root="/stageing/dubbo")
     release("dropped")
     shop.start("dropped", interfaces="")
     for pod in pods["retired"] + pods["unlabelled"]:
         shop.stop(pod)
     shop.start("unlabelled", name="renamed-1", labels={LABEL: "renamed-zk"})
+    shop.start("retired-report")
     application("consumer", interfaces="")
     application("unlisted", namespace="newteam")
     slow = [*application("slowfirst", 1, root=None), shop.start("slowpod", root=None)]
     shop.delete_service("withvm")
-    for pod in (pods["lostone"][0], *pods["lostall"], *pods["lostonly"], *pods["offline"]):
+    shop.delete_service("ungated")
+    enabled = pods["disabled"][0].znodes.pop()
+    client.create(f"{enabled}%26disabled%3Dtrue", ephemeral=True)
+    client.delete(enabled)
+    for pod in (other_workload, pods["lostone"][0], *pods["lostall"], *pods["lostonly"], *pods["offline"]):
         shop.unregister(pod)
     for pod in pods["partial"]:
         client.delete(pod.znodes.pop())
     for name in ("vm.Stops", "vm.Laptop", "vm.Moved", "listed.Api"):
         client.delete(vms[name])
-    for name, address in (("vm.Laptop", "192.168.1.20"), ("vm.Moved", "10.21.0.1"), ("listed.Api", "10.21.0.2")):
+    for name, address in (("vm.Laptop", "127.0.0.1"), ("vm.Moved", "10.21.0.1"), ("listed.Api", "10.21.0.2")):
         register(client, "/dubbo", name, address)
 
     until("the first page", lambda: alertmanager.pages)
@@ -174,7 +188,8 @@ def test_the_events_of_a_month(processes, api, server):
     prometheus.wait_for_data('count_over_time(zoobridge_service_not_served{service_name="slowfirst-zk"}[1h]) > 150')
     for pod in slow:
         shop.register(pod)
-    warnings = {f"shop/{name}-zk" for name in ("job", "ungatedjob", "stopped", "dropped", "consumer", "withvm")} | {"shop/*"}
+    warned = "job ungatedjob stopped dropped consumer withvm firstmove retired-report"
+    warnings = {f"shop/{name}-zk" for name in warned.split()} | {"shop/*"}
     until("the second team's page", lambda: any(receiver == "pay-on-call" for receiver, *_ in alertmanager.pages))
     until("all warnings", lambda: reported(ports[0], "warning") >= warnings)
     assert reported(ports[0], "warning") == warnings
@@ -186,14 +201,13 @@ def test_the_events_of_a_month(processes, api, server):
     assert "disabled%3Dtrue" in str(children(reader, "/dubbo/standby.Api/providers"))
     table = (ROOT / "docs/concepts/verdict.md").read_text().split("| Loss without a page |")[1].split("\n\n")[0]
     assert [row.split("|")[1].strip() for row in table.splitlines()[2:]] == list(UNPAGED.values())
-    metadata = [api.request("GET", running[name].path)["metadata"] for name in lost - set(UNPAGED)]
-    outages = {f"{pod['namespace']}/{pod['labels'][LABEL]}" for pod in metadata}
+    outages = {f"{running[name].namespace}/{name.split('.')[0]}-zk" for name in lost - set(UNPAGED)}
     # The consumers of an import read its Service.
     for item in api.request("GET", "api/v1/namespaces/default/services")["items"]:
         if item["metadata"]["name"].startswith("listed"):
             outages.add(f"default/{item['metadata']['name']}")
     print("lost:", sorted(lost), "pages:", *alertmanager.pages, sep="\n")
-    assert len(outages) == 6
+    assert len(outages) == 7
     assert reported(ports[0], "outage") == outages
     assert "lost its registration" in attempt(zoobridge(), "explain", "shop/lostall-zk", "--config", config).stdout
 
@@ -209,16 +223,22 @@ def test_the_events_of_a_month(processes, api, server):
 
 
 @pytest.mark.parametrize(
-    ("second", "formats", "paths"),
+    ("second", "rule", "paths"),
     [
-        ("ensemble", ["curator", "dubbo"], {}),
-        pytest.param("ensemble", ["curator"], {}, marks=pytest.mark.long(name="paging")),
-        pytest.param("ensemble", ["curator"], {"staging": "/staging"}, marks=pytest.mark.long(name="paging")),
-        pytest.param("installation", ["curator"], {}, marks=pytest.mark.long(name="paging")),
-        pytest.param("installation", ["curator"], {"staging": "/staging"}, marks=pytest.mark.long(name="paging")),
+        ("ensemble", {"formats": ["curator", "dubbo"]}, {}),
+        pytest.param("ensemble", {"formats": ["curator"]}, {}, marks=pytest.mark.long(name="paging")),
+        pytest.param("ensemble", {"formats": ["curator"]}, {"staging": "/staging"}, marks=pytest.mark.long(name="paging")),
+        pytest.param(
+            "ensemble",
+            {"formats": ["dubbo"], "namespaces": ["pay"]},
+            {"staging": "/staging"},
+            marks=pytest.mark.long(name="paging"),
+        ),
+        pytest.param("installation", {"formats": ["curator"]}, {}, marks=pytest.mark.long(name="paging")),
+        pytest.param("installation", {"formats": ["curator"]}, {"staging": "/staging"}, marks=pytest.mark.long(name="paging")),
     ],
 )
-def test_a_staged_application_beside_a_second(processes, api, server, second, formats, paths):
+def test_a_staged_application_beside_a_second(processes, api, server, second, rule, paths):
     other = Server(processes, "ours", "maxSessionTimeout=40000", name="other").start()
     shop = StagedPods(api, connect(server.address))
     shop.service("orders")
@@ -226,11 +246,11 @@ def test_a_staged_application_beside_a_second(processes, api, server, second, fo
     shop.sync()
     if second == "ensemble":
         legacy = {"name": "legacy", "zookeeper": {"connect": other.address}, "paths": paths}
-        rules = [RULE, {"formats": formats, "ensembles": ["legacy"]}]
+        rules = [RULE, rule | {"ensembles": ["legacy"]}]
         config = start_bridge(processes, "first", server, ensembles=[legacy], rules=rules)
     else:
         keys = {"cluster": "second", "leaderElection": {"lease": "second"}, "sessions": {"secret": "second"}}
-        config = start_bridge(processes, "second", other, paths=paths, rules=[{"formats": formats}], **keys)
+        config = start_bridge(processes, "second", other, paths=paths, rules=[rule], **keys)
         eventually("the second installation refuses the pod", lambda: "Refused" in str(api.request("GET", "api/v1/pods")))
         start_bridge(processes, "first", server)
     processes.wait("first", "the gate opens", shop.sync)

@@ -5,13 +5,17 @@ use kube::api::DeleteParams;
 use serde_json::json;
 
 use super::setup::{Application, SERVICE, staging};
-use crate::world::eventually;
+use crate::world::{eventually, leaves};
 
 /// The cases wait for the grace period together.
 #[tokio::test]
 async fn an_outage_is_that_callers_have_lost_all_providers() {
     tokio::join!(
         Box::pin(a_lost_registration()),
+        Box::pin(a_lost_registration_beside_a_workload_with("shop.Published")),
+        Box::pin(a_lost_registration_beside_a_workload_with("bank.Refused")),
+        Box::pin(a_lost_registration_after_another_name_was_revoked()),
+        Box::pin(a_wrong_staging_root_after_self_registration()),
         Box::pin(a_deleted_service()),
         Box::pin(a_wrong_staging_root_beside_a_vm()),
         Box::pin(a_wrong_label()),
@@ -28,6 +32,43 @@ async fn a_lost_registration() {
     application.until_series(SERVICE, "registration-lost", "outage").await;
     application.replace_provider(&staging()).await;
     application.until_metric(0.0).await;
+}
+
+async fn a_lost_registration_beside_a_workload_with(name: &str) {
+    let application = Application::start(&staging()).await;
+    application.add_workload(name).await;
+    application.take_offline("/staging/dubbo").await;
+    eventually(async || application.verdict().await["cause"] == "registration-lost").await;
+    let application = application.with_configuration(&staging()).await;
+    application.until_series(SERVICE, "registration-lost", "outage").await;
+}
+
+async fn a_lost_registration_after_another_name_was_revoked() {
+    let mut setup = staging();
+    let application = Application::start(&setup).await;
+    let revoked = application.stage("shop.B", &application.address()).await;
+    eventually(async || !leaves(&application.session, "/dubbo/shop.B/providers").await.is_empty()).await;
+    setup["config"]["rules"][0]["names"] = json!(["shop.A"]);
+    let application = application.with_configuration(&setup).await;
+    eventually(async || leaves(&application.session, "/dubbo/shop.B/providers").await.is_empty()).await;
+    application.session.delete(&revoked, -1).await.unwrap();
+    application.take_offline("/staging/dubbo").await;
+    application.until_series(SERVICE, "registration-lost", "outage").await;
+    application.start_vm("").await;
+    assert_eq!(application.verdict().await["state"], "unknown", "the revoked name is no outage");
+}
+
+/// The bridge has never published the Service.
+async fn a_wrong_staging_root_after_self_registration() {
+    let mut setup = staging();
+    setup["roots"] = json!(["/dubbo"]);
+    let mut application = Application::start(&setup).await;
+    // Only a later pod has a closed gate, which shows when the bridge has found its registration.
+    application.replace_provider(&setup).await;
+    application.until_gate("True", "").await;
+    setup["roots"] = json!(["/stagnig/dubbo"]);
+    application.replace_provider(&setup).await;
+    application.until_series(SERVICE, "not-registered", "outage").await;
 }
 
 /// Neither the leader nor the pod has seen the Service published.
@@ -58,5 +99,5 @@ async fn a_wrong_label() {
     let mut setup = staging();
     setup["pod"]["labels"]["zoobridge.io/service"] = "odrers-zk".into();
     application.replace_provider(&setup).await;
-    application.until_series("odrers-zk", "not-selected", "outage").await;
+    application.until_series(SERVICE, "not-selected", "outage").await;
 }

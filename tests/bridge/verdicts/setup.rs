@@ -199,6 +199,29 @@ impl Application {
         self.api::<EndpointSlice>().patch(SERVICE, &apply, &Patch::Apply(slice)).await.unwrap();
     }
 
+    /// Stages an interface at this address. Returns its path.
+    pub(super) async fn stage(&self, name: &str, address: &str) -> String {
+        let path = format!("/staging/dubbo/{name}/providers/dubbo%3A%2F%2F{address}%3A20880%2F{name}");
+        create(&self.session, &path, "", CreateMode::Ephemeral).await;
+        path
+    }
+
+    /// Adds a ready endpoint of another workload to the Service, which stages only this interface.
+    pub(super) async fn add_workload(&self, name: &str) {
+        let slices = self.api::<EndpointSlice>();
+        let mut slice = slices.get(SERVICE).await.unwrap();
+        let endpoint = json!({
+            "addresses": ["10.0.1.1"], "conditions": {"ready": true, "serving": true},
+            "targetRef": {"kind": "Pod", "name": "other-0", "uid": "other-0"},
+        });
+        slice.endpoints.push(from_value(endpoint).unwrap());
+        slices
+            .patch(SERVICE, &PatchParams::default(), &Patch::Merge(json!({"endpoints": slice.endpoints})))
+            .await
+            .unwrap();
+        self.stage(name, "10.0.1.1").await;
+    }
+
     /// Whether a caller finds the current provider.
     pub(super) async fn is_found(&self) -> bool {
         let Some(service) = &self.imported else {

@@ -131,9 +131,11 @@ impl Verdicts {
         let known: HashMap<PodId, _> =
             unselected.iter().map(|running| (running.id, running.pod)).chain(listed).collect();
 
-        let checks = self.outage_checks(&all, &known, planner);
-        let publishers = checks.iter().map(|check| check.publisher.clone()).collect();
-        planner.expire_former_directories(store, publishers, now);
+        self.move_to_former_publishers(&mut all, &known, planner);
+        let checks: BTreeSet<_> =
+            all.iter().filter_map(|(key, providers)| planner.outage_check(key, providers)).collect();
+        let checked = checks.iter().map(|check| check.service.clone()).collect();
+        planner.expire_former_directories(store, checked, now);
         let due_checks = self.outages.take_due(checks, now);
         let confirmed = self.outages.results().filter(|(_, is_outage)| **is_outage);
         let outages: BTreeSet<_> = confirmed.map(|(check, _)| &check.service).collect();
@@ -156,34 +158,34 @@ impl Verdicts {
         due_pods.into_iter().map(Lookup::Pods).chain(due_checks.into_iter().map(Lookup::Outage)).collect()
     }
 
-    /// The checks for all Services that may have an outage. `pods` are those that no plan has.
-    fn outage_checks(
+    /// Lists pods that have lost the label of their Service under that Service, so that the alert names it. `pods` are
+    /// those that no plan has.
+    fn move_to_former_publishers(
         &self,
-        all: &BTreeMap<ServiceKey, Providers>,
+        all: &mut BTreeMap<ServiceKey, Providers>,
         pods: &HashMap<PodId, &GatedPod>,
         planner: &Planner,
-    ) -> BTreeSet<OutageCheck> {
+    ) {
         let mut staged = HashMap::new();
         for (lookup, found) in self.pods.results() {
             staged.extend(found.keys().map(|id| (id, lookup.directories.as_slice())));
         }
-        let mut checks = BTreeSet::new();
-        for (key, providers) in all {
-            if let Some(check) = planner.outage_check(key, key, providers) {
-                checks.insert(check);
-                continue;
-            }
-            let unselected = providers.iter().filter(|(_, provider)| {
-                matches!(provider.cause(), Some(Cause::NotSelected | Cause::OnlyStaged(_)))
-            });
-            let publishers = unselected.filter_map(|(id, _)| {
-                planner.former_publisher(&pods.get(id)?.key, staged.get(id).copied().unwrap_or_default())
-            });
-            for publisher in BTreeSet::from_iter(publishers) {
-                checks.extend(planner.outage_check(key, &publisher, providers));
+        let mut moves = Vec::new();
+        for (key, providers) in all.iter().filter(|(key, _)| !planner.was_found(key)) {
+            for (id, provider) in providers {
+                let directories = staged.get(id).copied().unwrap_or_default();
+                if matches!(provider.cause(), Some(Cause::NotSelected | Cause::OnlyStaged(_)))
+                    && let Some(pod) = pods.get(id)
+                    && let Some(publisher) = planner.former_publisher(&pod.key, directories)
+                {
+                    moves.push((*id, key.clone(), publisher));
+                }
             }
         }
-        checks
+        for (id, listed_under, publisher) in moves {
+            let entry = all.get_mut(&listed_under).and_then(|providers| providers.remove_entry(&id));
+            all.entry(publisher).or_default().extend(entry);
+        }
     }
 
     pub(super) fn looked_up(&mut self, result: LookupResult, now: Duration) {

@@ -80,6 +80,11 @@ impl Comparison {
         !self.registrations.at(ip).is_empty() || self.registrations.unusable_at(ip).next().is_some()
     }
 
+    /// What is registered at this address.
+    pub(crate) fn exports_at(&self, ip: IpAddr) -> impl Iterator<Item = &Export> {
+        self.registrations.at(ip).iter().map(|one| &*one.export)
+    }
+
     /// Whether a full read has looked for this address.
     pub(crate) fn is_searched(&self, ip: IpAddr) -> bool {
         self.registrations.is_complete()

@@ -302,6 +302,11 @@ impl Exports {
         self.self_registered.get(key).is_some_and(|all| all.values().any(|other| *other == pod))
     }
 
+    /// The addresses of such pods.
+    pub(super) fn self_registered_addresses(&self, key: &ServiceKey) -> impl Iterator<Item = IpAddr> {
+        self.self_registered.get(key).into_iter().flat_map(BTreeMap::keys).copied()
+    }
+
     /// See [`Tracker::ignored`].
     pub(super) fn ignored(
         &self,

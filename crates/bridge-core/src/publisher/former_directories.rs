@@ -1,6 +1,6 @@
-//! Records where a Service was published, from the moment when its last known good request no longer says so: after
-//! its deletion, or when its pods have no exports left. Only the verdict reads these records, to tell an outage from a
-//! Service that callers have never found. A healthy Service has none.
+//! Records where callers have found the pods of a Service, if its last known good request does not say so: after its
+//! deletion, when its pods have lost their exports, or while they register themselves. Only the verdict reads these
+//! records, to tell an outage from a Service that callers have never found. A Service that is fully published has none.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -53,14 +53,13 @@ impl FormerDirectories {
         self.services.keys()
     }
 
-    /// The directories in the request of a Service have changed.
-    pub(super) fn replaced(&mut self, key: &ServiceKey, before: BTreeSet<String>, after: &BTreeSet<String>) {
-        if !after.is_empty() {
-            // The Service is published, so it has dropped any other name on purpose.
+    /// Replaces the record of a Service, or deletes it if there are no directories.
+    pub(super) fn set(&mut self, key: &ServiceKey, directories: BTreeSet<String>) {
+        if directories.is_empty() {
             self.remove(key);
-        } else if !before.is_empty() {
-            self.changed.insert(record_key(FORMER, key), json(&before));
-            self.services.insert(key.clone(), Former { directories: before, unused_since: None });
+        } else if self.get(key) != Some(&directories) {
+            self.changed.insert(record_key(FORMER, key), json(&directories));
+            self.services.insert(key.clone(), Former { directories, unused_since: None });
         }
     }
 
@@ -81,7 +80,7 @@ impl FormerDirectories {
         std::mem::take(&mut self.changed)
     }
 
-    fn remove(&mut self, key: &ServiceKey) {
+    pub(super) fn remove(&mut self, key: &ServiceKey) {
         if self.services.remove(key).is_some() {
             self.changed.insert(record_key(FORMER, key), None);
         }
@@ -93,15 +92,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_lasts_from_the_loss_of_all_directories_until_it_is_unused() {
+    fn a_record_is_written_once_and_lasts_until_it_is_unused() {
         let key = ServiceKey::new("shop", "orders");
         let paths = |text: &str| BTreeSet::from_iter(text.split_whitespace().map(str::to_owned));
         let mut former = FormerDirectories::default();
-        former.replaced(&key, paths("/a /b"), &paths("/a"));
-        assert!(former.take_records().is_empty());
-        former.replaced(&key, paths("/a"), &paths(""));
-        former.replaced(&key, paths(""), &paths(""));
+        former.set(&key, paths("/a"));
         let records = former.take_records().into_iter().map(|(key, data)| (key, data.unwrap())).collect();
+        former.set(&key, paths("/a"));
+        assert!(former.take_records().is_empty());
         let deletion = BTreeMap::from([(record_key(FORMER, &key), None)]);
 
         let mut successor = FormerDirectories::stored(&records);
@@ -112,7 +110,7 @@ mod tests {
         successor.expire(&[].into(), 3 * RETENTION);
         assert_eq!(successor.take_records(), deletion);
 
-        former.replaced(&key, paths(""), &paths("/c"));
+        former.set(&key, paths(""));
         assert_eq!(former.take_records(), deletion);
     }
 }

@@ -358,8 +358,6 @@ impl PublishGuard {
         }
         let before = self.last_good(key);
         let is_new = last_good.is_none_or(|now| !before.has_same_request(now));
-        let directories = last_good.cloned().unwrap_or_default().directories();
-        self.former_directories.replaced(key, before.directories(), &directories);
         self.changed.insert(record_key(SERVICES, key), record.clone());
         match record {
             None => self.last_good.remove(key),

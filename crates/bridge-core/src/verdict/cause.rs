@@ -11,7 +11,7 @@ pub enum Cause {
     /// The bridge refuses the request, or the rules have revoked it.
     #[error("{0}")]
     Refused(String),
-    /// An import of many names excludes the instance by its `addresses` or `ports`, as it does after a move to pods.
+    /// An import of many names excludes the instance by its address or port, as it does after a move to pods.
     #[error("{0}")]
     Excluded(String),
     /// The request of a strict pod is invalid.
@@ -112,8 +112,8 @@ impl Cause {
         match self {
             Cause::Refused(_) => "unless this is intended, correct the request or the bridge's values",
             Cause::Excluded(_) => {
-                "if no pod calls this Service, delete it; otherwise have an administrator extend the import, or give \
-                 the Service a selector if the provider is a pod"
+                "if no pod calls this Service, delete it; otherwise correct the provider's address, have an \
+                 administrator extend the import, or give the Service a selector if the provider is a pod"
             }
             Cause::RegistrationLost => {
                 "restart the pods if they hang, check that they reach ZooKeeper, or undo Dubbo's offline command"

@@ -23,8 +23,6 @@ pub enum Impact {
 pub struct OutageCheck {
     /// The Service under which the missing providers are listed.
     pub service: ServiceKey,
-    /// The Service that has published their names. It is another one if the pods have lost its label.
-    pub publisher: ServiceKey,
     /// It is an outage if one of these has no ready provider.
     pub directories: BTreeSet<ZnodePath>,
     /// Whether a directory counts only if it has ever had a child. The bridge records a directory before it writes

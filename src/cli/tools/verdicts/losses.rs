@@ -19,7 +19,7 @@ pub(super) async fn count(
     let mut checks = Vec::new();
     for (key, providers) in all {
         if providers.values().any(|provider| provider.visibility == Visibility::Lost)
-            && let Some(check) = planner.outage_check(key, key, providers)
+            && let Some(check) = planner.outage_check(key, providers)
         {
             checks.push((check, providers));
         }

@@ -1,10 +1,10 @@
 //! What the staging root shows about providers, for the verdict.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
 
-use super::Tracker;
 use super::attribution::application;
+use super::{TrackedPod, Tracker};
 use crate::exports::Grants;
 use crate::exports::partition::Member;
 use crate::format::{Export, shortened};
@@ -34,6 +34,23 @@ impl Tracker {
                 self.due.insert(key.clone());
             }
         }
+    }
+
+    /// Whether a pod of the Service still serves, and was withdrawn because it has lost its registrations.
+    pub(crate) fn has_withdrawn_pod(&self, key: &ServiceKey) -> bool {
+        self.withdrawn_pods(key).next().is_some()
+    }
+
+    /// What such pods have exported, if this leader has withdrawn them.
+    pub(crate) fn withdrawn_exports(&self, key: &ServiceKey) -> BTreeSet<&Export> {
+        self.withdrawn_pods(key).flat_map(|pod| pod.withdrawn.iter()).map(|export| &**export).collect()
+    }
+
+    fn withdrawn_pods<'t>(&'t self, key: &ServiceKey) -> impl Iterator<Item = &'t TrackedPod> + use<'t> {
+        let pods = self.services.get(key).into_iter().flat_map(|service| service.pods.values());
+        pods.filter(|pod| {
+            pod.absence.as_ref().is_some_and(|absence| absence.is_loss && absence.is_withdrawn())
+        })
     }
 
     pub(crate) fn staged(&self, grants: &Grants<'_>, member: &Member<'_>) -> Staged {

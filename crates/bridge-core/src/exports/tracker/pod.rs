@@ -31,6 +31,8 @@ pub(in crate::exports) const REREGISTRATION: Duration = Duration::from_secs(3);
 pub(in crate::exports) struct TrackedPod {
     /// Sorted. Each has the session that registered it, which is none after a failover.
     exports: Box<[(Arc<Export>, SessionId)]>,
+    /// The exports that it had when it was last withdrawn. A new leader does not know them.
+    pub(super) withdrawn: Box<[Arc<Export>]>,
     /// The address of its node, if it has registered that.
     pub(in crate::exports) node: Option<IpAddr>,
     /// Why newer registrations do not replace its exports.
@@ -83,6 +85,9 @@ impl TrackedPod {
 
     /// Drops all exports, since the pod has no registration.
     pub(super) fn withdraw(&mut self) {
+        if self.has_exports() {
+            self.withdrawn = self.exports().cloned().collect();
+        }
         self.exports = Box::default();
         self.absent.clear();
         self.instances.clear();

@@ -89,7 +89,14 @@ impl ImportPlanner {
 /// An import that lists a name says that pods call it. One with a wildcard does not, and its `addresses` and `ports`
 /// exclude each application that has moved to pods.
 fn cause_of(denied: &Denied, import: &Import, name: &str) -> Cause {
-    let is_excluded = matches!(denied.reason, ImportReason::AddressNotAllowed | ImportReason::PortNotAllowed);
+    let is_excluded = match denied.reason {
+        ImportReason::AddressNotAllowed | ImportReason::PortNotAllowed | ImportReason::UnusableAddress => {
+            true
+        }
+        // With `resolveNames`, the lookup has failed, which nobody intends.
+        ImportReason::HostName => !import.resolve_names,
+        _ => false,
+    };
     let is_listed = import.names.iter().any(|pattern| pattern.text() == name);
     if is_excluded && !is_listed {
         Cause::Excluded(denied.why.clone())
@@ -105,5 +112,31 @@ impl EmptyImport {
             && self.refused.is_empty()
             && self.excluded.is_none()
             && self.interface.is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_wildcard_makes_an_excluded_address_a_refusal() {
+        for (reason, resolves, is_refusal) in [
+            (ImportReason::UnusableAddress, false, true),
+            (ImportReason::HostName, false, true),
+            (ImportReason::HostName, true, false),
+            (ImportReason::NotPermitted, false, false),
+        ] {
+            let import = json!({
+                "name": "vms", "format": "dubbo", "root": "/dubbo", "namespace": "default",
+                "names": ["vm.*", "vm.Listed"], "addresses": ["10.0.0.0/8"], "resolveNames": resolves,
+            });
+            let import: Import = serde_json::from_str(&import.to_string()).unwrap();
+            let denied = Denied { service: String::new(), reason, why: String::new() };
+            assert_eq!(cause_of(&denied, &import, "vm.A").is_refusal(), is_refusal, "{reason:?}");
+            assert!(!cause_of(&denied, &import, "vm.Listed").is_refusal(), "{reason:?}");
+        }
     }
 }

@@ -2,10 +2,11 @@
 //!
 //! | providers are missing, and | the check reads | the accident that this prevents |
 //! |---|---|---|
+//! | one was withdrawn for a lost registration | the directories that the Service has lost | Another workload of the Service, or an unrelated refusal, hides an outage. |
 //! | another provider of the Service is found | nothing | A page for a Job, or for a rollout that the gate has stopped. |
-//! | a provider is refused, or the rules have revoked a name | nothing | A page for what an administrator intends. |
-//! | the Service was never published | nothing | A page for a slow first start, or for a workload that only consumes. |
-//! | the Service was published | its last directories | A page for an interface that an earlier release has dropped. |
+//! | a provider is refused, or the rules have revoked its last names | nothing | A page for what an administrator intends. |
+//! | callers have never found its pods | nothing | A page for a slow first start, or for a workload that only consumes. |
+//! | it was published, or its pods registered themselves | its last directories | A page for an interface that an earlier release has dropped. |
 //! | they lack the label of the Service that has published them | that Service's last directories | No page after a release with a wrong label. |
 
 use std::collections::BTreeSet;
@@ -14,51 +15,122 @@ use std::time::Duration;
 use super::Planner;
 use super::unpublished_pods::services_named_after;
 use crate::model::{ServiceKey, ZnodePath};
+use crate::publish::Desired;
 use crate::publisher::store::StoreView;
-use crate::verdict::{Cause, OutageCheck, Provider, Providers};
+use crate::verdict::{Cause, OutageCheck, Provider, Providers, Visibility};
 
 impl Planner {
-    /// What decides whether these providers, which are listed under `service`, have an outage. `None` if they have none.
-    /// `publisher` is that Service, or the result of [`Planner::former_publisher`].
-    pub fn outage_check(
-        &self,
-        service: &ServiceKey,
-        publisher: &ServiceKey,
-        providers: &Providers,
-    ) -> Option<OutageCheck> {
-        let causes = || providers.values().filter_map(Provider::cause);
-        if !providers.values().any(Provider::may_fail) || providers.values().any(Provider::is_found) {
+    /// What decides whether the providers of a Service have an outage. `None` if they have none.
+    pub fn outage_check(&self, key: &ServiceKey, providers: &Providers) -> Option<OutageCheck> {
+        if !providers.values().any(Provider::may_fail) {
             return None;
         }
-        let is_revoked = self.guard.revocations.services.contains_key(&publisher.to_string());
-        if is_revoked || causes().any(Cause::is_refusal) {
+        let mut directories = self.directories_of_unserved(key, providers);
+        if self.exports.tracker.has_withdrawn_pod(key)
+            && providers.values().any(|provider| provider.visibility == Visibility::Lost)
+        {
+            let former = self.guard.former_directories.get(key).into_iter().flatten();
+            let former = former.filter_map(|path| ZnodePath::new(path).ok());
+            directories.extend(former.filter(|path| !self.is_revoked_in(key, path)));
+        }
+        if directories.is_empty() {
             return None;
+        }
+        Some(OutageCheck {
+            service: key.clone(),
+            directories,
+            needs_former_child: providers
+                .values()
+                .any(|provider| provider.cause() == Some(&Cause::NotWritten)),
+        })
+    }
+
+    /// The last directories of a Service, if callers find none of its providers, and no refusal explains that.
+    fn directories_of_unserved(&self, key: &ServiceKey, providers: &Providers) -> BTreeSet<ZnodePath> {
+        let causes = || providers.values().filter_map(Provider::cause);
+        if providers.values().any(Provider::is_found) || causes().any(Cause::is_refusal) {
+            return BTreeSet::new();
         }
         // The leader does not list the healthy pods beside an unselected one, but their leaves show that they exist.
         // Only these causes can empty one directory of a Service that has leaves in another.
         let concerns_one_directory = |cause: &Cause| {
             matches!(cause, Cause::NotWritten | Cause::NoAddress | Cause::LoadBalancerPending)
         };
-        if self.is_published(publisher) && !causes().any(concerns_one_directory) {
-            return None;
+        if self.is_published(key) && !causes().any(concerns_one_directory) {
+            return BTreeSet::new();
         }
-        let directories = self.last_directories(publisher);
-        if directories.is_empty() {
-            return None;
+        let directories = self.last_directories(key);
+        // A revocation names only one of the directories that the Service has lost with it.
+        if directories.iter().any(|path| self.is_revoked_in(key, path)) {
+            return BTreeSet::new();
         }
-        Some(OutageCheck {
-            service: service.clone(),
-            publisher: publisher.clone(),
-            directories,
-            needs_former_child: causes().any(|cause| *cause == Cause::NotWritten),
-        })
+        directories
+    }
+
+    fn is_revoked_in(&self, key: &ServiceKey, directory: &ZnodePath) -> bool {
+        let revoked = self.guard.revocations.services.get(&key.to_string());
+        revoked.is_some_and(|(path, _)| path.as_str() == directory.as_str())
+    }
+
+    /// Records where callers have found the pods of a Service, as far as its request does not say so. `before` has the
+    /// directories of that request before this plan.
+    pub(super) fn record_former_directories(
+        &mut self,
+        key: &ServiceKey,
+        before: &BTreeSet<String>,
+        desired: &Desired,
+    ) {
+        let tracker = &self.exports.tracker;
+        let has_withdrawn_pod = tracker.has_withdrawn_pod(key);
+        if !desired.leaves.is_empty() && !has_withdrawn_pod {
+            // The Service is published, so it has dropped any other name on purpose.
+            self.guard.former_directories.remove(key);
+            return;
+        }
+        let current = self.guard.last_good(key).directories();
+        let earlier = self.guard.former_directories.get(key).cloned().unwrap_or_default();
+        let mut former = BTreeSet::new();
+        if current.is_empty() {
+            // The most recent evidence counts, since a release may have dropped a name.
+            former = self.self_registered_directories(key, desired);
+            if former.is_empty() {
+                former.clone_from(if before.is_empty() { &earlier } else { before });
+            }
+        }
+        if has_withdrawn_pod {
+            let lost = tracker
+                .withdrawn_exports(key)
+                .into_iter()
+                .flat_map(|export| self.directories_of_export(export));
+            let lost = lost.map(|path| path.to_string()).filter(|path| before.contains(path));
+            former.extend(lost.chain(earlier).filter(|path| !current.contains(path)));
+        }
+        self.guard.former_directories.set(key, former);
+    }
+
+    /// The directories in which the pods of a Service register themselves.
+    fn self_registered_directories(&self, key: &ServiceKey, desired: &Desired) -> BTreeSet<String> {
+        let mut all: BTreeSet<_> = desired.theirs.keys().filter_map(ZnodePath::parent).collect();
+        for address in self.exports.self_registered_addresses(key) {
+            // An export does not say whether its application has an instance too.
+            let seen: BTreeSet<_> = self.comparison.directories_at(address).collect();
+            for export in self.comparison.exports_at(address).filter(|export| !export.is_disabled) {
+                all.extend(self.directories_of_export(export).into_iter().filter(|path| seen.contains(path)));
+            }
+        }
+        all.iter().map(ToString::to_string).collect()
+    }
+
+    /// Whether callers have ever found the pods of a Service, as far as the records show.
+    pub fn was_found(&self, key: &ServiceKey) -> bool {
+        !self.last_directories(key).is_empty()
     }
 
     /// The Service that has published the predecessors of an unselected pod, and now publishes nothing. It is named
     /// after the pod's workload, or has had one of the directories of what the pod has `staged`.
     pub fn former_publisher(&self, pod: &ServiceKey, staged: &[ZnodePath]) -> Option<ServiceKey> {
         let mut named = services_named_after(pod);
-        if let Some(key) = named.find(|key| !self.last_directories(key).is_empty()) {
+        if let Some(key) = named.find(|key| self.was_found(key)) {
             return if self.is_published(&key) { None } else { Some(key) };
         }
         if staged.is_empty() {
@@ -89,7 +161,7 @@ impl Planner {
         self.service_state(key).is_some_and(|state| state.has_leaves)
     }
 
-    /// The directories in which a Service is published, or else was last. Empty if it never was.
+    /// The directories in which a Service is published, or else those in which callers last found its pods.
     fn last_directories(&self, key: &ServiceKey) -> BTreeSet<ZnodePath> {
         let mut paths = self.guard.last_good(key).directories();
         if paths.is_empty() {

@@ -53,6 +53,7 @@ impl Planner {
         if !lacks_slices && !self.awaits_staging_root(key, now) {
             self.record_directories(key, &recorded, &plan.desired);
         }
+        self.record_former_directories(key, &recorded, &plan.desired);
         let traffic = std::mem::take(&mut plan.traffic);
         // Pods at 0 % must not end the hold of another Service.
         plan.serving.retain(|directory| traffic.percent_in(directory) != Some(Percent::NONE));

@@ -42,10 +42,11 @@ impl Planner {
     }
 
     /// The directories in which consumers would look for it.
-    pub fn directories_of(
-        &self,
-        UnpublishedRegistration { export, .. }: &UnpublishedRegistration<'_>,
-    ) -> Vec<ZnodePath> {
+    pub fn directories_of(&self, registration: &UnpublishedRegistration<'_>) -> Vec<ZnodePath> {
+        self.directories_of_export(registration.export)
+    }
+
+    pub(super) fn directories_of_export(&self, export: &Export) -> Vec<ZnodePath> {
         let application = export.setting("application").map(|name| (Format::Dubbo3, name));
         let directories =
             [(export.format, export.claim())].into_iter().chain(application).filter_map(|(format, name)| {
@@ -195,7 +196,45 @@ fn service_of(RunningPod { pod, service, .. }: &RunningPod<'_>, idle: &BTreeSet<
 
 /// The keys of the Services that would be named after the workload of this pod, the longest name first.
 pub(super) fn services_named_after(pod: &ServiceKey) -> impl Iterator<Item = ServiceKey> {
-    let workloads = pod.name.rmatch_indices('-').map(|(end, _)| &pod.name[..end]);
+    let workloads = workloads_of(&pod.name).into_iter();
     let names = workloads.flat_map(|workload| [format!("{workload}-zk"), workload.to_owned()]);
     names.map(|name| ServiceKey::new(&pod.namespace, &name))
+}
+
+/// The names that the workload of a pod may have. Any other prefix of its name may be another application.
+fn workloads_of(pod: &str) -> Vec<&str> {
+    /// The length of what a `ReplicaSet` appends to its own name, which ends with the hash of the pod template.
+    const RANDOM_SUFFIX: usize = 5;
+    // Kubernetes generates suffixes without vowels.
+    let is_generated = |suffix: &str| !suffix.contains(['a', 'e', 'i', 'o', 'u']);
+    let Some((owner, suffix)) = pod.rsplit_once('-').filter(|(_, suffix)| is_generated(suffix)) else {
+        return Vec::new();
+    };
+    match owner.rsplit_once('-') {
+        Some((deployment, hash)) if suffix.len() == RANDOM_SUFFIX && is_generated(hash) => {
+            vec![owner, deployment]
+        }
+        _ => vec![owner],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::workloads_of;
+
+    #[test]
+    fn only_generated_suffixes_separate_a_pod_from_its_workload() {
+        for (pod, is_of_orders) in [
+            ("orders-0", true),
+            ("orders-x7k2p", true),
+            ("orders-5d8f7c9b64-x7k2p", true),
+            ("orders-debug", false),
+            ("orders-5d8f7c9b64-x7k2p-debug", false),
+            ("orders-report-x7k2p", false),
+            ("orders-sms-0", false),
+            ("orders-sms-5d8f7c9b64-x7k2p", false),
+        ] {
+            assert_eq!(workloads_of(pod).contains(&"orders"), is_of_orders, "{pod}");
+        }
+    }
 }
