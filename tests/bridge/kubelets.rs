@@ -390,7 +390,8 @@ async fn without_access_to_pods_only_directories_that_empty_together_are_kept() 
 
 #[tokio::test]
 async fn holds_and_draining_keep_a_share_and_pods_at_zero_end_no_hold() {
-    let cluster = Cluster::new(&RULES.replace("[curator]", "[curator, dubbo]"), |client| client).await;
+    let cluster =
+        Cluster::new(&RULES.replace("[curator]", "[curator, dubbo, dubbo3]"), |client| client).await;
     let client = &cluster.sides.client;
     let until_weights = |weights| until_values(&cluster.reader, "/dubbo/shop.A/providers", "weight", weights);
     annotate(client, "orders", "dubbo", Some("shop.A")).await;
@@ -417,9 +418,13 @@ async fn holds_and_draining_keep_a_share_and_pods_at_zero_end_no_hold() {
     until_weights(&["-", "50", "50"]).await;
     cluster.pods("carts", "r4 d5").await;
     until_weights(&["-", "100", "0"]).await;
+    annotate(client, "carts", "dubbo3-application", Some("stock")).await;
+    annotate(client, "carts", "dubbo3", Some("shop.B")).await;
+    cluster.until("stock", &[4]).await;
 
     let slices: Api<EndpointSlice> = Api::default_namespaced(client.clone());
     slices.delete("carts-1", &DeleteParams::default()).await.unwrap();
     cluster.pods("orders", "r1 r2").await;
     until_weights(&["-", "-", "200", "0"]).await;
+    event(client, "carts", "TrafficShareIgnored", "in /services/stock keep their previous share").await;
 }

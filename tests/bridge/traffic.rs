@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::core::v1::Event;
+use kube::Api;
+use kube::api::ListParams;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::{Value, json};
 use zk_client::Session;
@@ -234,6 +237,13 @@ async fn a_canary_follows_the_stable_service_and_a_common_pod_is_listed_once() {
     world.slice("orders", &[9]).await;
     until_values(&world.eye, PROVIDERS, "weight", &["-"]).await;
     until_values(&world.eye, DIRECTORY, "weight", &["100"]).await;
+    world.event_about("canary", "TrafficShare", "another Service lists them").await;
+    catch_up(&world.local.client).await;
+    let events = Api::<Event>::default_namespaced(world.local.client.clone())
+        .list(&ListParams::default())
+        .await
+        .unwrap();
+    assert!(events.iter().all(|event| event.reason.as_deref() != Some("Conflict")));
     let world = restart(world).await;
     world.annotate("orders", "traffic", Some("30")).await;
     until_values(&world.eye, PROVIDERS, "zoobridge.traffic", &["200000"]).await;
@@ -406,4 +416,24 @@ async fn tagged_pods_share_the_calls_of_their_tag_also_after_a_wrong_prefix() {
     world.annotate("orders", "traffic", None).await;
     catch_up(&world.local.client).await;
     assert_eq!(values(&world.eye, PROVIDERS, "weight").await, ["25"]);
+}
+
+#[tokio::test]
+async fn an_instance_that_may_not_be_deleted_gets_weight_zero() {
+    let world = start(&format!("{KEYS}\npolicy: upsert-only")).await;
+    application(&world, "orders", &[("traffic", "0")], &[1]).await;
+    until_weights(&world, &["100"]).await;
+    let _machine = machine(&world, 1).await;
+    until_weights(&world, &["0"]).await;
+    world.event_about("orders", IGNORED, "needs policy: sync").await;
+}
+
+#[tokio::test]
+async fn a_new_version_without_an_instance_is_reported() {
+    let world = start(KEYS).await;
+    let _machine = machine(&world, 1).await;
+    let both = "shop.A, shop.A:2";
+    world.service("orders", &[("dubbo", both), ("dubbo3", both), ("traffic", "0")]).await;
+    world.slice("orders", &[1]).await;
+    world.event_about("orders", IGNORED, "consumers by application do not find it").await;
 }

@@ -568,6 +568,7 @@ impl Planner {
         }
         self.limits.apply(&mut draft, &self.ledger, now);
         self.ledger.await_creates(&mut draft, |directory| self.directories.users(directory));
+        self.expect_handovers(&owner);
         self.await_takeover(&mut draft, now);
         self.remove_before_reweighting(&mut draft);
         kept.append(&mut draft.kept);

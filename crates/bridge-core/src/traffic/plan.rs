@@ -28,6 +28,8 @@ use crate::publish::{Desired, Roots};
 pub(crate) struct TrafficContext<'a> {
     pub(crate) request: &'a TrafficRequest,
     pub(crate) roots: &'a Roots,
+    /// Whether leaves may be deleted now.
+    pub(crate) may_delete: bool,
     /// How the Service's rules name it.
     pub(crate) owner: &'a str,
     /// The other providers in a directory; `None` while any is unknown.
@@ -234,6 +236,13 @@ impl Planning<'_> {
             return self.unlist(leaves);
         }
 
+        let is_only_ours = |named: &NamedShare| {
+            named.share.others == 0
+                && self.context.request.formats.get(&named.directory) == Some(&Format::Dubbo)
+        };
+        if competitors.displace(percent) && self.plan.shares.iter().any(is_only_ours) {
+            self.plan.warn(TrafficProblem::UnlistedName(directory.clone()));
+        }
         let revisions = self.built_revisions(directory);
         self.check_balancer(name, revisions.iter().map(|(_, metadata)| metadata.as_str()));
         let sets_weight = |leaf: &mut PodLeaf| {
@@ -327,7 +336,15 @@ impl Planning<'_> {
         }
         // After `disabled` has come and gone in an instance, Dubbo 3 fails all calls to it.
         if competitors.displace(percent) && name.format != Format::Dubbo {
-            return self.unlist(ready.into_iter().chain(draining));
+            let mut leaves: Vec<_> = ready.into_iter().chain(draining).collect();
+            if name.format == Format::Dubbo3 && !self.context.may_delete {
+                // Weight 0 keeps most calls from an instance until it may be deleted.
+                let existing: HashSet<_> = (self.context.existing)(name.directory).into_iter().collect();
+                for leaf in leaves.extract_if(.., |leaf| existing.contains(&leaf.provider.path)) {
+                    self.insert_weighted(name, leaf, Weighting { weight: Some(0), ..Weighting::default() });
+                }
+            }
+            return self.unlist(leaves);
         }
         for (weighting, leaf) in divide(percent, competitors, ready.len()).into_iter().zip(ready) {
             self.insert_weighted(name, leaf, weighting);

@@ -68,6 +68,17 @@ pub enum TrafficProblem {
          of pods decides"
     )]
     Imported(ZnodePath, ServiceKey),
+    /// Only the pods export a name, and their instances are unlisted.
+    #[error(
+        "only the pods provide an interface, version or group, and at 0% they have no instance in {0}, so consumers by \
+         application do not find it; raise the share before they need it"
+    )]
+    UnlistedName(ZnodePath),
+    /// The Service's instances cannot be rebuilt.
+    #[error(
+        "the EndpointSlices are missing, so the instances in {0} keep their previous share until those return"
+    )]
+    NoSlices(ZnodePath),
     /// `policy` forbids deletions.
     #[error(
         "the bridge's policy forbids deletions, so outdated znodes keep their calls; a share needs policy: sync"

@@ -77,6 +77,20 @@ impl Ledger {
         conflicts
     }
 
+    /// Does not report the conflicts of the last plan for which `is_expected` accepts the leaf and its holder.
+    pub(in crate::publisher) fn omit_conflicts(
+        &mut self,
+        owner: &Owner,
+        is_expected: impl Fn(&ZnodePath, &Owner) -> bool,
+    ) {
+        let Some(state) = self.owners.get_mut(owner) else { return };
+        state.planned.retain(|refusal| {
+            let Refusal::Conflict { path, .. } = refusal else { return true };
+            let holder = self.leaves.get(path.key()).and_then(|leaf| leaf.holder.as_deref());
+            !holder.is_some_and(|holder| is_expected(path, holder))
+        });
+    }
+
     /// Makes a Service the holder of those of these leaves that are inherited, although its plan does not have them.
     pub(in crate::publisher) fn adopt(&mut self, owner: &Owner, paths: &[ZnodePath]) {
         for path in paths {

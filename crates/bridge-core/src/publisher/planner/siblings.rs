@@ -115,6 +115,16 @@ impl Planner {
         }
     }
 
+    /// A common pod is no conflict if its holder has a share, since one of the two Services is about to give it up.
+    pub(super) fn expect_handovers(&mut self, owner: &Owner) {
+        self.ledger.omit_conflicts(owner, |path, holder| {
+            let share = holder.service().and_then(|key| self.shares.get(key));
+            share
+                .zip(path.parent())
+                .is_some_and(|(share, directory)| share.request.percent_in(&directory).is_some())
+        });
+    }
+
     /// Postpones the deletion of a Service's last leaves in a directory until its siblings have taken over. Dubbo 3 fails
     /// calls for 5 s after it has seen an empty list.
     pub(super) fn await_takeover(&mut self, Draft { owner, changes, kept, .. }: &mut Draft, now: Duration) {

@@ -28,8 +28,8 @@ pub(super) struct ServiceShare {
     pub(super) request: TrafficRequest,
     pub(super) unlisted: BTreeSet<ZnodePath>,
     pub(super) rule_directories: BTreeSet<ZnodePath>,
-    /// Empty while the plan waits.
-    names: Vec<NamedShare>,
+    /// `None` while the plan waits.
+    names: Option<Vec<NamedShare>>,
     /// Whether its weights need a rule that Dubbo 3.2 skips.
     has_skipped_rule: bool,
     /// The message of its last Event.
@@ -54,13 +54,20 @@ impl Planner {
 
     /// What the last plan of a Service gives its pods under each name.
     pub fn traffic_shares(&self, key: &ServiceKey) -> impl Iterator<Item = &NamedShare> + use<'_> {
-        self.shares.get(key).into_iter().flat_map(|share| &share.names)
+        self.shares.get(key).into_iter().flat_map(|share| &share.names).flatten()
     }
 
     /// The message about the share of a Service, if it has changed since the last call.
     pub fn take_share_report(&mut self, key: &ServiceKey) -> Option<String> {
         let share = self.shares.get_mut(key)?;
-        let mut message = NamedShare::summary(&share.names)?;
+        let mut message = match NamedShare::summary(share.names.as_ref()?) {
+            Some(summary) => summary,
+            None if share.unlisted.is_empty() => return None,
+            None => {
+                "the share applies to no pod: another Service lists them, or their instances are withheld"
+                    .to_owned()
+            }
+        };
         // This is no warning, because the bridge does not see whether there are such consumers.
         if share.has_skipped_rule {
             message +=
@@ -152,6 +159,22 @@ impl Planner {
             desired.leaves.insert(path, Bytes::new());
         }
 
+        if self.guard.slices.is_waiting(key, now) {
+            let is_instance = |path: &ZnodePath| {
+                self.roots.format_of(path).is_some_and(|format| format.structure() == Format::Curator)
+            };
+            // Without slices, the formats that pods request are unknown.
+            let may_have_share =
+                |path: &ZnodePath| !request.formats.contains_key(path) || request.percent_in(path).is_some();
+            let directory = self
+                .ledger
+                .leaves_of(key)
+                .filter(is_instance)
+                .filter_map(|path| path.parent())
+                .find(may_have_share);
+            desired.refusals.extend(directory.map(TrafficProblem::NoSlices).map(Refusal::Traffic));
+        }
+
         self.ledger.adopt(&Owner::Service(key.clone()), &plan.unchanged);
         for directory in &plan.waiting {
             self.directories.await_lists(key);
@@ -163,7 +186,7 @@ impl Planner {
         if let Some(new) = self.unannounced.get_mut(key) {
             new.waits = desired.waits;
         }
-        let names = if desired.waits { Vec::new() } else { plan.shares };
+        let names = (!desired.waits).then_some(plan.shares);
         self.shares.insert(
             key.clone(),
             ServiceShare {
@@ -195,6 +218,7 @@ impl Planner {
                 request,
                 roots: &self.roots,
                 owner: &owner,
+                may_delete: self.limits.policy == Policy::Sync && !self.limits.is_api_unavailable,
                 neighbors: &|directory, percent| self.neighbors(key, directory, percent),
                 existing: &|directory| self.claimable_leaves(key, directory),
             };
