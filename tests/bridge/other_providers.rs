@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::Service;
 use kube::Api;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
+use zk_client::Session;
 use zk_wire::codes::CreateMode;
 use zk_wire::request::{Request, SetAclRequest};
 
@@ -19,6 +20,14 @@ const DIFFERS: &str = "RegistrationDiffers";
 
 fn machine(address: &str) -> Value {
     json!({"status": {"podIP": address}})
+}
+
+/// Registers the Dubbo 3 instance of an application on a VM.
+async fn register_instance(session: &Session, application: &str) {
+    let payload = json!({"@class": "org.apache.dubbo.registry.zookeeper.ZookeeperInstance"});
+    let instance = json!({"name": application, "address": "192.0.2.1", "port": 20880, "payload": payload});
+    let path = format!("/services/{application}/192.0.2.1:20880");
+    create(session, &path, &instance.to_string(), CreateMode::Ephemeral).await;
 }
 
 /// The notes of `verify`, which must pass.
@@ -64,11 +73,8 @@ async fn instances_are_compared_in_both_directions() {
     let keys = format!("{STAGING}\n{KEYS}");
     let query = "application=orders&release=3.3.6";
     let _machine = shop.register("/dubbo", &machine("192.0.2.1"), "shop.A", query).await;
-    let payload = json!({"@class": "org.apache.dubbo.registry.zookeeper.ZookeeperInstance"});
-    let instance = json!({"name": "orders", "address": "192.0.2.1", "port": 20880, "payload": payload});
     let of_instance = session(shop.sides.zookeeper()).await;
-    create(&of_instance, "/services/orders/192.0.2.1:20880", &instance.to_string(), CreateMode::Ephemeral)
-        .await;
+    register_instance(&of_instance, "orders").await;
     let _bridge = shop.bridge(&keys).await;
     shop.deploy(json!({"zoobridge.io/strict": "true"}), json!([])).await;
     let pod = shop.pod(|_| true).await;
@@ -85,6 +91,21 @@ async fn instances_are_compared_in_both_directions() {
 
     of_instance.close().await.unwrap();
     event(&shop.sides.client, "orders", DIFFERS, "remove zoobridge.io/dubbo3").await;
+}
+
+#[tokio::test]
+async fn the_instances_of_another_application_with_the_same_interface_are_no_difference() {
+    let shop = Shop::new(json!({"zoobridge.io/exports": "registration"})).await;
+    let keys = format!("{STAGING}\n{KEYS}");
+    let query = |application: &str| format!("application={application}&release=3.3.6");
+    let _machine = shop.register("/dubbo", &machine("192.0.2.1"), "shop.A", &query("stock")).await;
+    register_instance(&shop.reader, "stock").await;
+    let _bridge = shop.bridge(&keys).await;
+    shop.deploy(json!({"zoobridge.io/strict": "true"}), json!([])).await;
+    let pod = shop.pod(|_| true).await;
+    let _staged = shop.register("/staging/dubbo", &pod, "shop.A", &query("orders")).await;
+    eventually(async || leaves(&shop.reader, "/dubbo/shop.A/providers").await.len() == 2).await;
+    assert!(!notes(&shop, &keys).await.contains("zoobridge.io/dubbo3"));
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ use zoobridge_io::zookeeper::{
 };
 
 use crate::sides::Sides;
-use crate::world::{config, within};
+use crate::world::{config, eventually, session, within};
 
 /// A write that waited for the session would keep a removal from starting.
 #[tokio::test]
@@ -18,11 +18,12 @@ async fn a_placement_does_not_wait_for_a_session_that_the_server_refuses() {
     let dir = tempfile::tempdir().unwrap();
     let server = ServerConfig {
         client_address: test_ports::reserve(),
-        // The election, and one session for leaves.
-        max_client_connections: 2,
+        // Another client, the election, and one session for leaves.
+        max_client_connections: 3,
         ..ServerConfig::local(dir.path().to_owned())
     };
     let sides = Sides::with(server, dir).await;
+    let other_client = session(sides.zookeeper()).await;
     let mut config = config();
     config.zookeeper.connect = sides.zookeeper().to_string().parse().unwrap();
     let ensemble = config.zookeeper.ensemble().unwrap();
@@ -55,5 +56,8 @@ async fn a_placement_does_not_wait_for_a_session_that_the_server_refuses() {
         matches!(&refused, PlaceError::NotOpened(reason) if reason.contains("maxClientCnxns")),
         "{refused}"
     );
+
+    other_client.close().await.unwrap();
+    eventually(async || matches!(pool.place_promptly(&path(9)).await, Ok(Some(next)) if next != first)).await;
     pool.detach().await;
 }

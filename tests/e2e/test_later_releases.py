@@ -16,7 +16,7 @@ import yaml
 from e2e.applications import NODE, ZOOKEEPER, start_zookeeper
 from e2e.moving import Caller, Provider, condition, poll
 from framework.installation import Installation
-from framework.kubernetes import kubectl
+from framework.kubernetes import items, kubectl
 from framework.process import run
 from framework.programs import zoobridge
 from framework.zookeeper import Server, children, connect, disconnect
@@ -282,6 +282,13 @@ def wipe_zookeeper(runs):
     runs.compare("a wipe of ZooKeeper", lasted_until=returned)
 
 
+def check_events(runs):
+    """None of these steps makes pods differ from the other providers of their names."""
+    events = [event for event in items("events") if event["involvedObject"]["kind"] == "Service"]
+    assert {event["involvedObject"]["name"] for event in events} >= {f"{moved.name}-zk" for moved in runs.moved}
+    assert [event["message"] for event in events if event["reason"] == "RegistrationDiffers"] == []
+
+
 STEPS = [
     start,
     move,
@@ -293,6 +300,7 @@ STEPS = [
     stop_blue,
     scale_to_zero_and_back,
     wipe_zookeeper,
+    check_events,
 ]
 
 
