@@ -190,11 +190,18 @@ async fn new_pods_are_published_after_a_second_port_was_added_while_no_bridge_ra
     it.until(&[4, 5], &[3]).await;
     assert_eq!(it.files.run(&["diff"]).await.0, 0, "the tools know the last good request too");
     assert_eq!(it.files.json(&["status"]).await.1["kept"][0]["reason"], "LastKnownGood");
-    // The record is deleted with the Service.
+    // The request is deleted with the Service. Only the verdict's record of its directories stays.
     api.delete("orders", &DeleteParams::default()).await.unwrap();
     it.until(&[], &[3]).await;
     eventually(async || {
-        !it.files.run(&["zk", "tree", "/zoobridge/test/state"]).await.1.contains("default.orders")
+        let mut with_record = Vec::new();
+        for directory in leaves(&it.eye, "/zoobridge/test/state").await {
+            let records = leaves(&it.eye, &format!("/zoobridge/test/state/{directory}")).await;
+            if records.iter().any(|name| name.contains("default.orders")) {
+                with_record.push(directory);
+            }
+        }
+        matches!(&with_record[..], [only] if only.starts_with("former-directories-"))
     })
     .await;
 }
