@@ -454,3 +454,36 @@ impl SharedName<'_> {
         Some(problem(self.directory.clone()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn weights_that_cannot_give_the_share_are_reported() {
+        let directory = ZnodePath::new("/dubbo/shop.Orders/providers").unwrap();
+        let problem = |percent: u8, others: &[Weighting]| {
+            let name = SharedName {
+                directory: &directory,
+                name: "shop.Orders",
+                format: Format::Dubbo,
+                percent: Percent(percent),
+                others: Vec::new(),
+                competitors: Competitors::of(others.iter().copied()),
+            };
+            name.problem()
+        };
+        let machine = |weight: u32| Weighting { weight: Some(weight), ..Weighting::default() };
+        let canary = Weighting { mark: Some(Percent(60).marks()), ..machine(150) };
+
+        assert_eq!(problem(40, &[machine(100), canary]), None);
+        assert_eq!(
+            problem(41, &[machine(100), canary]),
+            Some(TrafficProblem::Oversubscribed(directory.clone()))
+        );
+        assert_eq!(problem(5, &[machine(0)]), Some(TrafficProblem::ZeroWeights(directory.clone())));
+        for weight in [1, 10_000_000] {
+            assert_eq!(problem(10, &[machine(weight)]), Some(TrafficProblem::Unreachable(directory.clone())));
+        }
+    }
+}
