@@ -182,7 +182,7 @@ impl<'m> View<'m> {
             consumer_counts: self.count_consumers(selection.consumers.iter().copied()),
             warnings,
             next_step: None,
-            manifest: if kind == Kind::Application { self.manifest_card(subject) } else { None },
+            manifest: if kind == Kind::Application { self.manifest_card(subject, &selection) } else { None },
             status,
             kind,
             name: subject.to_owned(),

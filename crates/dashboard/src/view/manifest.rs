@@ -8,6 +8,7 @@ use zoobridge_core::manifest::{
 use zoobridge_core::model::ZnodePath;
 use zoobridge_core::publish::Roots;
 
+use super::details::Selection;
 use super::{Location, View};
 use crate::registry::{Directory, Hidden, Owner};
 
@@ -32,34 +33,41 @@ impl<'m> View<'m> {
     /// # Errors
     /// See [`manifest`].
     pub fn manifest(&self, application: &str, options: &ManifestOptions) -> Result<Manifest, Obstacle> {
-        let directories = || self.registry.names.values().flatten();
-        let hidden = directories().filter(|directory| directory.hides_providers);
+        let directories = self.registry.names.values().flatten();
+        let registrations = directories.flat_map(|directory| self.own_registrations(directory, application));
+        manifest(application, &Vec::from_iter(registrations), &self.unreadable_paths(), options)
+    }
+
+    /// The roots and directories in which an ACL may hide providers.
+    fn unreadable_paths(&self) -> Vec<&'m ZnodePath> {
+        let hidden = self.registry.names.values().flatten().filter(|directory| directory.hides_providers);
         let is_root = |path: &ZnodePath| self.sources.roots.iter().any(|(_, root)| root == path);
         let roots =
             self.registry.denied.iter().filter(|(path, what)| **what == Hidden::Names && is_root(path));
-        let unreadable = roots.map(|(path, _)| path).chain(hidden.map(|directory| &directory.path));
-        let registrations =
-            directories().flat_map(|directory| self.own_registrations(directory, application));
-        manifest(application, &Vec::from_iter(registrations), &Vec::from_iter(unreadable), options)
+        roots.map(|(path, _)| path).chain(hidden.map(|directory| &directory.path)).collect()
     }
 
     /// `None` while the registry is read, and for an application that has no provider to move.
-    pub(super) fn manifest_card(&self, application: &str) -> Option<ManifestCard> {
+    pub(super) fn manifest_card(&self, application: &str, selection: &Selection<'m>) -> Option<ManifestCard> {
         if !self.is_current() {
             return None;
         }
-        let mut directories = self.registry.names.values().flatten();
-        directories.find_map(|directory| self.own_registrations(directory, application).next())?;
+        let directories = selection.provided.keys().flat_map(|name| self.registry.directories(name));
+        let registrations =
+            Vec::from_iter(directories.flat_map(|directory| self.own_registrations(directory, application)));
+        if registrations.is_empty() {
+            return None;
+        }
         let options = ManifestOptions {
             connect: self.sources.ensemble.connect.to_string(),
             // The bridge's root of each format comes first, and the last insertion wins.
             roots: Roots(self.sources.roots.iter().rev().cloned().collect()),
             staging: self.sources.staging().cloned(),
-            is_outside: self.runs_only_outside(application),
+            is_outside: self.runs_only_outside(selection),
             ..ManifestOptions::default()
         };
         let command = command(application, &options);
-        Some(match self.manifest(application, &options) {
+        Some(match manifest(application, &registrations, &self.unreadable_paths(), &options) {
             Ok(Manifest { notes, objects, values }) => {
                 let notes = notes.iter().map(ToString::to_string).collect();
                 ManifestCard { command, obstacle: None, notes, objects: Some(objects), values }
@@ -72,14 +80,15 @@ impl<'m> View<'m> {
     }
 
     /// Whether every provider of the application is known to run outside the cluster.
-    fn runs_only_outside(&self, application: &str) -> bool {
-        let directories = || self.registry.names.values().flatten();
-        if self.registry.hides(Hidden::Names) || directories().any(|directory| directory.hides_providers) {
+    fn runs_only_outside(&self, selection: &Selection<'m>) -> bool {
+        let mut directories = self.registry.names.values().flatten();
+        if self.registry.hides(Hidden::Names) || directories.any(|directory| directory.hides_providers) {
             return false;
         }
-        directories()
-            .flat_map(|directory| directory.providers.iter())
-            .filter(|provider| provider.process.application == application)
+        selection
+            .provided
+            .values()
+            .flatten()
             .all(|provider| self.locate(&provider.process).0 == Location::Outside)
     }
 
