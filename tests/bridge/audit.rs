@@ -14,7 +14,8 @@ use zk_wire::acl::Acl;
 use zk_wire::codes::CreateMode;
 use zoobridge::config::Config;
 use zoobridge::dev::local::RunningBridge;
-use zoobridge_io::zookeeper::CredentialStore;
+use zoobridge_core::model::ZnodePath;
+use zoobridge_io::zookeeper::{CredentialStore, Tree};
 
 use crate::scrape::Scraper;
 use crate::sides::Sides;
@@ -136,6 +137,9 @@ async fn an_audit_that_finds_nothing_writes_nothing() {
     let world = Audited::new(Duration::from_millis(200)).await;
     world.register(7).await;
     world.imported(1).await;
+    // The importer counts its write afterwards, in the background. That is its last write to ZooKeeper.
+    eventually(async || world.eye.get("/zoobridge/test/state/import-writes/count").await.unwrap().is_some())
+        .await;
     let writes = "zoobridge_writes_total{outcome=\"done\"}";
     let looks = "zoobridge_looks_total{result=\"ours\"}";
     let until_looks = async |most| {
@@ -151,7 +155,10 @@ async fn an_audit_that_finds_nothing_writes_nothing() {
     let first = marker("/before").await;
     // This takes several audit passes.
     within(until_looks(before.value(looks) + 10.0)).await;
-    assert_eq!(marker("/after").await, first + 1);
+    let last = marker("/after").await;
+    let tree = Tree::read(&world.eye, [ZnodePath::new("/zoobridge").unwrap()]).await.unwrap();
+    let written = tree.znodes.iter().filter(|(_, znode)| znode.stat.mzxid.0 > first);
+    assert_eq!(last, first + 1, "written: {:?}", Vec::from_iter(written.map(|(path, _)| path)));
     let after = world.scraper.scrape().await;
     assert_eq!(after.value(writes), before.value(writes));
     assert_eq!(world.found().await, BTreeMap::from([(FORWARD, 0.0), (REVERSE, 0.0)]));
