@@ -390,6 +390,49 @@ async fn the_only_instances_stay_while_another_provider_starts() {
 }
 
 #[tokio::test]
+async fn the_only_instances_go_at_zero_if_another_provider_never_registers_its_own() {
+    let world = start(KEYS).await;
+    register_url(&world.eye, 1, "release=3.3.6").await;
+    application(&world, "orders", &[("traffic", "100")], &[1]).await;
+    until_values(&world.eye, DIRECTORY, "weight", &["100"]).await;
+    world.annotate("orders", "traffic", Some("0")).await;
+    world.until(DIRECTORY, &[]).await;
+}
+
+#[tokio::test]
+async fn another_application_with_a_common_interface_does_not_displace_the_only_instances() {
+    let world = start(KEYS).await;
+    let url = format!("dubbo%3A%2F%2F{MACHINES}9%3A20880%2Fshop.A%3Fapplication%3Dbilling%26release%3D3.3.6");
+    create(&world.eye, &format!("{PROVIDERS}/{url}"), "", CreateMode::Ephemeral).await;
+    application(&world, "orders", &[("traffic", "0")], &[1]).await;
+    until_values(&world.eye, PROVIDERS, "disabled", &["true"]).await;
+    catch_up(&world.local.client).await;
+    assert!(world.leaves(DIRECTORY).await.is_empty(), "it provides all interfaces, as under a former name");
+
+    for format in ["dubbo", "dubbo3"] {
+        world.annotate("orders", format, Some("shop.A, shop.B")).await;
+    }
+    until_values(&world.eye, DIRECTORY, "weight", &["100"]).await;
+    register_url(&world.eye, 1, "release=2.7.23").await;
+    world.until(DIRECTORY, &[]).await;
+    world.event_about("orders", IGNORED, "consumers by application do not find it").await;
+}
+
+#[tokio::test]
+async fn an_invalid_share_gives_a_new_format_no_earlier_value() {
+    let world = start(KEYS).await;
+    register_instance(&world.eye, DIRECTORY, "192.0.2.1", SPRING).await;
+    world.service("orders", &[("dubbo", "shop.A"), ("traffic", "100")]).await;
+    world.slice("orders", &[1]).await;
+    until_values(&world.eye, PROVIDERS, "zoobridge.traffic", &["1000000"]).await;
+    world.annotate("orders", "traffic", Some("5")).await;
+    world.annotate("orders", "spring", Some("")).await;
+    world.event_about("orders", "BadAnnotation", "Spring Cloud LoadBalancer ignores weights").await;
+    catch_up(&world.local.client).await;
+    assert_eq!(world.leaves(DIRECTORY).await, ["192.0.2.1:20880"]);
+}
+
+#[tokio::test]
 async fn a_canary_takes_over_before_the_last_stable_pod_is_removed() {
     let world = start(KEYS).await;
     application(&world, "orders", &[], &[1]).await;

@@ -147,6 +147,12 @@ pub(crate) fn tag_of(url: &str) -> Option<&str> {
     url.split_once("dubbo.tag%3D")?.1.split("%26").next()
 }
 
+/// Whether an encoded URL names an application, and not this one.
+pub(crate) fn is_of_another_application(url: &str, application: &str) -> bool {
+    let Ok(url) = decoded(url) else { return false };
+    Url::of(&url).is_ok_and(|url| url.parameter("application").is_some_and(|name| name != application))
+}
+
 /// Whether the provider of an encoded URL also registers an instance. It does so last, and removes it first.
 pub(crate) fn registers_instance(url: &str) -> bool {
     url.contains("service-name-mapping%3Dtrue")

@@ -18,7 +18,8 @@ use super::{
 };
 use crate::format::dubbo_weight_rule::rule_for;
 use crate::format::weighting::{
-    DEFAULT_WEIGHT, WEIGHT, balancer_without_weights, has_weight, registers_instance, unweighted, weighted,
+    DEFAULT_WEIGHT, WEIGHT, balancer_without_weights, has_weight, is_of_another_application,
+    registers_instance, unweighted, weighted,
 };
 use crate::format::{Format, first_ready_by_data, first_ready_by_name, instance_metadata};
 use crate::model::{Endpoint, Protocol, RequiredContent, SharedZnode, ZnodePath};
@@ -30,6 +31,8 @@ pub(crate) struct TrafficContext<'a> {
     pub(crate) roots: &'a Roots,
     /// Whether leaves may be deleted now.
     pub(crate) may_delete: bool,
+    /// The applications whose other providers have announced an instance for too long without registering one.
+    pub(crate) overdue: &'a BTreeSet<ZnodePath>,
     /// How the Service's rules name it.
     pub(crate) owner: &'a str,
     /// The other providers in a directory; `None` while any is unknown.
@@ -51,6 +54,8 @@ pub(crate) struct TrafficPlan {
     pub(crate) waiting: BTreeSet<ZnodePath>,
     /// The instances that stay there, with whatever data they have.
     pub(crate) unchanged: Vec<ZnodePath>,
+    /// The applications whose other providers announce an instance, and have none.
+    pub(crate) announced: BTreeSet<ZnodePath>,
     pub(crate) shares: Vec<NamedShare>,
     /// One of each kind, since a mistake shows in the directory of each interface.
     pub(crate) problems: Vec<TrafficProblem>,
@@ -218,31 +223,25 @@ impl Planning<'_> {
 
     fn plan_application(&mut self, name: &SharedName<'_>, mut leaves: Vec<PodLeaf>) {
         let SharedName { directory, percent, competitors, .. } = *name;
-        let Some(by_interface) = self.others_by_interface(name) else {
+        let Some(interfaces) = self.others_by_interface(name) else {
             return self.keep_existing(directory, name.format, leaves);
         };
-        // Once a consumer finds an instance, it stops calling the providers that have none.
-        let of_interfaces = Competitors::of(by_interface.iter().map(|other| other.weighting));
-        let is_one_sided = percent.is_partial() && competitors.unmarked == 0 && of_interfaces.unmarked > 0;
-        // Another provider is starting or stopping. Without the pods' instances, the application would have none meanwhile.
-        let must_stay = || {
-            by_interface.iter().any(|other| registers_instance(other.path.name()))
-                && !(self.context.existing)(directory).is_empty()
+        let must_withhold = self.must_withhold(name, &interfaces);
+        let is_only_ours = |named: &NamedShare| {
+            named.share.others == 0
+                && self.context.request.formats.get(&named.directory) == Some(&Format::Dubbo)
         };
-        if (is_one_sided || competitors.are_absent() && of_interfaces.displace(percent)) && !must_stay() {
-            if is_one_sided {
+        let is_unlisted = competitors.displace(percent) || must_withhold && percent == Percent::NONE;
+        if is_unlisted && self.plan.shares.iter().any(is_only_ours) {
+            self.plan.warn(TrafficProblem::UnlistedName(directory.clone()));
+        }
+        if must_withhold {
+            if percent.is_partial() {
                 self.plan.warn(TrafficProblem::OnlyInstances(directory.clone()));
             }
             return self.unlist(leaves);
         }
 
-        let is_only_ours = |named: &NamedShare| {
-            named.share.others == 0
-                && self.context.request.formats.get(&named.directory) == Some(&Format::Dubbo)
-        };
-        if competitors.displace(percent) && self.plan.shares.iter().any(is_only_ours) {
-            self.plan.warn(TrafficProblem::UnlistedName(directory.clone()));
-        }
         let revisions = self.built_revisions(directory);
         self.check_balancer(name, revisions.iter().map(|(_, metadata)| metadata.as_str()));
         let sets_weight = |leaf: &mut PodLeaf| {
@@ -268,19 +267,50 @@ impl Planning<'_> {
                 && url.weighting.effective_weight() != DEFAULT_WEIGHT
                 && assumed.contains(&url.host)
         };
-        if percent.is_partial() && by_interface.iter().any(is_hidden) {
+        if percent.is_partial() && interfaces.iter().flatten().any(is_hidden) {
             self.plan.warn(TrafficProblem::HiddenWeights(directory.clone()));
         }
         self.list(name, leaves);
     }
 
-    /// The other providers of an application's interfaces; `None` if an unknown one could change its plan.
-    fn others_by_interface(&self, name: &SharedName<'_>) -> Option<Vec<Provider>> {
+    /// Whether the pods' instances would take the calls of providers that have none. Once a consumer finds an instance,
+    /// it stops calling those.
+    fn must_withhold(&mut self, name: &SharedName<'_>, interfaces: &[Vec<Provider>]) -> bool {
+        let SharedName { directory, percent, competitors, .. } = *name;
+        let competitors_of =
+            |others: &[Provider]| Competitors::of(others.iter().map(|other| other.weighting));
+        let by_interface = interfaces.concat();
+        let mut of_application = by_interface.clone();
+        of_application.retain(|other| !is_of_another_application(other.path.name(), directory.name()));
+
+        // Another provider may be starting or stopping. Without the pods' instances, the application would have none.
+        if competitors.unmarked == 0
+            && of_application.iter().any(|other| registers_instance(other.path.name()))
+        {
+            self.plan.announced.insert(directory.clone());
+            if !self.context.overdue.contains(directory) && !(self.context.existing)(directory).is_empty() {
+                return false;
+            }
+        }
+
+        // Other applications may share an interface, such as a health check. They cannot stand in for the rest.
+        let has_own_interface = interfaces.iter().any(|others| competitors_of(others).are_absent());
+        let without_instance =
+            competitors_of(if has_own_interface { &of_application } else { &by_interface });
+        if percent.is_partial() {
+            competitors.unmarked == 0 && without_instance.unmarked > 0
+        } else {
+            competitors.are_absent() && without_instance.displace(percent)
+        }
+    }
+
+    /// The other providers of each interface of an application; `None` if an unknown one could change its plan.
+    fn others_by_interface(&self, name: &SharedName<'_>) -> Option<Vec<Vec<Provider>>> {
         let mut all = Vec::new();
         for znode in &self.desired.companions {
             if matches!(&znode.holds, RequiredContent::Item { leaves, .. } if leaves == name.directory) {
                 match self.interfaces.get(znode.path.name()) {
-                    Some(Some(others)) => all.extend(others.iter().cloned()),
+                    Some(Some(others)) => all.push(others.clone()),
                     Some(None) if name.competitors.unmarked == 0 => return None,
                     _ => {}
                 }

@@ -105,7 +105,8 @@ impl TrafficRecord {
         };
         let unchanged = |recorded: Option<Percent>, formats: &[Format]| {
             let is_new = !formats.iter().any(|format| last_good.has_published(*format, rules));
-            recorded.or(is_new.then_some(Percent::NONE))
+            // An earlier value may have been meant only for another format.
+            if is_new { Some(Percent::NONE) } else { recorded }
         };
         let dubbo = requested.ok();
         let spring = dubbo.and_then(|percent| percent.for_spring().ok());

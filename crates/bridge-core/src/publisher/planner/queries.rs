@@ -141,7 +141,7 @@ impl Planner {
         let resolution = self.resolve(store, service, &slices, now);
         let ServicePlan { mut desired, mut traffic, .. } =
             self.service_plan(store, service, &slices, resolution, now);
-        for path in self.apply_traffic(store, service, &mut traffic, &mut desired).undetermined {
+        for path in self.apply_traffic(store, service, &mut traffic, &mut desired, now).undetermined {
             desired.leaves.remove(&path);
         }
         desired

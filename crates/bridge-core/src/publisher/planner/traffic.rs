@@ -1,7 +1,7 @@
 //! The last step of a Service's plan: its share of the calls. The holds, the budgets and the directories see the leaves
 //! as they would be without it, so that no share looks like an outage.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -28,6 +28,8 @@ pub(super) struct ServiceShare {
     pub(super) request: TrafficRequest,
     pub(super) unlisted: BTreeSet<ZnodePath>,
     pub(super) rule_directories: BTreeSet<ZnodePath>,
+    /// Since when each application has been in [`TrafficPlan::announced`].
+    announced_since: BTreeMap<ZnodePath, Duration>,
     /// `None` while the plan waits.
     names: Option<Vec<NamedShare>>,
     /// Whether its weights need a rule that Dubbo 3.2 skips.
@@ -45,6 +47,10 @@ pub(super) struct AppliedTraffic {
     /// See [`traffic::TrafficRecord::instance_keys`].
     instance_keys: BTreeSet<String>,
 }
+
+/// How long a provider may take between its URLs and its instance. After that it probably registers the instance
+/// elsewhere, or none, and the pods' instances would take its calls for good.
+const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Planner {
     /// The leaves of ready endpoints that the last plan of a Service omits because of its share.
@@ -134,17 +140,26 @@ impl Planner {
     ) {
         let key = &service.key;
         let AppliedTraffic { plan, undetermined, instance_keys } =
-            self.apply_traffic(store, service, &mut request, desired);
+            self.apply_traffic(store, service, &mut request, desired, now);
         if instance_keys != request.record.instance_keys {
             request.record.instance_keys = instance_keys;
             let mut last_good = self.guard.last_good(key);
             last_good.set_traffic(request.record.clone());
             self.guard.planned(key, Some(&last_good));
         }
-        let reported = self.shares.remove(key).and_then(|before| before.reported);
+        let ServiceShare { reported, mut announced_since, .. } = self.shares.remove(key).unwrap_or_default();
         if !request.record.has_share() {
             return;
         }
+
+        // A plan that waits has not looked at the other providers.
+        announced_since
+            .retain(|directory, _| plan.announced.contains(directory) || plan.waiting.contains(directory));
+        for directory in &plan.announced {
+            announced_since.entry(directory.clone()).or_insert(now);
+        }
+        let deadlines = announced_since.values().map(|since| *since + ANNOUNCEMENT_TIMEOUT);
+        desired.wake = deadlines.filter(|at| *at > now).chain(desired.wake).min();
 
         let listed = std::mem::take(kept).into_iter().filter(|(path, _)| !plan.unlisted.contains(path));
         kept.extend(listed.map(|(path, reason)| (plan.renamed.get(&path).cloned().unwrap_or(path), reason)));
@@ -193,6 +208,7 @@ impl Planner {
                 request,
                 unlisted: plan.unlisted,
                 rule_directories,
+                announced_since,
                 names,
                 has_skipped_rule,
                 reported,
@@ -207,6 +223,7 @@ impl Planner {
         service: &Service,
         request: &mut TrafficRequest,
         desired: &mut Desired,
+        now: Duration,
     ) -> AppliedTraffic {
         let key = &service.key;
         let mut applied = AppliedTraffic::default();
@@ -217,6 +234,7 @@ impl Planner {
             let context = TrafficContext {
                 request,
                 roots: &self.roots,
+                overdue: &self.overdue_announcements(key, request, now),
                 owner: &owner,
                 may_delete: self.limits.policy == Policy::Sync && !self.limits.is_api_unavailable,
                 neighbors: &|directory, percent| self.neighbors(key, directory, percent),
@@ -242,6 +260,22 @@ impl Planner {
         }
         applied.instance_keys = self.keep_instance_keys(key, request, desired);
         applied
+    }
+
+    /// See [`TrafficContext::overdue`].
+    fn overdue_announcements(
+        &self,
+        key: &ServiceKey,
+        request: &TrafficRequest,
+        now: Duration,
+    ) -> BTreeSet<ZnodePath> {
+        // No time passes in a dry run.
+        if self.began_ms.is_none() {
+            return request.formats.keys().cloned().collect();
+        }
+        let announced = self.shares.get(key).into_iter().flat_map(|share| &share.announced_since);
+        let overdue = announced.filter(|(_, since)| now >= **since + ANNOUNCEMENT_TIMEOUT);
+        overdue.map(|(directory, _)| directory.clone()).collect()
     }
 
     /// The bridge's leaves in a directory that no other Service holds.
