@@ -55,7 +55,7 @@ struct Verified {
     seen: usize,
     /// Ready endpoints that consumers do not see.
     missing: BTreeSet<String>,
-    /// Endpoints of the bridge that consumers see although they are not ready.
+    /// Endpoints of the bridge that consumers see although they are not ready, or with the weight of another share.
     stale: BTreeSet<String>,
     /// Foreign endpoints. They do not count as a difference.
     foreign: BTreeSet<String>,

@@ -41,10 +41,10 @@ async fn verify_shows_the_share_of_the_znodes_and_passes_at_zero() {
     }
 
     application.bridge.stop().await.unwrap();
-    for (share, expected) in [("50 %", 0), ("0 %", 3)] {
+    for share in ["50 %", "0 %"] {
         annotate(&services, share).await;
         let (code, text) = application.files.run(&["verify", "--within", "0s"]).await;
         let part = format!("gets 20 % beside 1 other provider, and should get {share}");
-        assert!(code == expected && text.contains(&part), "{code}: {text}");
+        assert!(code == 3 && text.contains(&part), "{code}: {text}");
     }
 }

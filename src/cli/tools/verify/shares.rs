@@ -80,12 +80,35 @@ impl PlannedShare {
         let service = self.service.to_string();
         match listed {
             Some(listed) => {
-                result.shares.push(Share { service, name: name.clone(), listed, planned: planned.percent })
+                let share = Share { service, name: name.clone(), listed, planned: planned.percent };
+                if share.is_off() {
+                    result.stale.extend(self.outdated(of_name()).into_iter().cloned());
+                }
+                result.shares.push(share);
             }
             None => {
                 result.notes.push(format!("{service}: its share of {} % is not written", planned.percent))
             }
         }
+    }
+
+    /// The pods that still have the weights of an earlier share, or of none.
+    fn outdated<'z>(&self, znodes: impl Iterator<Item = &'z Znode>) -> BTreeSet<&'z String> {
+        let pods = enabled(self.leaves.iter());
+        let listed = Vec::from_iter(znodes.filter(|znode| pods.contains(&znode.address)));
+        let weight = |znode: &Znode| u64::from(znode.weighting.effective_weight());
+        let planned: u64 = self.leaves.iter().map(weight).sum();
+        if listed.iter().copied().map(weight).sum::<u64>() == planned {
+            return BTreeSet::new();
+        }
+        listed.into_iter().map(|znode| &znode.address).collect()
+    }
+}
+
+impl Share {
+    /// Weights are whole numbers, which can cost up to half a point.
+    fn is_off(&self) -> bool {
+        (self.listed.percent - self.planned).abs() > 0.5
     }
 }
 
@@ -102,8 +125,7 @@ impl fmt::Display for Share {
         if self.name.contains(':') {
             write!(f, " of {}", self.name)?;
         }
-        // Weights are whole numbers, which can cost up to half a point.
-        if (self.listed.percent - self.planned).abs() > 0.5 {
+        if self.is_off() {
             write!(f, ", and should get {} %", self.planned)?;
         }
         Ok(())
