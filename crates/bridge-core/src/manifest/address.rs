@@ -22,15 +22,25 @@ impl CurrentAddress {
         group: &str,
         notes: &mut Vec<Note>,
     ) -> Result<Self, Obstacle> {
-        if let Some(address) = &options.address {
+        let current = if let Some(address) = &options.address {
             // It may be copied from XML.
-            return CurrentAddress::parse(&address.replace("&amp;", "&"), group);
-        }
-        let servers = Vec::from_iter(options.servers_and_chroot().0.split(',').map(str::to_owned));
-        let current = CurrentAddress::parse(&of_servers(&servers, true).unwrap_or_default(), group)?;
-        notes.push(Note::Address(shortened(&current.url)));
-        notes.extend(of_servers(&servers, false).is_none().then_some(Note::Loopback));
+            CurrentAddress::parse(&address.replace("&amp;", "&"), group)?
+        } else {
+            let servers = Vec::from_iter(options.servers_and_chroot().0.split(',').map(str::to_owned));
+            let assumed = CurrentAddress::parse(&of_servers(&servers, true).unwrap_or_default(), group)?;
+            notes.push(Note::Address(shortened(&assumed.url)));
+            assumed
+        };
+        notes.extend(of_servers(&current.servers(), false).is_none().then_some(Note::Loopback));
         Ok(current)
+    }
+
+    /// The first server, and those of `backup`.
+    fn servers(&self) -> Vec<String> {
+        let (location, query) = self.url.split_once('?').unwrap_or((&self.url, ""));
+        let first = location.trim_start_matches(SCHEME).rsplit('@').take(1);
+        let backup = query.split('&').filter_map(|pair| pair.strip_prefix("backup="));
+        first.chain(backup).flat_map(|servers| servers.split(',')).map(str::to_owned).collect()
     }
 
     fn parse(address: &str, group: &str) -> Result<Self, Obstacle> {

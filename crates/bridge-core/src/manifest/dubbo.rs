@@ -70,6 +70,12 @@ pub(super) fn workload(
         Annotations::from([(ANNOTATION.to_owned(), ExportSource::Registration.name().to_owned())]);
     annotations.extend(providers.formats.iter().map(|format| (format.to_string(), String::new())));
     let ports = providers.ports_of_pods(options)?;
+    if let Some(&port) = ports.first()
+        && options.port.is_none()
+        && !providers.ports.values().all(|of_host| of_host.contains(&port))
+    {
+        notes.push(Note::ProbePort(port));
+    }
     let mut workload = Workload {
         annotations,
         probe: json!({"tcpSocket": {"port": ports.first()}}),

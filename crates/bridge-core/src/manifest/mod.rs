@@ -28,8 +28,13 @@ pub const DEFAULT_STAGING: &str = "/staging";
 /// Helm's limit for the name of a release.
 pub const MAX_NAME_LENGTH: usize = 53;
 /// A name with one of these parts may have a credential as its value.
-const CREDENTIALS: [&str; 9] =
-    ["passw", "pwd", "secret", "token", "credential", "apikey", "accesskey", "privatekey", "authorization"];
+const CREDENTIALS: [&str; 8] =
+    ["passw", "passphrase", "pwd", "psw", "secret", "token", "credential", "authorization"];
+/// So may a name with one of these words. Within a word, as in `author`, they mean something else.
+const CREDENTIAL_WORDS: [&str; 4] = ["pass", "auth", "digest", "jwt"];
+/// A key is a credential only for these purposes. A routing key, for example, is one that consumers need.
+const KEY_PURPOSES: [&str; 11] =
+    ["api", "app", "access", "private", "sign", "signing", "encrypt", "encryption", "aes", "hmac", "master"];
 
 /// What no registration shows.
 #[derive(Debug, Clone, Default)]
@@ -155,7 +160,7 @@ fn served<'r>(
 }
 
 /// A name for a Deployment, a Service and a release of Helm.
-fn kubernetes_name(application: &str) -> String {
+pub(crate) fn kubernetes_name(application: &str) -> String {
     let words = application.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let name = Vec::from_iter(words).join("-").to_ascii_lowercase();
     let is_complete = application.is_ascii() && name.len() <= MAX_NAME_LENGTH;
@@ -170,7 +175,11 @@ fn kubernetes_name(application: &str) -> String {
 fn may_name_a_credential(name: &str) -> bool {
     let letters: String = name.chars().filter(char::is_ascii_alphabetic).collect();
     let letters = letters.to_ascii_lowercase();
-    // Within a word, as in `author`, these mean something else.
-    let has_ending = ["pass", "auth", "digest"].iter().any(|ending| letters.ends_with(ending));
-    has_ending || CREDENTIALS.iter().any(|part| letters.contains(part))
+    let has_word = |word: &&str| {
+        let mut words = name.split(|c: char| !c.is_ascii_alphabetic());
+        letters.ends_with(word) || words.any(|one| one.eq_ignore_ascii_case(word))
+    };
+    CREDENTIALS.iter().any(|part| letters.contains(part))
+        || CREDENTIAL_WORDS.iter().any(has_word)
+        || KEY_PURPOSES.iter().any(|purpose| letters.contains(&format!("{purpose}key")))
 }

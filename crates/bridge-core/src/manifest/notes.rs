@@ -90,6 +90,12 @@ pub enum Note {
         "Its consumers must reach the addresses of pods. If they reach only the nodes, pass `--host-ports`."
     )]
     PodAddresses,
+    /// The default of the port, if the providers differ in it.
+    #[error(
+        "Its providers have different ports, and the readiness probe connects to {0}. If the pods listen on another, \
+         pass `--port`."
+    )]
+    ProbePort(u16),
     /// The path of the readiness probe.
     #[error(
         "The readiness probe asks {0}, which needs the actuator of Spring Boot 2.3 or later. Otherwise use a path that \

@@ -205,12 +205,14 @@ fn no_password_is_printed() {
         "user.password": "HIDDEN", "API_KEY": "HIDDEN", "user.pass": "HIDDEN", "db": "mysql://a:HIDDEN@b", "zone": "west",
         "json": r#"{"db":{"password":"HIDDEN"}}"#, "options": "-Duser=a -Dpassword=HIDDEN", "header": "Bearer HIDDEN",
         "db2": "jdbc:db2://h:1/d:password=HIDDEN;", "go": "root:HIDDEN@tcp(db:3306)/x",
+        "ssl.key-passphrase": "HIDDEN", "user.psw": "HIDDEN", "jwt": "HIDDEN", "encrypt.key": "HIDDEN", "appKey": "HIDDEN",
+        "auth.basic": "HIDDEN", "author": "shop", "routing-key": "a",
     });
     let znodes = [spring(metadata, json!({}))];
     let shown = write(&znodes, &defaults()).unwrap();
     assert_eq!(
         objects(&shown).1["metadata"]["annotations"]["zoobridge.io/spring-metadata"],
-        r#"{"zone":"west"}"#
+        r#"{"author":"shop","routing-key":"a","zone":"west"}"#
     );
     assert!(
         !format!("{shown:?}").contains("HIDDEN") && shown.notes.contains(&Note::Credential("db".to_owned()))
@@ -346,4 +348,24 @@ fn each_protocol_gets_a_host_port() {
     let znodes = [interface(Some("3.3.6")), triple(), second, triple().at("10.0.0.2")];
     let chosen = write(&znodes, &ManifestOptions { port: Some(20880), ..options }).unwrap();
     assert_eq!(objects(&chosen).0["spec"]["ports"], service["spec"]["ports"]);
+}
+
+#[test]
+fn a_loopback_address_and_a_guessed_port_have_a_note() {
+    let notes = |znodes: &[Znode], options: ManifestOptions| write(znodes, &options).unwrap().notes;
+    let at = |host: &str, port: u16| Znode { port, ..interface(Some("3.3.6")).at(host) };
+    let alike = [at("10.0.0.1", 20881), at("10.0.0.2", 20881)];
+    for forwarded in [
+        ManifestOptions { connect: "zk:2181,127.0.0.1:2181".to_owned(), ..defaults() },
+        with_address("zookeeper://team:password@localhost:2181?timeout=5"),
+    ] {
+        assert!(notes(&alike, forwarded).contains(&Note::Loopback));
+    }
+    let plain = notes(&alike, with_address("zookeeper://zk:2181"));
+    assert!(!plain.contains(&Note::Loopback) && !plain.contains(&Note::ProbePort(20881)), "{plain:?}");
+
+    let different = [at("10.0.0.1", 20881), at("10.0.0.2", 20882)];
+    assert!(notes(&different, defaults()).contains(&Note::ProbePort(20881)));
+    let chosen = ManifestOptions { port: Some(20881), ..defaults() };
+    assert!(!notes(&different, chosen).contains(&Note::ProbePort(20881)));
 }
