@@ -144,14 +144,14 @@ async fn the_pods_of_another_service_are_other_providers() {
     world.event_about("carts", "Published", "everything").await;
 }
 
-/// Both causes are reported after the same delay, so they wait for it together.
-#[tokio::test]
-async fn the_event_names_a_denied_path_and_the_registered_address() {
+/// The Event of a pod without a registration, beside two staged machines and an unreadable directory. Both causes are
+/// reported after the same delay, so they wait for it together.
+async fn event_beside_a_denied_path(keys: &str, application: &str, path: &str) -> String {
     let shop = Shop::new(json!({"zoobridge.io/exports": "registration"})).await;
-    let _bridge = shop.bridge(&format!("{STAGING}\n{KEYS}")).await;
+    let _bridge = shop.bridge(&format!("{STAGING}\n{keys}")).await;
     let _other = shop.register("/staging/dubbo", &machine("192.0.2.1"), "shop.B", "application=stock").await;
-    let _own = shop.register("/staging/dubbo", &machine("192.0.2.7"), "shop.A", "application=orders").await;
-    let path = "/staging/dubbo/shop.C/providers";
+    let query = format!("application={application}");
+    let _own = shop.register("/staging/dubbo", &machine("192.0.2.7"), "shop.A", &query).await;
     create(&shop.reader, path, "", CreateMode::Persistent).await;
     let acl = vec!["world:anyone:cda".parse().unwrap()];
     shop.reader
@@ -159,11 +159,26 @@ async fn the_event_names_a_denied_path_and_the_registered_address() {
         .await
         .unwrap();
     shop.deploy(json!({}), json!([])).await;
-    let reported =
-        event(&shop.sides.client, "orders", "ExportsUnknown", &format!("may not read {path}")).await;
-    let message = reported.message.unwrap();
-    assert!(
-        message.contains("shop.A is staged at 192.0.2.7") && message.ends_with("[pod, node]"),
-        "{message}"
+    event(&shop.sides.client, "orders", "ExportsUnknown", "may not read").await.message.unwrap()
+}
+
+#[tokio::test]
+async fn the_event_names_the_registered_address_and_a_denied_path_whose_name_is_granted() {
+    let keys = "rules: [{formats: [dubbo], names: ['shop.*'], parameters: ['*'], shared: true}]";
+    let own_path = "/staging/dubbo/shop.C/providers";
+    let (own, foreign) = tokio::join!(
+        event_beside_a_denied_path(keys, "orders", own_path),
+        event_beside_a_denied_path(keys, "Orders", "/staging/dubbo/pay.Ledger/providers"),
     );
+    assert!(own.contains(&format!("may not read {own_path}")), "{own}");
+    assert!(
+        foreign.contains("may not read a znode below /staging,") && !foreign.contains("pay"),
+        "{foreign}"
+    );
+    for message in [own, foreign] {
+        assert!(
+            message.contains("shop.A is staged at 192.0.2.7") && message.ends_with("[pod, node]"),
+            "{message}"
+        );
+    }
 }

@@ -69,15 +69,18 @@ impl<'a> Grants<'a> {
 
     /// Whether the name of an export is granted, in any format that it can be published in.
     pub(super) fn has_name(&self, export: &Export, is_at_node: bool) -> bool {
+        self.has_claim(export.format, export.claim(), is_at_node)
+    }
+
+    /// Like [`Grants::has_name`], for a name that is registered in this format.
+    pub(crate) fn has_claim(&self, registered: Format, name: &str, is_at_node: bool) -> bool {
         let mut granted = self.granted.borrow_mut();
-        let granted = granted.entry((export.format, is_at_node)).or_default();
-        let name = export.claim();
+        let granted = granted.entry((registered, is_at_node)).or_default();
         if let Some(known) = granted.get(name) {
             return *known;
         }
-        let formats = Format::BUILT_IN
-            .into_iter()
-            .filter(|format| registered_as(*format) == registered_as(export.format));
+        let formats =
+            Format::BUILT_IN.into_iter().filter(|format| registered_as(*format) == registered_as(registered));
         let all_rules = || self.previous.into_iter().chain([self.rules]);
         let mut naming = formats
             .flat_map(|format| all_rules().flat_map(move |rules| rules.naming(self.service, format, name)));

@@ -11,7 +11,7 @@ use super::store::StoreView;
 use crate::exports::{
     Comparison, ExportSources, Grants, IgnoredRegistration, Partition, PodSlice, RecordChange, Tracker,
 };
-use crate::format::shortened;
+use crate::format::{Format, shortened};
 use crate::guard::fingerprint;
 use crate::model::{PodId, Service, ServiceKey, Slice, ZnodePath};
 use crate::publish::{ExportProblem, ExportSource};
@@ -29,8 +29,8 @@ pub struct Exports {
     unknown: HashMap<ServiceKey, BTreeMap<IpAddr, Duration>>,
     /// Those of them that register themselves where consumers read.
     self_registered: HashMap<ServiceKey, BTreeMap<IpAddr, PodId>>,
-    /// For a Service with such endpoints: an address of no endpoint, and a name of the Service that is staged there.
-    strays: HashMap<ServiceKey, (IpAddr, String)>,
+    /// What the staging root shows about the pods of a Service that have no registration, as part of a message.
+    evidence: HashMap<ServiceKey, Box<str>>,
     /// A znode below the staging root that the bridge may not read.
     denied: Option<ZnodePath>,
     /// Records that are to be stored.
@@ -129,10 +129,11 @@ impl Exports {
             unknown.into_iter().map(|ip| (ip, *before.get(&ip).unwrap_or(&now))).collect();
         let search_after = SEARCH_AFTER.min(self.report_after);
         self.self_registered.remove(key);
-        self.strays.remove(key);
+        self.evidence.remove(key);
         if source == ExportSource::Registration {
             if since.values().any(|since| now >= *since + self.report_after) {
-                self.strays.extend(self.tracker.stray(grants).map(|stray| (key.clone(), stray)));
+                let evidence = [self.stray(grants), self.denial(grants)];
+                self.evidence.insert(key.clone(), evidence.into_iter().flatten().collect());
             }
             let overdue = since.iter().filter(|(_, since)| now >= **since + search_after).map(|(ip, _)| *ip);
             let found = comparison.self_registered(grants, &pod_slices, &overdue.collect());
@@ -154,7 +155,7 @@ impl Exports {
     pub(super) fn forget(&mut self, key: &ServiceKey) {
         self.unknown.remove(key);
         self.self_registered.remove(key);
-        self.strays.remove(key);
+        self.evidence.remove(key);
         let changes = self.tracker.forget(key);
         self.record(key, changes);
     }
@@ -195,19 +196,37 @@ impl Exports {
         self.waiting_services().cloned().collect()
     }
 
-    /// What the staging root shows about pods of this Service that have no registration.
-    fn evidence(&self, key: &ServiceKey) -> Box<str> {
-        let denied = self.denied.as_ref().map(|path| {
-            let path = shortened(path.as_str());
-            format!("the bridge may not read {path}, so if they register with a password, the bridge needs it too; ")
-        });
-        let stray = self.strays.get(key).map(|(ip, name)| {
-            format!(
-                "{name} is staged at {ip}, the address of no endpoint: a pod's other IP family needs ipFamilyPolicy: \
-                 PreferDualStack, and a second interface cannot be published; "
-            )
-        });
-        String::from_iter(denied.into_iter().chain(stray)).into()
+    fn stray(&self, grants: &Grants<'_>) -> Option<String> {
+        let (ip, name) = self.tracker.stray(grants)?;
+        Some(format!(
+            "{name} is staged at {ip}, the address of no endpoint: a pod's other IP family needs ipFamilyPolicy: \
+             PreferDualStack, and a second interface cannot be published; "
+        ))
+    }
+
+    /// All Services share one search, and the owner of an unreadable znode is unknown. So a Service learns no name that
+    /// it is not granted.
+    fn denial(&self, grants: &Grants<'_>) -> Option<String> {
+        let path = self.denied.as_ref()?;
+        let staging = self.sources.staging.as_ref()?;
+        // The path is `STAGING/ROOT/NAME/…`.
+        let name = path.as_str().strip_prefix(staging.as_str())?.split('/').nth(2);
+        let is_granted = |name: &str| {
+            let has_name = |format: Format| {
+                format.service_of(name).is_some_and(|service| grants.has_claim(format, &service, false))
+            };
+            has_name(Format::Dubbo) || has_name(Format::Curator)
+        };
+        let znode = match name {
+            None => shortened(path.as_str()),
+            Some(name) if is_granted(name) => {
+                format!("{}, which may be another application's", shortened(path.as_str()))
+            }
+            Some(_) => format!("a znode below {staging}"),
+        };
+        Some(format!(
+            "the bridge may not read {znode}, so if they register with a password, the bridge needs it too; "
+        ))
     }
 
     /// Takes the records that have changed.
@@ -266,7 +285,7 @@ impl Exports {
             (ExportSource::Registration, Some(staging)) => Some(ExportProblem::Unregistered {
                 addresses: named(&addresses),
                 staging,
-                evidence: self.evidence(key),
+                evidence: self.evidence.get(key).cloned().unwrap_or_default(),
             }),
             _ => Some(ExportProblem::UnknownPods(named(&addresses))),
         }

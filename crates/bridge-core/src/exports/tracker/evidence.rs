@@ -8,6 +8,7 @@ use super::{TrackedPod, Tracker};
 use crate::exports::Grants;
 use crate::exports::partition::Member;
 use crate::format::{Export, shortened};
+use crate::manifest::kubernetes_name;
 use crate::model::{PodId, ServiceKey};
 use crate::publish::ExportProblem;
 
@@ -44,6 +45,11 @@ impl Tracker {
     /// What such pods have exported, if this leader has withdrawn them.
     pub(crate) fn withdrawn_exports(&self, key: &ServiceKey) -> BTreeSet<&Export> {
         self.withdrawn_pods(key).flat_map(|pod| pod.withdrawn.iter()).map(|export| &**export).collect()
+    }
+
+    /// Whether [`Tracker::withdrawn_exports`] covers all such pods.
+    pub(crate) fn knows_withdrawn_exports(&self, key: &ServiceKey) -> bool {
+        self.withdrawn_pods(key).all(|pod| !pod.withdrawn.is_empty())
     }
 
     fn withdrawn_pods<'t>(&'t self, key: &ServiceKey) -> impl Iterator<Item = &'t TrackedPod> + use<'t> {
@@ -98,7 +104,12 @@ impl Tracker {
     /// also grants the names of other teams.
     pub(crate) fn stray(&self, grants: &Grants<'_>) -> Option<(IpAddr, String)> {
         let name = grants.application();
-        let is_own = |export: &Export| [name, name.trim_end_matches("-zk")].contains(&application(export));
+        let names = [name, name.trim_end_matches("-zk")];
+        // A manifest names the Service of `order_service` after `order-service`.
+        let is_own = |export: &Export| {
+            let application = application(export);
+            names.contains(&application) || names.contains(&kubernetes_name(application).as_str())
+        };
         let addresses = self.registrations.addresses().filter(|ip| self.services_at(*ip).next().is_none());
         let exports =
             addresses.flat_map(|ip| self.registrations.at(ip).iter().map(move |one| (ip, &*one.export)));
