@@ -26,6 +26,7 @@ RULE = {
 # The names that consumers lose without a page, each with its row in the manual.
 UNPAGED = {
     "partial.Other": "All pods lose some of their names, and keep others",
+    "mixedtypo.Other": "A release with a mistake replaces one of several workloads behind a Service",
     "unmarked.Api": "A release is neither strict, staged nor selected, and does not register",
     "disabled.Api": "All pods register as disabled",
     "firstmove.Api": "The first pods of a new or renamed Service replace all others, and do not register",
@@ -126,8 +127,9 @@ def test_the_events_of_a_month(processes, api, server):
     pods = {name: application(name) for name in names.split()}
     pods |= {name: application(name, interfaces="Api Other") for name in ("partial", "dropped")}
     pods |= {name: application(name, count) for name, count in (("lostone", 3), ("lostall", 3), ("lostonly", 1), ("offline", 1))}
-    pods |= {name: application(name, 1) for name in ("mixed", "disabled")}
+    pods |= {name: application(name, 1) for name in ("mixed", "mixedtypo", "disabled")}
     other_workload = shop.start("mixed", interfaces="Other")
+    replaced_workload = shop.start("mixedtypo", interfaces="Other")
     pods["firstmove"] = application("firstmove", root="/dubbo", has_gate=False, labels={}, annotations={})
     shop.service("ungated", exports="service", dubbo="ungated.Api")
     shop.start("ungated", root=None, has_gate=False)
@@ -160,6 +162,8 @@ def test_the_events_of_a_month(processes, api, server):
     release("unmarked", root=None, has_gate=False, labels={}, annotations={})
     release("typo", root="/stageing/dubbo")
     release("firstmove", root="/stageing/dubbo")
+    shop.stop(replaced_workload)
+    shop.start("mixedtypo", interfaces="Other", root="/stageing/dubbo")
     release("dropped")
     shop.start("dropped", interfaces="")
     for pod in pods["retired"] + pods["unlabelled"]:
@@ -188,7 +192,7 @@ def test_the_events_of_a_month(processes, api, server):
     prometheus.wait_for_data('count_over_time(zoobridge_service_not_served{service_name="slowfirst-zk"}[1h]) > 150')
     for pod in slow:
         shop.register(pod)
-    warned = "job ungatedjob stopped dropped consumer withvm firstmove retired-report"
+    warned = "job ungatedjob stopped dropped mixedtypo consumer withvm firstmove retired-report"
     warnings = {f"shop/{name}-zk" for name in warned.split()} | {"shop/*"}
     until("the second team's page", lambda: any(receiver == "pay-on-call" for receiver, *_ in alertmanager.pages))
     until("all warnings", lambda: reported(ports[0], "warning") >= warnings)

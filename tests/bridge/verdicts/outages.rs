@@ -19,6 +19,8 @@ async fn an_outage_is_that_callers_have_lost_all_providers() {
         Box::pin(a_deleted_service()),
         Box::pin(a_wrong_staging_root_beside_a_vm()),
         Box::pin(a_wrong_label()),
+        Box::pin(a_wrong_staging_root_at_0_percent()),
+        Box::pin(a_deleted_service_whose_name_was_revoked()),
     );
 }
 
@@ -100,4 +102,34 @@ async fn a_wrong_label() {
     setup["pod"]["labels"]["zoobridge.io/service"] = "odrers-zk".into();
     application.replace_provider(&setup).await;
     application.until_series(SERVICE, "not-selected", "outage").await;
+}
+
+/// The VM has no instance, so the share leaves the application's directory empty.
+async fn a_wrong_staging_root_at_0_percent() {
+    let mut setup = staging();
+    setup["config"]["rules"][0] =
+        json!({"formats": ["dubbo", "dubbo3"], "names": ["*"], "parameters": ["*"], "shared": true});
+    setup["service"]["annotations"] = json!({
+        "zoobridge.io/exports": "registration", "zoobridge.io/dubbo": "", "zoobridge.io/dubbo3": "", "zoobridge.io/traffic": "0%",
+    });
+    let mut application = Application::start(&setup).await;
+    application.start_vm("%3Fapplication%3Dorders").await;
+    eventually(async || leaves(&application.session, "/services/orders").await.is_empty()).await;
+    setup["roots"] = json!(["/stagnig/dubbo"]);
+    application.replace_provider(&setup).await;
+    // The first one has ended with the pod's session.
+    let vm = application.start_vm("%3Fapplication%3Dorders").await;
+    application.until_series(SERVICE, "not-registered", "warning").await;
+    application.session.delete(&vm, -1).await.unwrap();
+    application.until_series(SERVICE, "not-registered", "outage").await;
+}
+
+async fn a_deleted_service_whose_name_was_revoked() {
+    let mut setup = staging();
+    let application = Application::start(&setup).await;
+    setup["config"]["rules"][0]["namespaces"] = json!(["other"]);
+    let application = application.with_configuration(&setup).await;
+    eventually(async || !application.is_found().await).await;
+    application.api::<Service>().delete(SERVICE, &DeleteParams::default()).await.unwrap();
+    application.until_series(SERVICE, "not-selected", "warning").await;
 }

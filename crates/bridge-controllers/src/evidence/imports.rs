@@ -7,9 +7,9 @@ use kube::{Api, Client};
 use zk_client::{RequestError, Session};
 use zk_wire::ids::SessionId;
 use zoobridge_core::format::Format;
-use zoobridge_core::import::EmptyImport;
+use zoobridge_core::import::{EmptyImport, EmptyInterface};
 use zoobridge_core::model::{ServiceKey, ZnodePath};
-use zoobridge_core::verdict::{Cause, DubboInterface, Provider, Providers, Visibility};
+use zoobridge_core::verdict::{Cause, Provider, Providers, Visibility};
 
 /// The most applications of an interface, and znodes of a directory, that are read. One live provider is enough.
 const SAMPLE: usize = 8;
@@ -74,14 +74,17 @@ async fn in_registry(session: &Session, empty: EmptyImport) -> Result<Providers,
             _ => None,
         });
     }
-    if let Some((root, service)) = interface.as_ref().filter(|_| !providers.values().any(Provider::fails)) {
-        providers.extend(instances(session, DubboInterface { root, service }).await?);
+    // A provider with a cause has registered the interface, so its instance explains nothing.
+    let is_explained = providers.values().any(|provider| provider.cause().is_some());
+    if let Some(interface) = interface.filter(|_| !is_explained) {
+        providers.extend(instances(session, &interface).await?);
     }
     Ok(providers)
 }
 
 /// The live Dubbo 3 instances of an interface.
-async fn instances(session: &Session, interface: DubboInterface<'_>) -> Result<Providers, RequestError> {
+async fn instances(session: &Session, empty: &EmptyInterface) -> Result<Providers, RequestError> {
+    let interface = empty.in_registry();
     let mut providers = Providers::new();
     let mapping = data(session, interface.mapping()).await?.unwrap_or_default();
     for application in std::str::from_utf8(&mapping).unwrap_or_default().split_terminator(',').take(SAMPLE) {
@@ -95,9 +98,12 @@ async fn instances(session: &Session, interface: DubboInterface<'_>) -> Result<P
                 let definition = data(session, interface.definition(application)).await?;
                 let visibility =
                     interface.visibility(application, &instance, metadata.as_deref(), definition.as_deref());
-                providers.extend(visibility.map(|visibility| {
-                    Provider::named(registered.host.with_port(registered.port), visibility)
-                }));
+                let Some(visibility) = visibility else { continue };
+                let visibility = match (&visibility, empty.exclusion(&registered)) {
+                    (Visibility::Missing(_), Some(refusal)) => Visibility::Missing(refusal),
+                    _ => visibility,
+                };
+                providers.extend([Provider::named(registered.host.with_port(registered.port), visibility)]);
             }
         }
     }

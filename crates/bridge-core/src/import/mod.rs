@@ -63,7 +63,7 @@ pub use event::{
 pub use guard::{HoldCause, ImportGuard, ImportHold, Protection};
 pub use idle::IdleServices;
 pub use loss::{KeptEndpoints, Loss, LossContext, WrittenEndpoint, WrittenEndpoints, written};
-pub use planner::{EmptyImport, ImportPlanner, LeaseCheck};
+pub use planner::{EmptyImport, EmptyInterface, ImportPlanner, LeaseCheck};
 pub use pods::PodSlice;
 pub use problem::service_reference;
 pub use request::ineffective_request;

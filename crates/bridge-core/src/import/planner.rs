@@ -17,7 +17,7 @@ use zk_wire::ids::SessionId;
 use self::adoption::Adoptions;
 pub use self::adoption::LeaseCheck;
 use self::guard::GuardState;
-pub use self::providers::EmptyImport;
+pub use self::providers::{EmptyImport, EmptyInterface};
 use self::queue::ImportQueue;
 use self::refresh::Refreshes;
 use self::refusals::Refusals;

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use super::ImportPlanner;
-use crate::format::Format;
+use crate::format::{Format, Registered};
 use crate::import::instance::Denied;
 use crate::import::{Import, ImportReason, ObservedService, Source};
 use crate::model::{Known, ServiceKey, ZnodePath};
-use crate::verdict::{Cause, Provider, Providers, Visibility};
+use crate::verdict::{Cause, DubboInterface, Provider, Providers, Visibility};
 
 /// What is known of an imported Service without a ready endpoint, and what must be read to know more.
 #[derive(Debug, Clone, Default)]
@@ -19,8 +19,31 @@ pub struct EmptyImport {
     pub refused: Vec<(ZnodePath, Format, String, Cause)>,
     /// Its source, if the import's `names` no longer has that.
     pub excluded: Option<(Format, Source)>,
-    /// The root and the service, if it stands for a Dubbo interface without any registration.
-    pub interface: Option<(ZnodePath, String)>,
+    /// The Dubbo interface that it stands for, if that has no admitted registration.
+    pub interface: Option<EmptyInterface>,
+}
+
+/// An imported Dubbo interface whose providers may register only their instances.
+#[derive(Debug, Clone)]
+pub struct EmptyInterface {
+    import: Import,
+    service: String,
+}
+
+impl EmptyInterface {
+    /// Where its instances are found.
+    pub fn in_registry(&self) -> DubboInterface<'_> {
+        DubboInterface { root: &self.import.root, service: &self.service }
+    }
+
+    /// The refusal of an instance that the import would leave out on purpose, even if it registered the interface.
+    pub fn exclusion(&self, instance: &Registered) -> Option<Cause> {
+        let refusal = self.import.admit(instance.clone(), BTreeMap::new(), false).err()?;
+        let denied =
+            Denied { service: self.service.clone(), reason: refusal.reason(), why: refusal.to_string() };
+        let name = self.import.format.identity(&self.service)[0];
+        Some(cause_of(&denied, &self.import, name)).filter(Cause::is_refusal)
+    }
 }
 
 /// The most refused znodes that are read for one Service.
@@ -70,7 +93,7 @@ impl ImportPlanner {
             return Some(empty);
         };
         let registry = &self.registries[index];
-        let import @ Import { format, root, .. } = registry.import();
+        let import @ Import { format, .. } = registry.import();
         if registry.exists(&source.directory) == Known::Unknown {
             let unknown = Visibility::Unknown("cannot be read through the import's root");
             empty.providers.extend([Provider::named(source.directory.to_string(), unknown)]);
@@ -80,7 +103,7 @@ impl ImportPlanner {
             && claims().next().is_none()
             && import.service_of(&source.service) == *key
         {
-            empty.interface = Some((root.clone(), source.service));
+            empty.interface = Some(EmptyInterface { import: import.clone(), service: source.service });
         }
         Some(empty)
     }
@@ -97,8 +120,7 @@ fn cause_of(denied: &Denied, import: &Import, name: &str) -> Cause {
         ImportReason::HostName => !import.resolve_names,
         _ => false,
     };
-    let is_listed = import.names.iter().any(|pattern| pattern.text() == name);
-    if is_excluded && !is_listed {
+    if is_excluded && !import.lists(name) {
         Cause::Excluded(denied.why.clone())
     } else {
         Cause::NotImported(denied.why.clone())

@@ -7,6 +7,7 @@
 //! | a provider is refused, or the rules have revoked its last names | nothing | A page for what an administrator intends. |
 //! | callers have never found its pods | nothing | A page for a slow first start, or for a workload that only consumes. |
 //! | it was published, or its pods registered themselves | its last directories | A page for an interface that an earlier release has dropped. |
+//! | it has a Dubbo share below 100 % | only the directories of its interfaces | A page for instances that the share has kept unlisted. |
 //! | they lack the label of the Service that has published them | that Service's last directories | No page after a release with a wrong label. |
 
 use std::collections::BTreeSet;
@@ -14,9 +15,11 @@ use std::time::Duration;
 
 use super::Planner;
 use super::unpublished_pods::services_named_after;
+use crate::format::Format;
 use crate::model::{ServiceKey, ZnodePath};
 use crate::publish::Desired;
 use crate::publisher::store::StoreView;
+use crate::traffic::Percent;
 use crate::verdict::{Cause, OutageCheck, Provider, Providers, Visibility};
 
 impl Planner {
@@ -31,8 +34,10 @@ impl Planner {
         {
             let former = self.guard.former_directories.get(key).into_iter().flatten();
             let former = former.filter_map(|path| ZnodePath::new(path).ok());
-            directories.extend(former.filter(|path| !self.is_revoked_in(key, path)));
+            directories.extend(former.filter(|path| !self.is_revoked_in(key, path.as_str())));
         }
+        let recorded = self.recorded_directories(key);
+        directories.retain(|path| !self.may_be_unlisted(key, path.as_str(), &recorded));
         if directories.is_empty() {
             return None;
         }
@@ -61,15 +66,28 @@ impl Planner {
         }
         let directories = self.last_directories(key);
         // A revocation names only one of the directories that the Service has lost with it.
-        if directories.iter().any(|path| self.is_revoked_in(key, path)) {
+        if directories.iter().any(|path| self.is_revoked_in(key, path.as_str())) {
             return BTreeSet::new();
         }
         directories
     }
 
-    fn is_revoked_in(&self, key: &ServiceKey, directory: &ZnodePath) -> bool {
+    fn is_revoked_in(&self, key: &ServiceKey, directory: &str) -> bool {
         let revoked = self.guard.revocations.services.get(&key.to_string());
-        revoked.is_some_and(|(path, _)| path.as_str() == directory.as_str())
+        revoked.is_some_and(|(path, _)| path == directory)
+    }
+
+    /// Whether a share may have withheld the Dubbo 3 instances of this directory, which is then empty although callers
+    /// have lost nothing. It does so only beside other providers of an interface, so the interfaces show any outage.
+    /// `all` are the directories of the Service.
+    fn may_be_unlisted(&self, key: &ServiceKey, directory: &str, all: &BTreeSet<String>) -> bool {
+        let share = self.shares.get(key).and_then(|share| share.request.record.dubbo);
+        let Some(root) = self.roots.0.get(&Format::Dubbo3) else { return false };
+        let has_instances =
+            |path: &str| ZnodePath::new(path).is_ok_and(|path| path.parent().as_ref() == Some(root));
+        share.is_some_and(|percent| percent < Percent::ALL)
+            && has_instances(directory)
+            && !all.iter().all(|path| has_instances(path))
     }
 
     /// Records where callers have found the pods of a Service, as far as its request does not say so. `before` has the
@@ -96,15 +114,25 @@ impl Planner {
             if former.is_empty() {
                 former.clone_from(if before.is_empty() { &earlier } else { before });
             }
+            // The report of a revocation ends with the Service, so it could not excuse these directories later.
+            if former.iter().any(|path| self.is_revoked_in(key, path)) {
+                former.clear();
+            }
         }
         if has_withdrawn_pod {
             let lost = tracker
                 .withdrawn_exports(key)
                 .into_iter()
                 .flat_map(|export| self.directories_of_export(export));
-            let lost = lost.map(|path| path.to_string()).filter(|path| before.contains(path));
-            former.extend(lost.chain(earlier).filter(|path| !current.contains(path)));
+            let lost: BTreeSet<_> = lost.map(|path| path.to_string()).collect();
+            // An earlier leader may have withdrawn a pod. Otherwise, the other directories are those of deleted pods.
+            let is_complete = tracker.knows_withdrawn_exports(key);
+            let inherited = earlier.iter().filter(|path| !is_complete || lost.contains(*path));
+            let all = lost.intersection(before).chain(inherited);
+            former.extend(all.filter(|path| !current.contains(*path)).cloned());
         }
+        // The share ends with the Service too.
+        former.retain(|path| !self.may_be_unlisted(key, path, before));
         self.guard.former_directories.set(key, former);
     }
 
@@ -163,10 +191,15 @@ impl Planner {
 
     /// The directories in which a Service is published, or else those in which callers last found its pods.
     fn last_directories(&self, key: &ServiceKey) -> BTreeSet<ZnodePath> {
-        let mut paths = self.guard.last_good(key).directories();
+        self.recorded_directories(key).iter().filter_map(|path| ZnodePath::new(path).ok()).collect()
+    }
+
+    fn recorded_directories(&self, key: &ServiceKey) -> BTreeSet<String> {
+        let paths = self.guard.last_good(key).directories();
         if paths.is_empty() {
-            paths = self.guard.former_directories.get(key).cloned().unwrap_or_default();
+            self.guard.former_directories.get(key).cloned().unwrap_or_default()
+        } else {
+            paths
         }
-        paths.iter().filter_map(|path| ZnodePath::new(path).ok()).collect()
     }
 }
