@@ -372,7 +372,7 @@ def test_an_outage_and_a_machine_with_the_keyboard(zoobridge, processes, api, se
     dashboard = Dashboard(zoobridge, processes, "--server", server.address)
     page = Page()
     page.driver.get(f"{dashboard.url}#/machines")
-    page.shows("#machines", "2 hosts", "10.0.0.1 audit 20881 No pods yet pay 20880", "10.0.0.9 – crm a.Old00")
+    page.shows("#machines", "2 hosts", "10.0.0.1 audit 20881 No pod registered pay 20880", "10.0.0.9 – crm a.Old00")
     page.click(".tabs a", "Applications")
     page.shows(":focus", "Overview")
     page.driver.find_element("css selector", "#problems .more").send_keys(Keys.ENTER)

@@ -33,6 +33,8 @@ def test_no_other_group_root_version_or_disabled_provider_hides_an_outage(server
     assert {name for name, row in rows.items() if row["departed"]["outside"]} == {"eu", "root", "off", "old"}
     assert {name for name, row in rows.items() if row["problems"]} == {"eu", "root", "off", "old", "web"}
     assert dashboard.get("details", kind="application", name="new")["problems"] == []
+    assert dashboard.get("details", kind="application", name="same")["lastProviders"] == []
+    assert len(dashboard.get("details", kind="application", name="old")["lastProviders"]) == 1
     key = dashboard.name("eu/a.Group:1.0.0")
     assert key["applications"] == ["eu"]
     assert [one["sinceMs"] for one in key["problems"]] == [key["lastProviders"][0]["timeMs"]]
@@ -43,6 +45,18 @@ def test_no_other_group_root_version_or_disabled_provider_hides_an_outage(server
     staying.provide("us", "10.0.2.5", "a.Group", "&group=us")
     staying.provide("root", "10.0.1.2", "a.Root")
     dashboard.has_problems({"a.Group": "NoProvider", "a.Version": "NoProvider", "a.Off": "NoReadyProvider"})
+
+
+def test_a_consumer_that_never_had_a_provider_does_not_explain_an_outage(server, dashboard):
+    staying, stopping = Registry(server.address), Registry(server.address)
+    stopping.provide("eu", "10.0.1.1", "a.Group", "&group=eu")
+    staying.provide("us", "10.0.2.1", "a.Group", "&group=us")
+    staying.consume("stray", "10.0.3.1", "a.Group")
+    eventually("all are read", lambda: dashboard.get("overview")["registrations"] == 3)
+    assert "stray" in dashboard.get("overview")["problems"][0]["message"]
+    stopping.client.stop()
+    (problem,) = eventually("it left", lambda: [one for one in dashboard.get("overview")["problems"] if one["lastApplications"]])
+    assert problem["message"].startswith("The last provider of one version") and problem["applications"] == ["eu"]
 
 
 def test_a_pasted_line_opens_the_name_that_fails(api, server, dashboard):

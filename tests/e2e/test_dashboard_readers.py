@@ -146,7 +146,7 @@ def test_the_lead_sees_all_that_a_machine_does(shop, tmp_path):
     shop.move("orders", "com.acme.Orders")
     page.shows("#progress", "Published pods 2")
     page.click(".tabs a", "Machines")
-    page.shows_at_once("#machines tbody tr", f"{host} cache 20880 No pods yet", "orders 20884 rule", "gateway legacy-3")
+    page.shows_at_once("#machines tbody tr", f"{host} cache 20880 No pod registered", "orders 20884 rule", "gateway legacy-3")
     page.shows_at_once("#caveats", caveat, "does not show whether a machine is unused")
     page.check_both_languages("machines")
     rows = {row["host"]: row for row in page.download(tmp_path / "machines.csv")}

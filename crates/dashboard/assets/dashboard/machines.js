@@ -29,7 +29,7 @@ export function downloadMachines(data) {
 
 function cells({ host, provides, withoutPods, consumers, calls, callsWithoutProvider }) {
   const list = (label, items) => make("td", { class: !items.length && "zero", "data-label": label }, items.length ? items : "–");
-  const provider = ([name, ports]) => make("p", {}, link("application", name), " ", dim(ports.join(", ")), withoutPods.includes(name) && [" ", badge("warning", t("No pods yet"))]);
+  const provider = ([name, ports]) => make("p", {}, link("application", name), " ", dim(ports.join(", ")), withoutPods.includes(name) && [" ", badge("warning", t("No pod registered"))]);
   const callees = [...calls.map((name) => ["application", name]), ...callsWithoutProvider.map((name) => ["name", name])];
   const called = separated(callees.slice(0, MAX_CALLS).map(([kind, name]) => link(kind, name)));
   if (callees.length > MAX_CALLS) called.push(" ", make("a", { href: href("address", host), class: "dim" }, t("and {0} more", count(callees.length - MAX_CALLS))));

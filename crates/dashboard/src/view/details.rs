@@ -115,6 +115,15 @@ pub(super) struct Selection<'m> {
     consumers: HashSet<&'m Process>,
 }
 
+impl<'m> Selection<'m> {
+    /// A running application or host has also lost the versions that its releases have replaced. Those are no outage.
+    fn departures_to_show(&self, is_running: bool, problems: &[Problem]) -> Vec<&'m Departure> {
+        let has_problem = |name: &str| problems.iter().any(|problem| problem.name == name);
+        let shown = self.departures.iter().filter(|(name, _)| !is_running || has_problem(name));
+        shown.flat_map(|(_, departures)| departures).copied().collect()
+    }
+}
+
 impl<'m> View<'m> {
     /// The details of the application, name or address that a user has typed.
     #[must_use]
@@ -175,6 +184,9 @@ impl<'m> View<'m> {
         );
         let is_requested =
             !selection.requesting_pods.is_empty() || warnings.iter().flatten().next().is_some();
+        let problems = self.problems_of(&selection);
+        let is_running = !selection.has_whole_names && providers.iter().any(|provider| provider.ready);
+        let last_providers = last_provider_rows(&selection.departures_to_show(is_running, &problems));
         let mut details = Details {
             key: interface.map(|_| typed.to_owned()),
             hides_history: self.registry.hides(Hidden::History),
@@ -191,12 +203,10 @@ impl<'m> View<'m> {
             has_all_providers,
             applications: selection.applications.iter().map(ToString::to_string).collect(),
             counts: self.count(provided.values().flatten().copied().map(|provider| &*provider.process)),
-            problems: self.problems_of(&selection),
+            problems,
             shares: self.shares(&selection, &providers),
             providers,
-            last_providers: last_provider_rows(&Vec::from_iter(
-                selection.departures.values().flatten().copied(),
-            )),
+            last_providers,
             names: provided.keys().map(|name| self.name_row(name)).collect(),
             calls: self.calls(&selection, services.iter().any(|service| service.imported)),
             services,

@@ -117,6 +117,16 @@ impl View<'_> {
                 .filter(|group| !offers.iter().any(|offer| offer.serves(&group[0].offer)));
             let unserved = Vec::from_iter(groups.flatten());
             let Some(first) = unserved.first() else { continue };
+            let has_lost_provider = |consumer: &&&Registration| {
+                let last = self.last_providers_for(name, &consumer.offer);
+                last.iter().any(|departure| self.is_recent(departure.time_ms))
+            };
+            // A consumer that never had a provider must not explain the outage of another version or group.
+            let first = match unserved.iter().find(has_lost_provider) {
+                Some(affected) => affected,
+                None if !providers.is_empty() && self.recent_loss(name, &providers).is_some() => continue,
+                None => first,
+            };
             let alike = unserved.iter().filter(|consumer| consumer.offer == first.offer);
             let callers =
                 enumerate(BTreeSet::from_iter(alike.map(|consumer| consumer.process.application.as_str())));
