@@ -28,8 +28,18 @@ pub(super) struct Verdicts {
 }
 
 const SCAN: Duration = Duration::from_secs(10);
+/// One scan notices a provider, the next starts a read of its evidence, and the third has the result.
+const DEADLINE: Duration = SCAN.saturating_mul(3).saturating_add(GRACE).saturating_add(PROMPT);
 
 impl Verdicts {
+    /// Whether the Event for a missing provider may still be due. The last change of the users may have removed the only
+    /// other provider of its name.
+    pub(super) fn awaits_report(&self, last_change: Duration, cluster: &Cluster) -> bool {
+        let is_due = |since: &Duration| !cluster.is_overdue(last_change.max(*since), DEADLINE);
+        // Nothing becomes overdue while a fault is active.
+        cluster.recovered.is_some() && self.since.values().any(is_due)
+    }
+
     pub(super) fn check(
         &mut self,
         missing: Vec<Missing>,
@@ -48,9 +58,7 @@ impl Verdicts {
                 ));
             }
         }
-        // One scan notices an address, the next reads its pod, and the third has the result.
-        let due =
-            self.since.iter().filter(|(_, since)| cluster.is_overdue(**since, 3 * SCAN + GRACE + PROMPT));
+        let due = self.since.iter().filter(|(_, since)| cluster.is_overdue(**since, DEADLINE));
         for (Missing { service, address, .. }, _) in due.filter(|(provider, _)| !provider.may_be_intended) {
             cluster.count(Check::NotServed);
             if !reported.contains(service) {

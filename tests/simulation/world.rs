@@ -65,7 +65,7 @@ const WARM_UP: Duration = Duration::from_secs(10);
 const RANDOM_FAULTS: Duration = Duration::from_secs(110);
 /// Users keep making changes for this long after the bridge must have recovered from the last fault.
 const CHANGES: Duration = Duration::from_secs(20);
-/// The time in which all grace periods end. No writes may follow.
+/// The time in which all grace periods end, apart from that of a verdict. No writes may follow them.
 const REST: Duration = Duration::from_secs(45);
 const QUIET: Duration = Duration::from_secs(40);
 
@@ -164,7 +164,11 @@ impl World {
             self.inject_last_fault();
         }
         self.run_for(conditions.recovery() + conditions.api_delay() + CHANGES, true)?;
+        let last_change = self.cluster.now;
         self.run_for(REST + conditions.api_delay(), false)?;
+        while self.verdicts.awaits_report(last_change, &self.cluster) {
+            self.step(false)?;
+        }
         let before = (self.transactions, self.cluster.requests());
         let lists = self.cluster.kubernetes.lists();
         self.run_for(QUIET, false)?;
