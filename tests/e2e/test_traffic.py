@@ -17,7 +17,7 @@ from e2e.registry import dubbo_urls
 from e2e.team import GATE
 from framework.network import listens
 from framework.process import eventually, run
-from framework.programs import need, zoobridge
+from framework.programs import TESTS, build, need, zoobridge
 from framework.zookeeper import children, connect
 
 WITHOUT_VERSION = "com.acme.RefundService:?version="
@@ -89,7 +89,7 @@ class Shop:
         config = recommended_values()["config"] | {"http": {"address": "127.0.0.1:0"}}
         config["rules"][-1]["namespaces"] = [api.namespace]
         (processes.directory / "zoobridge.yaml").write_text(json.dumps(config))
-        processes.start("bridge", zoobridge(), "run", "--config", processes.directory / "zoobridge.yaml")
+        self.start_bridge("bridge", zoobridge())
         for address in (*vms, *pods):
             self.start_provider(address, REGISTRY if address in vms else STAGING)
         for address in (*vms, *pods):
@@ -104,6 +104,9 @@ class Shop:
                 f"{consumer.name} calls the VMs",
                 lambda consumer=consumer: all(self.vms <= set(consumer.results(key)) for key in consumer.keys),
             )
+
+    def start_bridge(self, name, program):
+        self.processes.start(name, program, "run", "--config", self.processes.directory / "zoobridge.yaml")
 
     def start_provider(self, address, registry):
         self.network.add_machine(address, f"{address}/16", "zb-pods")
@@ -238,4 +241,29 @@ def test_consumers_follow_each_step_while_pods_and_vms_come_and_go(network, api,
     # Dubbo 3 would keep the weight of an instance that merely loses this key.
     shop.shift(5)
     shop.set_share(None)
+    shop.expect(50)
+
+
+@pytest.mark.long(name="traffic")
+def test_a_rollback_gives_pods_a_full_share(network, api, processes):
+    """As the upgrade notes say. One pod beside one VM has a full share at 50 %."""
+    earlier = build(TESTS / "releases/build", "0.6")
+    shop = Shop(network, processes, api, VMS[:1], PODS[:1], ["2.7", "3.3-interface", "3.3-application"])
+    shop.release_at_zero(PODS[:1])
+
+    processes.end("bridge")
+    shop.start_bridge("rolled-back", earlier)
+    shop.expect(50)
+
+    processes.end("rolled-back")
+    shop.start_bridge("upgraded", zoobridge())
+    shop.expect(0)
+
+    # For any other share, the notes ask to remove the annotation first.
+    shop.shift(20)
+    shop.set_share(None)
+    shop.expect(50)
+    processes.end("upgraded")
+    shop.start_bridge("rolled-back-again", earlier)
+    processes.wait("rolled-back-again", "it leads", lambda: "listed all Services" in processes.log("rolled-back-again"))
     shop.expect(50)
