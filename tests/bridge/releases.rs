@@ -34,11 +34,18 @@ use crate::world::{eventually, leaves, session, until};
 #[derive(Clone, Copy)]
 struct Release(&'static str);
 
-const RELEASES: [Release; 6] =
-    [Release("0.1"), Release("0.2"), Release("0.3"), Release("0.4"), Release("0.5"), Release("0.6")];
+const RELEASES: [Release; 7] = [
+    Release("0.1"),
+    Release("0.2"),
+    Release("0.3"),
+    Release("0.4"),
+    Release("0.5"),
+    Release("0.6"),
+    Release("0.7"),
+];
 /// The releases whose recordings have imported Services, bindings and ensembles.
-const SINCE_0_2: [Release; 5] =
-    [Release("0.2"), Release("0.3"), Release("0.4"), Release("0.5"), Release("0.6")];
+const SINCE_0_2: [Release; 6] =
+    [Release("0.2"), Release("0.3"), Release("0.4"), Release("0.5"), Release("0.6"), Release("0.7")];
 
 impl Release {
     fn path(self, name: &str) -> PathBuf {

@@ -8,7 +8,7 @@ from e2e.chart import helm
 from framework import public_names
 from framework.programs import ROOT, TESTS
 
-RELEASES = ["0.6"]
+RELEASES = ["0.6", "0.7"]
 # The least that each chart needs, with the features on that read most of the defaults.
 VALUES = {
     "chart": [{"image": "zoobridge", "dashboard": {"enabled": True}, "keeper": {"enabled": True}, "passwords": {"enabled": True}}],

@@ -23,7 +23,7 @@ CONFIGURATION = """cluster: recorded
 zookeeper: {{connect: "{connect}", sessionTimeout: 30s, digestFile: digest}}
 http: {{address: "127.0.0.1:0"}}
 rules:
-  - {{services: [orders], formats: [curator, spring, dubbo, dubbo3, serverset, nerve, hostport], names: ["*"]}}
+  - {{services: [orders], formats: [curator, spring, dubbo, dubbo3, serverset, nerve, hostport], names: ["*"], shared: true}}
   - {{formats: [], bindings: {{paths: [/config]}}}}
 imports:
   - {{name: curator, format: curator, root: /legacy, namespace: default, addresses: [10.0.0.0/8], staticInstances: true,
@@ -48,6 +48,8 @@ ANNOTATIONS = {
     "port": "http",
     "dubbo-port": "dubbo",
     "dubbo3-port": "dubbo",
+    # Spring Cloud has no other share that keeps its instances listed.
+    "traffic": "100%",
 }
 # So many have instances then.
 DIRECTORIES = 8
@@ -66,6 +68,8 @@ PROVIDERS = [
     "dubbo://10.1.1.4:20880/com.acme.Stock?default.group=green&default.version=1.0.0",
     "dubbo://10.1.1.5:20880/com.acme.Carts",
 ]
+# The pods share the calls with it. Without a weight, it would cause a rule with the Service's uid, which a test cannot restore.
+OTHER_PROVIDER = "dubbo://10.1.2.1:20880/com.acme.Carts?weight=150"
 IMPORTED_ENDPOINTS = 14
 # What imports and bindings have written is in these lists. Owners come before their dependents.
 LISTS = [
@@ -169,6 +173,7 @@ def register(client):
     for url in PROVIDERS:
         interface = urllib.parse.urlparse(url).path
         client.create(f"/legacy-dubbo{interface}/providers/{urllib.parse.quote_plus(url)}", makepath=True)
+    client.create(f"/dubbo/com.acme.Carts/providers/{urllib.parse.quote_plus(OTHER_PROVIDER)}", makepath=True)
 
 
 def bind(plane, client):
