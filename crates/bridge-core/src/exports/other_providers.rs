@@ -68,7 +68,7 @@ pub enum Difference {
     #[error(
         "the strict pod at {1} has a znode of its own in {0}, so it gets calls even while it is not ready; turn off its \
          registration there. A dynamic rule causes that in Dubbo 3.0 to 3.2.0, unless the registry address has \
-         accepts=consumer, as `zoobridge manifest` prints it"
+         accepts=consumer, as in the Dubbo tutorial"
     )]
     OwnZnode(ZnodePath, IpAddr),
 }
