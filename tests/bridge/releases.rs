@@ -377,9 +377,14 @@ async fn bindings_continue(release: Release) {
         let has = |now: &Value| revision.as_object().unwrap().iter().all(|(key, value)| now[key] == *value);
         assert!(log.as_array().unwrap().iter().any(has), "{revision} is not in {log}");
     }
+    // Since 0.7, the recorded Service has a share, which some of its formats ignore. The release warned of that too.
+    let refusals = release.json::<Value>("tools.json")["diff"]["refusals"].take();
+    let is_new = |event: &Event| {
+        refusals.as_array().unwrap().iter().all(|refusal| refusal["reason"] != json!(event.reason))
+    };
     let warnings =
         list::<Event>(client).await.into_iter().filter(|event| event.type_.as_deref() == Some("Warning"));
-    assert_eq!(warnings.map(|event| event.message).collect::<Vec<_>>(), []);
+    assert_eq!(warnings.filter(is_new).map(|event| event.message).collect::<Vec<_>>(), []);
     bridge.stop().await.unwrap();
     sides.stop().await;
 }
