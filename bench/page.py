@@ -47,10 +47,9 @@ def without_column(text: str, title: str) -> str:
 
 def server_sections(program: str) -> dict[str, str]:
     command = [str(ROOT / "bench/compare-zookeeper"), "--zoobridge", program]
-    heading, loads = output_of(*command).split("\n\n")
-    loads = without_column(loads, "Limit")
+    loads = without_column(output_of(*command).split("\n\n")[-1], "Limit")
     capacity = output_of(*command, "--fresh", "--without-tuned", "--only", CAPACITY_ROWS).split("\n\n")[-1]
-    return {"machine": f"Measured with {release(program)} on {heading.split(';')[0]}.", "loads": loads, "capacity": capacity}
+    return {"loads": loads, "capacity": capacity}
 
 
 def publishing(program: str) -> str:
@@ -64,7 +63,7 @@ def publishing(program: str) -> str:
     rows.append(["Peak resident memory", number(figures["peak_rss_mb"], "MB"), ""])
     rows.append(["Idle", number(figures["steady_cpu_percent"], "% of a CPU"), ""])
     rows.append(["EndpointSlice event to znode at 200 changes/s, p50 and p99", quantiles(figures, "commit"), ""])
-    return captioned(program, table(["Measurement", "Bridge", "API server and ZooKeeper"], rows))
+    return table(["Measurement", "Bridge", "API server and ZooKeeper"], rows)
 
 
 def rolling_update(program: str) -> str:
@@ -83,7 +82,7 @@ def exports(program: str) -> str:
         [f"`{source}`", *(number(figures[f"{source}_{name}"], unit) for name, unit in columns)]
         for source in ("service", "pod", "registration")
     ]
-    return captioned(program, table(["`exports`", "First registration", "CPU time", "Peak resident memory"], rows))
+    return table(["`exports`", "First registration", "CPU time", "Peak resident memory"], rows)
 
 
 def imports(program: str) -> str:
@@ -117,8 +116,8 @@ def replace_section(page: str, name: str, text: str) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--zoobridge", metavar="PROGRAM", help="by default, the release build of this checkout")
-    separate = {measure.__name__: measure for measure in (publishing, exports)}
-    parser.add_argument("--only", nargs="+", choices=separate, help="measure only these tables, which name their own version")
+    separate = {measure.__name__: measure for measure in (publishing, exports, rolling_update, imports, bindings)}
+    parser.add_argument("--only", nargs="+", choices=separate, help="measure only these tables")
     arguments = parser.parse_args()
     program = arguments.zoobridge
     if not program:
@@ -126,12 +125,11 @@ def main() -> None:
         program = str(ROOT / "target/release/zoobridge")
     sections = {name: separate[name](program) for name in arguments.only or separate}
     if not arguments.only:
-        sections |= {measure.__name__: measure(program) for measure in (rolling_update, imports, bindings)}
         sections |= server_sections(program)
     # The page changes only after the last measurement, so that it never mixes two runs.
     page = PAGE.read_text()
     for name, text in sections.items():
-        page = replace_section(page, name, text)
+        page = replace_section(page, name, captioned(program, text))
     PAGE.write_text(page)
 
 
