@@ -2,3 +2,4 @@
 
 mod coalesce;
 mod early_removal;
+mod shares;

@@ -567,9 +567,11 @@ impl Planner {
             draft.kept.values_mut().for_each(|reason| *reason = specific);
         }
         self.limits.apply(&mut draft, &self.ledger, now);
+        // This must see the deletions that the next step postpones until a sibling has created its leaves. If the dead
+        // pods still counted, the sibling would make way for them, and the two would queue each other without end.
+        self.await_takeover(&mut draft, now);
         self.ledger.await_creates(&mut draft, |directory| self.directories.users(directory));
         self.expect_handovers(&owner);
-        self.await_takeover(&mut draft, now);
         self.remove_before_reweighting(&mut draft);
         kept.append(&mut draft.kept);
         self.kept.remove(&owner);
