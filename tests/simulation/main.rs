@@ -46,7 +46,7 @@ mod zookeeper;
 
 use serde::Deserialize;
 
-use runner::{CHILD, Run, headline, in_parallel};
+use runner::{CHILD, Run, headline, in_parallel, limit_cpu_time};
 use scenario::Scenario;
 use tally::Tally;
 
@@ -104,6 +104,7 @@ fn run_here(seed: u64) {
     };
     let run = || seeded_entropy::with_seed(seed, || world::run(seed, &scenario));
     if std::env::var(CHILD).is_ok() {
+        limit_cpu_time();
         return eprintln!("{}", serde_json::json!(run()));
     }
     tracing_subscriber::fmt().with_max_level(tracing::Level::DEBUG).with_timer(replica::Clock).init();

@@ -4,10 +4,23 @@ use std::fmt;
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
 use crate::tally::Tally;
 
 /// The variable that marks a child process.
 pub(super) const CHILD: &str = "ZOOBRIDGE_SIMULATION_CHILD";
+
+/// Far more than any run needs, also without optimization.
+const MAX_CPU_SECONDS: u64 = 300;
+
+/// Lets SIGXCPU end a child in which the bridge loops without waiting. That stops the virtual clock, so no invariant
+/// would ever fail.
+pub(super) fn limit_cpu_time() {
+    let limit = getrlimit(Resource::Cpu);
+    let seconds = limit.current.unwrap_or(u64::MAX).min(MAX_CPU_SECONDS);
+    setrlimit(Resource::Cpu, Rlimit { current: Some(seconds), ..limit }).unwrap();
+}
 
 /// One simulation. It is displayed as the command that repeats it.
 #[derive(Debug, Clone, Copy)]
@@ -29,7 +42,7 @@ impl<'a> Run<'a> {
         let output = child.env(CHILD, "").envs(self.variables()).output().unwrap();
         let result = String::from_utf8_lossy(&output.stderr);
         serde_json::from_str(&result)
-            .unwrap_or_else(|_| Err(format!("the run has crashed: {}", result.trim())))
+            .unwrap_or_else(|_| Err(format!("the run has crashed with {}: {}", output.status, result.trim())))
     }
 
     fn variables(&self) -> Vec<(&'static str, String)> {
