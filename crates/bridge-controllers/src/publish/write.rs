@@ -342,7 +342,7 @@ impl<S: Sessions> Writer<S> {
                 self.settle(create, Settled::Ours(Owned::new(stat, Some(&data))));
             }
             // A result without a stat leaves the state unknown, so the leaves are read back.
-            (op, _) => op.paths().for_each(|path| self.settle(path.clone(), Settled::Moved)),
+            (op, _) => op.paths().for_each(|path| self.settle(path.clone(), Settled::WithoutStat)),
         }
     }
 

@@ -92,12 +92,22 @@ struct TrackedLeaf {
     writing: bool,
     /// Whether the leaf is dirty: its state is unknown until it is read back.
     dirty: bool,
-    /// Whether an audit requested the read, without any event about the leaf.
-    is_audited: bool,
+    read_reason: ReadReason,
     /// Whether a read is in flight.
     reading: bool,
     /// The generation of the last write or dirty mark. A read that began before it is discarded.
     generation: u32,
+}
+
+/// Why a dirty leaf is read back. That decides who has made a change that the read finds.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum ReadReason {
+    #[default]
+    Event,
+    /// An audit requested the read, without any event about the leaf.
+    Audit,
+    /// The result of our own write is unknown. That write causes events too.
+    OwnWrite,
 }
 
 /// The cached state of a znode.
@@ -155,6 +165,8 @@ pub enum Settled {
     Gone,
     /// It differs from the cached state: there is an unknown znode, or ours is missing.
     Moved,
+    /// It was written, but the response has no stat, as before ZooKeeper 3.7.2 and 3.8.2.
+    WithoutStat,
     /// The response to this session was lost.
     Unknown(SessionId),
 }
@@ -284,8 +296,10 @@ impl Ledger {
             let Some(leaf) = self.leaves.get_mut(&path).filter(|leaf| leaf.writing) else { continue };
             leaf.writing = false;
             let settled = settled.get(&path.expand());
-            if matches!(settled, Some(Settled::Ours(_) | Settled::Gone | Settled::Moved))
-                && let Some(lost) = self.lost.get_mut(owner)
+            if matches!(
+                settled,
+                Some(Settled::Ours(_) | Settled::Gone | Settled::Moved | Settled::WithoutStat)
+            ) && let Some(lost) = self.lost.get_mut(owner)
             {
                 lost.remove(&path);
             }
@@ -302,10 +316,16 @@ impl Ledger {
                     leaf.becomes(Cached::Nothing, &mut self.ours);
                     // The leaf was marked dirty by the event of this same delete.
                     leaf.dirty = false;
+                    leaf.read_reason = ReadReason::Event;
                 }
                 Some(Settled::Moved) => leaf.dirty = true,
+                Some(Settled::WithoutStat) => {
+                    leaf.dirty = true;
+                    leaf.read_reason = ReadReason::OwnWrite;
+                }
                 Some(Settled::Unknown(session)) => {
                     leaf.dirty = true;
+                    leaf.read_reason = ReadReason::OwnWrite;
                     self.via.insert(path.clone(), *session);
                 }
                 // This op was not applied.
@@ -474,10 +494,11 @@ impl Ledger {
     /// read finds counts as unreported.
     fn unreported(&mut self, path: &dyn PathKey, mark: impl FnOnce(&mut Self)) {
         let is_quiet = |leaf: &TrackedLeaf| !leaf.dirty && !leaf.writing && !leaf.reading;
-        let is_audited = self.leaves.get(path).is_some_and(|leaf| leaf.is_audited || is_quiet(leaf));
+        let is_audited =
+            self.leaves.get(path).is_some_and(|leaf| leaf.read_reason == ReadReason::Audit || is_quiet(leaf));
         mark(self);
         if is_audited && let Some(leaf) = self.leaves.get_mut(path) {
-            leaf.is_audited = true;
+            leaf.read_reason = ReadReason::Audit;
         }
     }
 
@@ -575,7 +596,11 @@ impl Ledger {
         self.reading -= usize::from(std::mem::take(&mut leaf.reading));
         leaf.dirty = false;
         self.via.remove(path);
-        let drift = if std::mem::take(&mut leaf.is_audited) { Drift::Unreported } else { Drift::Reported };
+        let drift = match std::mem::take(&mut leaf.read_reason) {
+            ReadReason::Event => Some(Drift::Reported),
+            ReadReason::Audit => Some(Drift::Unreported),
+            ReadReason::OwnWrite => None,
+        };
         let before = leaf.becomes(found, &mut self.ours);
         let is_changed = before != leaf.cached;
         let holder = leaf.holder.as_deref().cloned();
@@ -588,7 +613,7 @@ impl Ledger {
             }
             self.push(holder);
         }
-        was_ours.then_some(drift)
+        drift.filter(|_| was_ours)
     }
 
     /// Records the uid of a Service. Returns whether it had another one.
@@ -767,7 +792,9 @@ impl Ledger {
         self.generation = self.generation.wrapping_add(1);
         leaf.generation = self.generation;
         leaf.dirty = true;
-        leaf.is_audited = false;
+        if leaf.read_reason == ReadReason::Audit {
+            leaf.read_reason = ReadReason::Event;
+        }
         self.queue_dirty(&path);
     }
 

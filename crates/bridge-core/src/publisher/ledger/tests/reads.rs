@@ -15,6 +15,31 @@ fn events_of_our_own_writes_cause_no_read() {
 }
 
 #[test]
+fn our_own_deletion_is_no_drift_if_it_must_be_read_back() {
+    for result in [Settled::WithoutStat, Settled::Unknown(A)] {
+        let mut ledger = synced(&[], &["a"]);
+        publish(&mut ledger, "a", &[1, 2]);
+        ledger.plan(&key("a"), desired(&[2])).unwrap();
+        ledger.written(
+            &key("a"),
+            BTreeSet::new(),
+            &[(leaf(1), result)].into(),
+            BTreeSet::new(),
+            None,
+            |_| true,
+        );
+        ledger.deleted(leaf(1).as_str());
+        let own = ledger.take_pending_reads(100);
+        assert_eq!(ledger.on_read(&own[0], ReadResult::Absent), None, "{result:?}");
+
+        publish(&mut ledger, "a", &[1, 2]);
+        ledger.deleted(leaf(1).as_str());
+        let foreign = ledger.take_pending_reads(100);
+        assert_eq!(ledger.on_read(&foreign[0], ReadResult::Absent), Some(Drift::Reported), "{result:?}");
+    }
+}
+
+#[test]
 fn a_leaf_deleted_by_another_client_is_recreated() {
     let mut ledger = synced(&[], &["a"]);
     publish(&mut ledger, "a", &[1]);
