@@ -85,7 +85,7 @@ impl Reporter {
                 }
                 if is_written && let Some(message) = planner.take_share_report(&service.key) {
                     let subject = reference(&service.key, &service.uid, &service.resource_version);
-                    self.events.write_normal(subject, "TrafficShare", message);
+                    self.events.write_state(subject, "TrafficShare", message);
                 }
             }
             (_, None) => {

@@ -1,7 +1,8 @@
 //! Writes Events. One that already exists becomes a series, whichever replica has created it.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -35,12 +36,16 @@ struct Shared {
     room: Arc<Semaphore>,
     /// Limits the number of Events of each [`Queue`] that are written at the same time.
     turns: [Semaphore; 3],
+    /// The queued Events of [`Events::write_state`], by the uid of their subject and their reason.
+    states: Mutex<States>,
     /// Whether the last Event in the background has failed. Only the first failure in a row is logged as a warning.
     is_failing: AtomicBool,
     metrics: ReportMetrics,
     /// The prefix of all notes.
     ensemble: String,
 }
+
+type States = BTreeMap<(Option<String>, &'static str), Problem>;
 
 /// The client limits the rate of Events, so thousands can wait for minutes. Those of one queue delay no other queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +76,7 @@ impl Events {
             instance,
             room: Arc::new(Semaphore::new(MAX_PENDING)),
             turns: std::array::from_fn(|_| Semaphore::new(MAX_CONCURRENT)),
+            states: Mutex::default(),
             is_failing: AtomicBool::new(false),
             metrics,
             ensemble,
@@ -83,7 +89,20 @@ impl Events {
 
     /// Writes a Normal Event in the background. It is not retried.
     pub(crate) fn write_normal(&self, subject: ObjectReference, reason: &'static str, message: String) {
-        self.spawn(Queue::Normal, Problem { subject, related: None, reason, message }, || {});
+        let content = Problem { subject, related: None, reason, message };
+        self.spawn(Queue::Normal, |_| Some(content), || {});
+    }
+
+    /// Like [`Events::write_normal`], but replaces a queued Event of the same subject and reason. Otherwise a state that
+    /// changes faster than Events are written would be reported later and later.
+    pub(crate) fn write_state(&self, subject: ObjectReference, reason: &'static str, message: String) {
+        let key = (subject.uid.clone(), reason);
+        self.states().insert(key.clone(), Problem { subject, related: None, reason, message });
+        self.spawn(Queue::Normal, move |events| events.states().remove(&key), || {});
+    }
+
+    fn states(&self) -> MutexGuard<'_, States> {
+        self.0.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Logs a problem that has happened once, and writes its Event in the background.
@@ -94,15 +113,22 @@ impl Events {
 
     /// Writes a warning in the background, and calls `on_failure` if that fails.
     pub(crate) fn warn(&self, warning: Problem, on_failure: impl FnOnce() + Send + 'static) {
-        self.spawn(Queue::Warning, warning, on_failure);
+        self.spawn(Queue::Warning, |_| Some(warning), on_failure);
     }
 
     /// Writes a warning, and waits for it. The error is the API server's response.
     pub(crate) async fn write(&self, warning: &Problem) -> Result<(), String> {
+        let _turn = self.0.turns[Queue::Awaited as usize].acquire().await;
         self.publish(Queue::Awaited, warning).await
     }
 
-    fn spawn(&self, queue: Queue, content: Problem, on_failure: impl FnOnce() + Send + 'static) {
+    /// `take_content` is called when it is the Event's turn. Nothing is written if it returns `None`.
+    fn spawn(
+        &self,
+        queue: Queue,
+        take_content: impl FnOnce(&Events) -> Option<Problem> + Send + 'static,
+        on_failure: impl FnOnce() + Send + 'static,
+    ) {
         let Ok(permit) = Arc::clone(&self.0.room).try_acquire_owned() else {
             self.0.metrics.events.inc(EventOutcome::Dropped);
             return on_failure();
@@ -110,6 +136,8 @@ impl Events {
         let events = self.clone();
         let publish = async move {
             let _permit = permit;
+            let _turn = events.0.turns[queue as usize].acquire().await;
+            let Some(content) = take_content(&events) else { return };
             let result = events.publish(queue, &content).await;
             let was_failing = events.0.is_failing.swap(result.is_err(), Ordering::Relaxed);
             let Err(answer) = result else { return };
@@ -124,7 +152,6 @@ impl Events {
     }
 
     async fn publish(&self, queue: Queue, content: &Problem) -> Result<(), String> {
-        let _turn = self.0.turns[queue as usize].acquire().await;
         let type_ = if queue == Queue::Normal { "Normal" } else { "Warning" };
         let timeout = if queue == Queue::Awaited { AWAITED_TIMEOUT } else { BACKGROUND_TIMEOUT };
         let record = async {

@@ -87,6 +87,21 @@ async fn an_event_lasts_as_long_as_its_problem() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_the_latest_queued_state_of_each_object_is_written() {
+    let world = World::new();
+    let write = |uid: &str, message: &str| {
+        let subject = reference(&ServiceKey::new("default", "orders"), uid, "1");
+        world.events.write_state(subject, "TrafficShare", message.to_owned());
+    };
+    for (uid, message) in [("1", "a"), ("2", "a"), ("1", "b"), ("1", "c")] {
+        write(uid, message);
+    }
+    assert_eq!(world.after(1).await, ["1 c x1", "2 a x1"]);
+    write("1", "a");
+    assert_eq!(world.after(1).await, ["1 a x1", "1 c x1", "2 a x1"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_rejected_event_is_retried_with_the_current_note() {
     let world = World::new();
     let mut problems = Problems::new(&world.events);
