@@ -578,3 +578,11 @@
 - name: deletes-dirty-rules
   violation: a rule is deleted
   scenario: {controllers: [shares], is-scripted: true, script: [[10, reset, 1]]}
+
+# A leader starts while the wall clock is ahead. After its correction, the Lease must change hands without a gap.
+- name: corrected-clock
+  is-quick: true
+  scenario:
+    controllers: [groups]
+    is-scripted: true
+    script: [[10, {clock-step: 120}, 0], [12, stop, 1], [25, {clock-step: -120}, 0], [30, {user: replace-leader}, 0]]

@@ -34,6 +34,11 @@ impl GroupPlanner {
         self.groups.0.iter().map(|group| (group.path.clone(), group.source()))
     }
 
+    /// Follows the wall clock, which decides whether a new holder has renewed its Lease recently.
+    pub(super) fn follow_clock(&mut self, now: Duration, now_ms: i64) {
+        self.began_ms = now_ms.saturating_sub(i64::try_from(now.as_millis()).unwrap_or(i64::MAX));
+    }
+
     /// The API server is unavailable at this time.
     pub(super) fn api_unavailable(&mut self, now: Duration) {
         self.available_since = now;

@@ -467,6 +467,7 @@ impl Planner {
 
     /// Follows a step of the wall clock. `now_ms` is in milliseconds since 1970.
     pub fn follow_clock(&mut self, now: Duration, now_ms: i64) {
+        self.groups.follow_clock(now, now_ms);
         let held = self.guard.follow_clock(now, now_ms);
         self.observed(held.into_iter().map(Owner::Service));
     }
