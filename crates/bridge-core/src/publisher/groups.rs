@@ -35,8 +35,17 @@ impl GroupPlanner {
     }
 
     /// Follows the wall clock, which decides whether a new holder has renewed its Lease recently.
+    ///
+    /// It is unknown whether the clock was right before a step or is right after it. The earlier time is safer: with
+    /// the later one, a live holder could seem expired, and its group would be empty until the next renewal.
     pub(super) fn follow_clock(&mut self, now: Duration, now_ms: i64) {
-        self.began_ms = now_ms.saturating_sub(i64::try_from(now.as_millis()).unwrap_or(i64::MAX));
+        let began_ms = now_ms.saturating_sub(i64::try_from(now.as_millis()).unwrap_or(i64::MAX));
+        self.began_ms = self.began_ms.min(began_ms);
+    }
+
+    /// The time at which a Lease's last renewal is judged, in milliseconds since 1970.
+    fn now_ms(&self, now: Duration) -> i64 {
+        self.began_ms.saturating_add(i64::try_from(now.as_millis()).unwrap_or(i64::MAX))
     }
 
     /// The API server is unavailable at this time.
@@ -92,9 +101,24 @@ impl GroupPlanner {
             signs: self.heartbeats.get(source).unwrap_or(&none),
             now,
             answers_since: if self.relisting.contains(source) { now } else { self.available_since },
-            now_ms: self.began_ms.saturating_add(i64::try_from(now.as_millis()).unwrap_or(i64::MAX)),
+            now_ms: self.now_ms(now),
             is_there: exists,
         };
         Some(self.groups.desired(source, members, &context))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_step_of_the_wall_clock_makes_a_renewal_seem_older() {
+        let second = Duration::from_secs;
+        let mut planner = GroupPlanner::new(Groups::default(), 1_000_000);
+        planner.follow_clock(second(10), 1_130_000);
+        assert_eq!(planner.now_ms(second(11)), 1_011_000);
+        planner.follow_clock(second(20), 900_000);
+        assert_eq!(planner.now_ms(second(21)), 901_000);
     }
 }
