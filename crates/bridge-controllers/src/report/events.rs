@@ -57,7 +57,7 @@ enum Queue {
 }
 
 /// Enough for ten thousand Services with two refusals each. An Event takes 1 kB.
-const MAX_PENDING: usize = 20_000;
+pub(super) const MAX_PENDING: usize = 20_000;
 const MAX_CONCURRENT: usize = 8;
 /// Includes the time in which a throttled client sends its other requests first.
 const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -97,8 +97,14 @@ impl Events {
     /// changes faster than Events are written would be reported later and later.
     pub(crate) fn write_state(&self, subject: ObjectReference, reason: &'static str, message: String) {
         let key = (subject.uid.clone(), reason);
-        self.states().insert(key.clone(), Problem { subject, related: None, reason, message });
-        self.spawn(Queue::Normal, move |events| events.states().remove(&key), || {});
+        let taken_key = key.clone();
+        let take_content = move |events: &Events| events.states().remove(&taken_key);
+        // The lock keeps a new task from looking for its content before that is inserted.
+        let mut states = self.states();
+        let is_queued = states.contains_key(&key) || self.spawn(Queue::Normal, take_content, || {});
+        if is_queued {
+            states.insert(key, Problem { subject, related: None, reason, message });
+        }
     }
 
     fn states(&self) -> MutexGuard<'_, States> {
@@ -122,16 +128,17 @@ impl Events {
         self.publish(Queue::Awaited, warning).await
     }
 
-    /// `take_content` is called when it is the Event's turn. Nothing is written if it returns `None`.
+    /// Queues an Event, and returns whether there was room for it. `take_content` is called when it is its turn.
     fn spawn(
         &self,
         queue: Queue,
         take_content: impl FnOnce(&Events) -> Option<Problem> + Send + 'static,
         on_failure: impl FnOnce() + Send + 'static,
-    ) {
+    ) -> bool {
         let Ok(permit) = Arc::clone(&self.0.room).try_acquire_owned() else {
             self.0.metrics.events.inc(EventOutcome::Dropped);
-            return on_failure();
+            on_failure();
+            return false;
         };
         let events = self.clone();
         let publish = async move {
@@ -149,6 +156,7 @@ impl Events {
             on_failure();
         };
         tokio::spawn(publish.in_current_span());
+        true
     }
 
     async fn publish(&self, queue: Queue, content: &Problem) -> Result<(), String> {

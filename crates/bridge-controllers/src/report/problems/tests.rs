@@ -11,6 +11,7 @@ use zoobridge_core::problem::reference;
 
 use super::*;
 use crate::report::ReportMetrics;
+use crate::report::events::MAX_PENDING;
 
 /// An API server that can be made to reject Events.
 struct World {
@@ -99,6 +100,32 @@ async fn only_the_latest_queued_state_of_each_object_is_written() {
     assert_eq!(world.after(1).await, ["1 c x1", "2 a x1"]);
     write("1", "a");
     assert_eq!(world.after(1).await, ["1 a x1", "1 c x1", "2 a x1"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn replaced_states_leave_room_for_other_events() {
+    let world = World::new();
+    let subject = reference(&ServiceKey::new("default", "orders"), "1", "1");
+    for change in 0..=MAX_PENDING {
+        world.events.write_state(subject.clone(), "TrafficShare", change.to_string());
+    }
+    world.events.report_once(warning("2", "a").remove(0));
+    assert_eq!(world.after(1).await, [format!("1 {MAX_PENDING} x1"), "2 a x1".to_owned()]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dropped_state_does_not_block_the_next_one() {
+    let world = World::new();
+    let subject = reference(&ServiceKey::new("default", "orders"), "1", "1");
+    world.is_rejecting.store(true, Ordering::Relaxed);
+    for _ in 0..MAX_PENDING {
+        world.events.write_normal(subject.clone(), "Published", "a".to_owned());
+    }
+    world.events.write_state(subject.clone(), "TrafficShare", "dropped".to_owned());
+    assert_eq!(world.after(1).await, [""; 0]);
+    world.is_rejecting.store(false, Ordering::Relaxed);
+    world.events.write_state(subject, "TrafficShare", "b".to_owned());
+    assert_eq!(world.after(1).await, ["1 b x1"]);
 }
 
 #[tokio::test(start_paused = true)]
