@@ -70,7 +70,8 @@ pub(super) struct Ledger {
     /// Services of the initial list that have not been planned yet. `None` before that list is complete.
     unplanned: Option<BTreeSet<Owner>>,
     /// Leaves that were lost through no action of ours, by the Service that had them. Kept until its next plan.
-    lost: BTreeMap<Owner, BTreeMap<CompactPath, Cause>>,
+    /// A leaf has no cause if our own write may explain its change.
+    lost: BTreeMap<Owner, BTreeMap<CompactPath, Option<Cause>>>,
     /// Whether the sessions' own lists of ephemerals must be compared with the ledger.
     wants_lists: bool,
     /// Groups that must not create the znode of a new Lease holder yet, because a restore may have brought back the
@@ -483,7 +484,7 @@ impl Ledger {
             }
             // If the leaf is being written, the Service is planned again after that write.
             if let Some(holder) = holder {
-                self.lost.entry(holder.clone()).or_default().insert(path, Cause::SessionExpired);
+                self.lost.entry(holder.clone()).or_default().insert(path, Some(Cause::SessionExpired));
                 self.push(holder);
             }
         }
@@ -609,7 +610,8 @@ impl Ledger {
         // While the leaf was dirty, the plan omitted it. Plan the Service again.
         if let Some(holder) = holder {
             if was_ours {
-                self.lost.entry(holder.clone()).or_default().insert(path.clone(), Cause::Repaired);
+                let cause = drift.is_some().then_some(Cause::Repaired);
+                self.lost.entry(holder.clone()).or_default().insert(path.clone(), cause);
             }
             self.push(holder);
         }

@@ -259,6 +259,6 @@ impl Ledger {
         if !lost.is_empty() {
             self.lost.insert(owner.clone(), lost);
         }
-        now
+        now.into_iter().filter_map(|(path, cause)| Some((path, cause?))).collect()
     }
 }

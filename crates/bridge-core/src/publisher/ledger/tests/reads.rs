@@ -31,6 +31,10 @@ fn our_own_deletion_is_no_drift_if_it_must_be_read_back() {
         ledger.deleted(leaf(1).as_str());
         let own = ledger.take_pending_reads(100);
         assert_eq!(ledger.on_read(&own[0], ReadResult::Absent), None, "{result:?}");
+        // The history must not blame another client if the endpoint returns at once.
+        let change = ledger.plan(&key("a"), desired(&[1, 2])).unwrap();
+        assert_eq!((change.changes.creates.len(), change.lost), (1, BTreeMap::new()), "{result:?}");
+        ledger.written(&key("a"), BTreeSet::new(), &BTreeMap::new(), BTreeSet::new(), None, |_| true);
 
         publish(&mut ledger, "a", &[1, 2]);
         ledger.deleted(leaf(1).as_str());
