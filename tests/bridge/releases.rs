@@ -380,7 +380,10 @@ async fn bindings_continue(release: Release) {
     // Since 0.7, the recorded Service has a share, which some of its formats ignore. The release warned of that too.
     let refusals = release.json::<Value>("tools.json")["diff"]["refusals"].take();
     let is_new = |event: &Event| {
-        refusals.as_array().unwrap().iter().all(|refusal| refusal["reason"] != json!(event.reason))
+        let object = &event.involved_object;
+        let service = [&object.namespace, &object.name].map(|name| name.as_deref().unwrap_or_default());
+        let refusal = json!({"message": event.message, "reason": event.reason, "service": service.join("/")});
+        !refusals.as_array().unwrap().contains(&refusal)
     };
     let warnings =
         list::<Event>(client).await.into_iter().filter(|event| event.type_.as_deref() == Some("Warning"));
