@@ -68,7 +68,7 @@ pub use pods::PodSlice;
 pub use problem::service_reference;
 pub use request::ineffective_request;
 pub use resolved::Lookup;
-pub use restore::{has_registered_since, revived};
+pub use restore::{LastSeen, has_registered_since, revived};
 pub use service_details::{PortDetails, PortOrigin, ServiceDetails};
 pub use shape::headless_caveat;
 pub use status::{ImportStatus, Obstacle};

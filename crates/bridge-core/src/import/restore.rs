@@ -2,7 +2,7 @@
 //!
 //! A backup has the ephemerals of its time, until their sessions expire. Their providers may have stopped long ago.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use zk_wire::ids::{SessionId, Zxid};
@@ -10,6 +10,9 @@ use zk_wire::ids::{SessionId, Zxid};
 use super::instance::{AdmittedInstance, Source};
 use super::registry::Registry;
 use crate::model::ZnodePath;
+
+/// The endpoints that a process has last seen registered, by the position of the import in the configuration.
+pub type LastSeen = BTreeMap<usize, BTreeSet<SocketAddr>>;
 
 /// The ephemerals, with their sessions, that were created up to the transaction `backup` and had left before the
 /// restore: `existed` accepts none of their addresses.

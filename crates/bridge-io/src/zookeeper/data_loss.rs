@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use zk_wire::ids::Zxid;
+use zoobridge_core::import::LastSeen;
 use zoobridge_core::record::RecordKey;
 
 /// How far the ensemble was when a session last read it.
@@ -28,6 +29,8 @@ pub struct DataLosses {
     /// The zxid at which the ensemble resumed after its last restore that ended all sessions, even one before this
     /// process started.
     pub last_restore: Option<Zxid>,
+    /// What was registered when the importer's last term ended.
+    pub last_seen: LastSeen,
     /// When the newest instance that the importer has read was created, in milliseconds of ZooKeeper's clock, or zero.
     newest_ms: i64,
 }

@@ -109,6 +109,13 @@ impl World {
     }
 
     fn fail_over(&mut self) {
+        self.begin_term();
+        self.read();
+        self.wait(0);
+    }
+
+    /// Starts a new planner, which has not read the registries yet.
+    fn begin_term(&mut self) {
         self.planner = planner(&self.imports);
         self.planner.advance_to(self.now);
         for (import, hold) in &self.holds {
@@ -116,8 +123,6 @@ impl World {
         }
         self.planner.lead(Box::new(|_, _| false));
         self.list();
-        self.read();
-        self.wait(0);
     }
 
     fn list(&mut self) {
@@ -767,6 +772,27 @@ fn a_restore_brings_back_no_address_and_the_expiry_of_its_sessions_empties_no_se
     assert_eq!(world.endpoints("stock"), NONE);
     world.wait(HOLD);
     assert_eq!((world.endpoints("").len(), world.held()), (0, None));
+}
+
+#[test]
+fn a_restore_hides_no_instance_that_an_earlier_term_has_seen_and_not_written() {
+    let mut world = World::new(json!({}));
+    world.set("billing", &["10.9.0.1:80", "10.9.0.2:80"]);
+    world.set("billing", &["10.9.0.1:80"]);
+    world.status = Some(503);
+    world.set("billing", &["10.9.0.1:80", "10.9.0.3:80"]);
+    assert_eq!(world.endpoints(""), ["10.9.0.1:80"]);
+
+    world.status = None;
+    // The first of these terms ends before it has read the registry.
+    for _ in 0..2 {
+        let last_seen = world.planner.take_last_seen();
+        world.begin_term();
+        world.planner.inherit_last_seen(last_seen);
+    }
+    world.planner.handle(RegistryEvent::Lost(0, Backup { last: Zxid(1), is_certain: true }));
+    world.set("billing", &["10.9.0.1:80", "10.9.0.2:80", "10.9.0.3:80"]);
+    assert_eq!(world.endpoints(""), ["10.9.0.1:80", "10.9.0.3:80"]);
 }
 
 #[test]

@@ -29,8 +29,9 @@ use zk_wire::ids::{SessionId, Zxid};
 
 use super::ImportPlanner;
 use crate::import::{
-    Backup, Departures, HoldCause, ImportGuard, ImportHold, KeptEndpoints, Loss, LossContext, Protection,
-    Registry, State, WrittenEndpoints, has_registered_since, have_most_hosts_vanished, revived, written,
+    Backup, Departures, HoldCause, ImportGuard, ImportHold, KeptEndpoints, LastSeen, Loss, LossContext,
+    Protection, Registry, State, WrittenEndpoints, has_registered_since, have_most_hosts_vanished, revived,
+    written,
 };
 use crate::model::{ServiceKey, ZnodePath};
 
@@ -65,6 +66,9 @@ struct DataLosses {
     handled_restores: BTreeMap<String, Zxid>,
     /// Those that this leader has not stored yet.
     unstored_restores: BTreeMap<String, Zxid>,
+    /// What this process had read before a loss, even in an earlier term. The slices may lack some of that: they are
+    /// not written during an outage of the API server, and may be from a backup of etcd.
+    last_seen: LastSeen,
     /// The instances that a restore has brought back although they had left, with their sessions. They are ignored.
     revived: BTreeMap<ZnodePath, SessionId>,
     /// When those that still exist count again.
@@ -73,8 +77,6 @@ struct DataLosses {
 
 /// A loss of data that has not protected any Service yet.
 struct DataLoss {
-    /// What was registered before, as far as this leader had read it.
-    before: BTreeSet<SocketAddr>,
     /// Whether a Service of the import had endpoints, which may now be stale.
     has_endpoints: bool,
     backup: Backup,
@@ -199,13 +201,32 @@ impl ImportPlanner {
     pub(super) fn record_data_loss(&mut self, index: usize, backup: Backup) {
         let name = &self.registries[index].import().name;
         let has_endpoints = self.cluster.of_import(name).any(|key| self.cluster.has_endpoints(key));
-        // After a second loss, what was registered before the first one still counts.
-        let earlier = self.guard_state.data_losses.pending.remove(&index).map(|earlier| earlier.before);
-        let before = earlier.unwrap_or_else(|| self.registered(index).collect());
-        self.guard_state.data_losses.pending.insert(
-            index,
-            DataLoss { before, has_endpoints, backup, has_ended_sessions: false, is_read: false },
-        );
+        self.update_last_seen(index);
+        self.guard_state
+            .data_losses
+            .pending
+            .insert(index, DataLoss { has_endpoints, backup, has_ended_sessions: false, is_read: false });
+    }
+
+    /// Takes over what an earlier term of this process has got from [`Self::take_last_seen`].
+    pub fn inherit_last_seen(&mut self, last_seen: LastSeen) {
+        self.guard_state.data_losses.last_seen = last_seen;
+    }
+
+    /// The endpoints that this process has last seen registered. Call it when the term ends.
+    pub fn take_last_seen(&mut self) -> LastSeen {
+        for index in 0..self.registries.len() {
+            self.update_last_seen(index);
+        }
+        std::mem::take(&mut self.guard_state.data_losses.last_seen)
+    }
+
+    fn update_last_seen(&mut self, index: usize) {
+        // While a loss is pending, the registry may have the instances of the backup.
+        if self.registries[index].is_known() && !self.guard_state.data_losses.pending.contains_key(&index) {
+            let registered = self.registered(index).collect();
+            self.guard_state.data_losses.last_seen.insert(index, registered);
+        }
     }
 
     /// A restore has ended all sessions. Every ephemeral is newer than `resumed`, so none is of the backup.
@@ -281,11 +302,7 @@ impl ImportPlanner {
     }
 
     /// Protects all Services of an import whose registry has lost data.
-    fn protect_from(
-        &mut self,
-        index: usize,
-        DataLoss { mut before, backup, has_ended_sessions, .. }: DataLoss,
-    ) {
+    fn protect_from(&mut self, index: usize, DataLoss { backup, has_ended_sessions, .. }: DataLoss) {
         let import = self.registries[index].import().name.clone();
         if has_ended_sessions {
             self.guard_state.data_losses.handled_restores.insert(import.clone(), backup.last);
@@ -303,6 +320,7 @@ impl ImportPlanner {
         let last_good = self.written_by(&import);
         // Otherwise an instance that seems to be of the backup may have registered since, and must not be ignored.
         if backup.is_certain {
+            let mut before = self.guard_state.data_losses.last_seen.remove(&index).unwrap_or_default();
             before.extend(last_good.values().flat_map(BTreeMap::keys));
             let revived = revived(&self.registries[index], backup.last, |address| before.contains(&address));
             self.guard_state.data_losses.revived.extend(revived.clone());
