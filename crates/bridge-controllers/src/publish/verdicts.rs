@@ -174,7 +174,7 @@ impl Verdicts {
         for (key, providers) in all.iter().filter(|(key, _)| !planner.was_found(key)) {
             for (id, provider) in providers {
                 let directories = staged.get(id).copied().unwrap_or_default();
-                if matches!(provider.cause(), Some(Cause::NotSelected | Cause::OnlyStaged(_)))
+                if provider.cause().is_some_and(Cause::is_unselected)
                     && let Some(pod) = pods.get(id)
                     && let Some(publisher) = planner.former_publisher(&pod.key, directories)
                 {

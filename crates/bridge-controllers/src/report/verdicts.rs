@@ -24,6 +24,7 @@ pub(crate) struct VerdictReporter {
 struct MissingSince {
     time: Duration,
     is_unwritten: bool,
+    is_unselected: bool,
 }
 
 impl VerdictReporter {
@@ -46,17 +47,23 @@ impl VerdictReporter {
         now: Duration,
     ) {
         let before = std::mem::take(&mut self.since);
+        // The Service under which an unselected pod is listed changes with the evidence. That must not restart its
+        // grace period, which would delay or interrupt its report.
+        let unselected = before.iter().filter(|(_, since)| since.is_unselected);
+        let unselected: BTreeMap<_, _> = unselected.map(|((_, id), since)| (*id, since.time)).collect();
         let mut failing = BTreeMap::new();
         for (key, providers) in all {
             for (id, provider) in providers.iter().filter(|(_, provider)| provider.fails()) {
                 let is_unwritten = provider.cause() == Some(&Cause::NotWritten);
+                let is_unselected = provider.cause().is_some_and(Cause::is_unselected);
                 let time = match before.get(&(key.clone(), *id)) {
                     // The former cause has just ended, and the bridge has had no time to write the provider.
                     Some(earlier) if is_unwritten && !earlier.is_unwritten => now,
                     Some(earlier) => earlier.time,
+                    None if is_unselected => unselected.get(id).copied().unwrap_or(now),
                     None => now,
                 };
-                self.since.insert((key.clone(), *id), MissingSince { time, is_unwritten });
+                self.since.insert((key.clone(), *id), MissingSince { time, is_unwritten, is_unselected });
             }
             let since = |id| self.since.get(&(key.clone(), id)).map_or(now, |since| since.time);
             let verdict = verdict(providers, |id, _| now - since(id));
@@ -103,5 +110,30 @@ impl VerdictReporter {
 impl Drop for VerdictReporter {
     fn drop(&mut self) {
         self.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::Client;
+    use zoobridge_core::model::EnsembleName;
+    use zoobridge_core::verdict::{GRACE, Provider, Visibility};
+
+    use super::*;
+    use crate::report::ReportMetrics;
+
+    #[tokio::test]
+    async fn only_an_unselected_pod_keeps_its_grace_period_under_another_service() {
+        for (cause, is_reported) in [(Cause::NotSelected, true), (Cause::NoExports, false)] {
+            let client = Client::new(kube_dev::router(&kube_dev::Options::default()), "default");
+            let events = Events::new(client, &EnsembleName::default(), ReportMetrics::default());
+            let mut reporter = VerdictReporter::new(&events);
+            let providers = Providers::from([Provider::named("a".to_owned(), Visibility::Missing(cause))]);
+            let keys = ["*", "orders"].map(|name| ServiceKey::new("default", name));
+            for (key, now) in keys.iter().zip([Duration::ZERO, GRACE]) {
+                reporter.report([(key, &providers)].into_iter(), |_, _| None, |_| Impact::Warning, now);
+            }
+            assert_eq!(keys.map(|key| reporter.is_reported(&key)), [false, is_reported]);
+        }
     }
 }

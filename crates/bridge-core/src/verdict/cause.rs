@@ -95,6 +95,11 @@ impl Cause {
         }
     }
 
+    /// Whether no published Service selects the pod.
+    pub fn is_unselected(&self) -> bool {
+        matches!(self, Cause::NotSelected | Cause::OnlyStaged(_))
+    }
+
     /// Whether a new pod may have it for a while.
     pub fn is_part_of_startup(&self) -> bool {
         matches!(self, Cause::Unregistered { .. } | Cause::NotWritten)
