@@ -15,9 +15,18 @@ use crate::tally::Check;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Missing {
     pub(super) service: String,
+    /// The Service under which an unselected pod is listed once its staged names are known: the one that has published
+    /// them, if it publishes nothing now.
+    pub(super) former_publisher: Option<String>,
     pub(super) address: String,
     /// Whether it looks like a pod that was taken offline.
     pub(super) may_be_intended: bool,
+}
+
+impl Missing {
+    fn services(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.service).chain(&self.former_publisher)
+    }
 }
 
 #[derive(Default)]
@@ -48,7 +57,7 @@ impl Verdicts {
     ) -> Checked {
         self.since.retain(|provider, _| missing.contains(provider));
         for provider in missing {
-            self.last_missed.insert(provider.service.clone(), cluster.now);
+            self.last_missed.extend(provider.services().map(|service| (service.clone(), cluster.now)));
             self.since.entry(provider).or_insert(cluster.now);
         }
         for service in reported {
@@ -59,9 +68,10 @@ impl Verdicts {
             }
         }
         let due = self.since.iter().filter(|(_, since)| cluster.is_overdue(**since, DEADLINE));
-        for (Missing { service, address, .. }, _) in due.filter(|(provider, _)| !provider.may_be_intended) {
+        for (provider, _) in due.filter(|(provider, _)| !provider.may_be_intended) {
             cluster.count(Check::NotServed);
-            if !reported.contains(service) {
+            if !provider.services().any(|service| reported.contains(service)) {
+                let Missing { service, address, .. } = provider;
                 return Err(format!("callers miss {address}, and {service} is not reported"));
             }
         }

@@ -112,6 +112,7 @@ impl Workload for Mistakes {
             .chain((!is_imported(cluster)).then_some(("billing", REFUSED)))
             .map(|(name, address)| Missing {
                 service: format!("default/{name}"),
+                former_publisher: None,
                 address: address.to_owned(),
                 may_be_intended: false,
             })

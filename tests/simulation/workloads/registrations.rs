@@ -371,8 +371,12 @@ impl Workload for Registrations {
         let running = self.pods.values().filter(|pod| pod.wants_calls());
         let missing = running.filter(|pod| !listed.contains_key(pod.address.as_str())).map(|pod| {
             let is_selected = pod.release != Release::Unselected;
+            let service = format!("default/{}", pod.application.name());
+            let mut siblings = self.pods.values().filter(|other| other.application == pod.application);
+            let is_alone = !is_selected && !siblings.any(|other| listed.contains_key(other.address.as_str()));
             Missing {
-                service: format!("default/{}", if is_selected { pod.application.name() } else { "*" }),
+                former_publisher: is_alone.then(|| service.clone()),
+                service: if is_selected { service } else { "default/*".to_owned() },
                 address: pod.address.clone(),
                 may_be_intended: is_selected && pod.is_absent(),
             }
