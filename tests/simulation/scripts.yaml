@@ -386,6 +386,12 @@
       - [50, {user: replace-leader}, 0]
       - [100, {accident: zookeeper-restored}, 10]
 
+# A provider registers while the API server is down. A restore of ZooKeeper then ends the term that has seen it.
+- name: restore-after-unwritten-import
+  scenario:
+    controllers: [imports]
+    script: [[77, {accident: etcd-restored}, 30], [78, kill, 1], [97, {accident: zookeeper-restored}, 10]]
+
 # A process forgets a wipe if its first term ends before the holds of imports are stored.
 - name: forgets-wipe
   violation: loses its last endpoints

@@ -117,8 +117,8 @@ impl Importer {
         // The next leader can safely retry an interrupted write, since each names the version that it replaces.
         driver.shutdown(Duration::ZERO).await;
         if let Some((pool, _)) = &controller.leader {
-            let mut last_seen = controller.planner.take_last_seen();
-            pool.with_data_losses(|losses| losses.last_seen.append(&mut last_seen));
+            let last_seen = controller.planner.take_last_seen();
+            pool.with_data_losses(|losses| losses.end_term(last_seen));
             if failpoints::is_active("forgets-wipe") {
                 pool.with_data_losses(|losses| losses.handled(losses.count()));
             }
@@ -369,7 +369,7 @@ impl Controller {
         // A standby has no deadline, so the planner's time may be old. Inherited holds count from it.
         self.planner.advance_to(driver.now());
         self.planner.set_hold_for(hold_for);
-        self.planner.inherit_last_seen(pool.with_data_losses(|losses| losses.last_seen.clone()));
+        self.planner.inherit_last_seen(pool.with_data_losses(|losses| losses.last_seen()));
         records::inherit(&mut self.planner, &importing.owner, &pool);
         report::inherit(&mut self.planner, &holds);
         self.planner.lead(Box::new(move |path, session| pool.has_published(path, session)));

@@ -29,8 +29,8 @@ pub struct DataLosses {
     /// The zxid at which the ensemble resumed after its last restore that ended all sessions, even one before this
     /// process started.
     pub last_restore: Option<Zxid>,
-    /// What was registered when the importer's last term ended.
-    pub last_seen: LastSeen,
+    /// What was registered before the pending loss, if a term of the importer has ended since.
+    last_seen: LastSeen,
     /// When the newest instance that the importer has read was created, in milliseconds of ZooKeeper's clock, or zero.
     newest_ms: i64,
 }
@@ -90,14 +90,33 @@ impl DataLosses {
         self.pending
     }
 
+    /// A term of the importer has ended. What it has seen is kept only for a pending loss: before a later one, another
+    /// replica may lead, and these providers may leave.
+    pub fn end_term(&mut self, last_seen: LastSeen) {
+        if self.pending.is_some() {
+            self.last_seen.extend(last_seen);
+        }
+    }
+
+    /// What earlier terms had seen registered before the pending loss.
+    pub fn last_seen(&self) -> LastSeen {
+        self.last_seen.clone()
+    }
+
     /// Forgets a loss whose holds would have expired by now.
     pub fn expire(&mut self, hold_for: Duration, now: Instant) {
-        self.pending.take_if(|loss| now - loss.detected >= hold_for);
+        self.forget_if(|loss| now - loss.detected >= hold_for);
     }
 
     /// The holds for the loss with this number are stored.
     pub fn handled(&mut self, number: u64) {
-        self.pending.take_if(|loss| loss.number == number);
+        self.forget_if(|loss| loss.number == number);
+    }
+
+    fn forget_if(&mut self, is_over: impl FnOnce(&mut DataLoss) -> bool) {
+        if self.pending.take_if(is_over).is_some() {
+            self.last_seen.clear();
+        }
     }
 }
 
@@ -120,6 +139,19 @@ mod tests {
             let after = Progress { zxid: Zxid(zxid), counter };
             assert_eq!(losses.reconnected(before, after, Instant::now()), expected, "{after:?}");
         }
+    }
+
+    #[test]
+    fn what_a_term_has_seen_is_kept_only_while_its_loss_is_pending() {
+        let seen = || LastSeen::from([(0, ["10.0.0.1:80".parse().unwrap()].into())]);
+        let mut losses = DataLosses::default();
+        losses.end_term(seen());
+        losses.record(0, Instant::now());
+        assert_eq!(losses.last_seen(), LastSeen::new());
+        losses.end_term(seen());
+        assert_eq!(losses.last_seen(), seen());
+        losses.handled(1);
+        assert_eq!(losses.last_seen(), LastSeen::new());
     }
 
     #[test]
