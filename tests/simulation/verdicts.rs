@@ -23,15 +23,11 @@ pub(super) struct Missing {
     pub(super) may_be_intended: bool,
 }
 
-impl Missing {
-    fn services(&self) -> impl Iterator<Item = &String> {
-        std::iter::once(&self.service).chain(&self.former_publisher)
-    }
-}
-
 #[derive(Default)]
 pub(super) struct Verdicts {
     since: BTreeMap<Missing, Duration>,
+    /// The former publisher of each missing address, and when that last applied. The leader follows at its next scan.
+    former_publishers: BTreeMap<String, (String, Duration)>,
     /// When callers last missed a provider of each Service.
     last_missed: BTreeMap<String, Duration>,
 }
@@ -51,13 +47,21 @@ impl Verdicts {
 
     pub(super) fn check(
         &mut self,
-        missing: Vec<Missing>,
+        mut missing: Vec<Missing>,
         reported: &BTreeSet<String>,
         cluster: &Cluster,
     ) -> Checked {
+        // A change of the former publisher does not restart the deadline, so it is no part of the key.
+        for provider in &mut missing {
+            if let Some(publisher) = provider.former_publisher.take() {
+                self.last_missed.insert(publisher.clone(), cluster.now);
+                self.former_publishers.insert(provider.address.clone(), (publisher, cluster.now));
+            }
+        }
+        self.former_publishers.retain(|_, (_, time)| !cluster.is_overdue(*time, SCAN + PROMPT));
         self.since.retain(|provider, _| missing.contains(provider));
         for provider in missing {
-            self.last_missed.extend(provider.services().map(|service| (service.clone(), cluster.now)));
+            self.last_missed.insert(provider.service.clone(), cluster.now);
             self.since.entry(provider).or_insert(cluster.now);
         }
         for service in reported {
@@ -68,10 +72,10 @@ impl Verdicts {
             }
         }
         let due = self.since.iter().filter(|(_, since)| cluster.is_overdue(**since, DEADLINE));
-        for (provider, _) in due.filter(|(provider, _)| !provider.may_be_intended) {
+        for (Missing { service, address, .. }, _) in due.filter(|(provider, _)| !provider.may_be_intended) {
             cluster.count(Check::NotServed);
-            if !provider.services().any(|service| reported.contains(service)) {
-                let Missing { service, address, .. } = provider;
+            let former = self.former_publishers.get(address);
+            if !reported.contains(service) && former.is_none_or(|(former, _)| !reported.contains(former)) {
                 return Err(format!("callers miss {address}, and {service} is not reported"));
             }
         }
