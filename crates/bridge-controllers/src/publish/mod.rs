@@ -21,6 +21,7 @@ mod history;
 mod import_requests;
 mod in_memory_tree;
 mod metrics;
+mod outages;
 mod overview;
 mod pods;
 mod queries;

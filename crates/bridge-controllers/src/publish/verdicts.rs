@@ -19,6 +19,7 @@ use zoobridge_core::verdict::{
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::zookeeper::Pool;
 
+use super::outages::Outages;
 use super::report::pod_reference;
 use crate::evidence::{LOOKUP_TIMEOUT, is_outage, list_running_pods, registered_addresses};
 use crate::report::{Events, VerdictReporter};
@@ -33,7 +34,7 @@ pub(super) struct Verdicts {
     /// The providers of the Services in which one may fail.
     failing: BTreeMap<ServiceKey, Providers>,
     pods: Lookups<PodLookup, ListedPods>,
-    outages: Lookups<OutageCheck, bool, OUTAGE_CHECKS>,
+    outages: Outages,
 }
 
 /// A read of evidence that no watch delivers.
@@ -63,8 +64,6 @@ const BATCH: usize = 512;
 const PLAN: usize = 16;
 /// The staged addresses that are looked up for one name, besides those without a running pod.
 const ADDRESSES_PER_NAME: usize = 3;
-/// The checks that one scan starts. A new leader must repeat those of all named outages before their alerts resolve.
-const OUTAGE_CHECKS: usize = 32;
 
 impl Verdicts {
     pub(super) fn new(events: &Events) -> Self {
@@ -74,7 +73,7 @@ impl Verdicts {
             queue: BTreeSet::new(),
             failing: BTreeMap::new(),
             pods: Lookups::default(),
-            outages: Lookups::default(),
+            outages: Outages::default(),
         }
     }
 
@@ -137,8 +136,7 @@ impl Verdicts {
         let checked = checks.iter().map(|check| check.service.clone()).collect();
         planner.expire_former_directories(store, checked, now);
         let due_checks = self.outages.take_due(checks, now);
-        let confirmed = self.outages.results().filter(|(_, is_outage)| **is_outage);
-        let outages: BTreeSet<_> = confirmed.map(|(check, _)| &check.service).collect();
+        let outages = &self.outages;
         for (key, providers) in &mut all {
             if outages.contains(key) {
                 count_lost_registrations(providers);
@@ -193,7 +191,7 @@ impl Verdicts {
             LookupResult::Pods(lookup, pods) => self.pods.set_result(&lookup, pods, now),
             // A read that fails must not end a page.
             LookupResult::Outage(_, None) => {}
-            LookupResult::Outage(check, is_outage) => self.outages.set_result(&check, is_outage, now),
+            LookupResult::Outage(check, Some(is_outage)) => self.outages.set_result(check, is_outage, now),
         }
     }
 
