@@ -28,6 +28,7 @@ UNPAGED = {
     "partial.Other": "All pods lose some of their names, and keep others",
     "mixedtypo.Other": "A release with a mistake replaces one of several workloads behind a Service",
     "unmarked.Api": "A release is neither strict, staged nor selected, and does not register",
+    "versions.Api": "All providers of one Dubbo version or group are lost, and another version or group of the interface remains",
     "disabled.Api": "All pods register as disabled",
     "firstmove.Api": "The first pods of a new or renamed Service replace all others, and do not register",
     "ungated.Api": "The Service is deleted, and its pods are neither gated nor staged",
@@ -105,7 +106,9 @@ def test_the_events_of_a_month(processes, api, server):
 
     def found():
         def is_found(name):
-            return any("disabled%3Dtrue" not in url for url in children(reader, f"/dubbo/{name}/providers"))
+            # The consumers ask for no version.
+            urls = children(reader, f"/dubbo/{name}/providers")
+            return any("disabled%3Dtrue" not in url and "%26version%3D" not in url for url in urls)
 
         return set(filter(is_found, children(reader, "/dubbo")))
 
@@ -127,7 +130,7 @@ def test_the_events_of_a_month(processes, api, server):
     pods = {name: application(name) for name in names.split()}
     pods |= {name: application(name, interfaces="Api Other") for name in ("partial", "dropped")}
     pods |= {name: application(name, count) for name, count in (("lostone", 3), ("lostall", 3), ("lostonly", 1), ("offline", 1))}
-    pods |= {name: application(name, 1) for name in ("mixed", "mixedtypo", "disabled")}
+    pods |= {name: application(name, 1) for name in ("mixed", "mixedtypo", "disabled", "versions")}
     other_workload = shop.start("mixed", interfaces="Other")
     replaced_workload = shop.start("mixedtypo", interfaces="Other")
     pods["firstmove"] = application("firstmove", root="/dubbo", has_gate=False, labels={}, annotations={})
@@ -138,6 +141,7 @@ def test_the_events_of_a_month(processes, api, server):
     shop.start("standby")
     vm_names = ("standby.Api", "withvm.Api", "offline.Api", "vm.Stops", "vm.Laptop", "vm.Moved", "vm.Stays", "listed.Api")
     vms = {name: register(client, "/dubbo", name, f"10.7.0.{last}") for last, name in enumerate(vm_names, 1)}
+    register(client, "/dubbo", "versions.Api", "10.7.1.1", version="2")
     imported = {"name": "vms", "format": "dubbo", "root": "/dubbo", "namespace": "default", "addresses": ["10.7.0.0/16"]}
     # The hold only delays the loss of `lostall`.
     keys = {"imports": [imported | {"names": ["vm.*", "listed.Api"]}], "deletionGuard": {"holdFor": "40s"}}
@@ -178,7 +182,7 @@ def test_the_events_of_a_month(processes, api, server):
     enabled = pods["disabled"][0].znodes.pop()
     client.create(f"{enabled}%26disabled%3Dtrue", ephemeral=True)
     client.delete(enabled)
-    for pod in (other_workload, pods["lostone"][0], *pods["lostall"], *pods["lostonly"], *pods["offline"]):
+    for pod in (other_workload, pods["lostone"][0], *pods["lostall"], *pods["lostonly"], *pods["offline"], *pods["versions"]):
         shop.unregister(pod)
     for pod in pods["partial"]:
         client.delete(pod.znodes.pop())
