@@ -3,9 +3,16 @@
 use k8s_openapi::api::core::v1::Service;
 use kube::api::DeleteParams;
 use serde_json::json;
+use zk_wire::acl::{Acl, perms};
+use zk_wire::codes::CreateMode;
+use zoobridge_controllers::evidence::is_outage;
+use zoobridge_core::model::{ServiceKey, ZnodePath};
+use zoobridge_core::publish::Roots;
+use zoobridge_core::verdict::OutageCheck;
 
 use super::setup::{Application, SERVICE, staging};
-use crate::world::{eventually, leaves};
+use crate::sides::Sides;
+use crate::world::{eventually, leaves, session};
 
 /// The cases wait for the grace period together.
 #[tokio::test]
@@ -22,6 +29,22 @@ async fn an_outage_is_that_callers_have_lost_all_providers() {
         Box::pin(a_wrong_staging_root_at_0_percent()),
         Box::pin(a_deleted_service_whose_name_was_revoked()),
     );
+}
+
+#[tokio::test]
+async fn an_unreadable_directory_is_no_outage_and_hides_none() {
+    let sides = Sides::new().await;
+    let session = session(sides.zookeeper()).await;
+    let unreadable = vec![Acl::world(perms::ALL & !perms::READ)];
+    session.create("/denied", "", unreadable, CreateMode::Persistent).await.unwrap();
+    for (paths, expected) in [(&["/denied"][..], false), (&["/denied", "/empty"], true)] {
+        let check = OutageCheck {
+            service: ServiceKey::new("default", SERVICE),
+            directories: paths.iter().map(|path| ZnodePath::new(path).unwrap()).collect(),
+            needs_former_child: false,
+        };
+        assert_eq!(is_outage(&session, &Roots([].into()), &check).await.unwrap(), expected, "{paths:?}");
+    }
 }
 
 async fn a_lost_registration() {

@@ -1,6 +1,7 @@
 //! Reads whether callers find anybody in the directories in which a Service was published.
 
 use zk_client::{RequestError, Session};
+use zk_wire::codes::ErrorCode;
 use zoobridge_core::format::dubbo_routing::ProviderSettings;
 use zoobridge_core::format::{Format, Overrides, Registered};
 use zoobridge_core::model::ZnodePath;
@@ -10,21 +11,33 @@ use zoobridge_core::verdict::OutageCheck;
 /// The most znodes that are read in one directory. Usually the first is a ready provider.
 const MAX_ZNODES: usize = 256;
 
-/// Whether one of the directories has no ready provider, of any client.
+/// Whether one of the directories has no ready provider, of any client. One that the session may not read shows no
+/// outage, and hides none of the others.
 ///
 /// # Errors
 /// See [`RequestError`].
 pub async fn is_outage(session: &Session, roots: &Roots, check: &OutageCheck) -> Result<bool, RequestError> {
     for directory in &check.directories {
-        let (names, stat) = session.children(directory.as_str()).await?.unwrap_or_default();
-        if check.needs_former_child && stat.cversion == 0 {
-            continue;
-        }
-        if !may_have_ready_provider(session, roots, directory, &names).await? {
-            return Ok(true);
+        match has_outage(session, roots, directory, check.needs_former_child).await {
+            Ok(true) => return Ok(true),
+            Ok(false) | Err(RequestError::Refused(ErrorCode::NoAuth)) => {}
+            Err(error) => return Err(error),
         }
     }
     Ok(false)
+}
+
+async fn has_outage(
+    session: &Session,
+    roots: &Roots,
+    directory: &ZnodePath,
+    needs_former_child: bool,
+) -> Result<bool, RequestError> {
+    let (names, stat) = session.children(directory.as_str()).await?.unwrap_or_default();
+    if needs_former_child && stat.cversion == 0 {
+        return Ok(false);
+    }
+    Ok(!may_have_ready_provider(session, roots, directory, &names).await?)
 }
 
 async fn may_have_ready_provider(

@@ -189,7 +189,7 @@ impl Verdicts {
     pub(super) fn looked_up(&mut self, result: LookupResult, now: Duration) {
         match result {
             LookupResult::Pods(lookup, pods) => self.pods.set_result(&lookup, pods, now),
-            // A read that fails must not end a page.
+            // A lost connection or a timeout must not end a page.
             LookupResult::Outage(_, None) => {}
             LookupResult::Outage(check, Some(is_outage)) => self.outages.set_result(check, is_outage, now),
         }
