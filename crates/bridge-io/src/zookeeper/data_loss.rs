@@ -31,6 +31,8 @@ pub struct DataLosses {
     pub last_restore: Option<Zxid>,
     /// What was registered before the pending loss, if a term of the importer has ended since.
     last_seen: LastSeen,
+    /// When the first loss that `last_seen` precedes was detected. A later one may have replaced it as pending.
+    last_seen_before: Option<Instant>,
     /// When the newest instance that the importer has read was created, in milliseconds of ZooKeeper's clock, or zero.
     newest_ms: i64,
 }
@@ -93,8 +95,9 @@ impl DataLosses {
     /// A term of the importer has ended. What it has seen is kept only for a pending loss: before a later one, another
     /// replica may lead, and these providers may leave.
     pub fn end_term(&mut self, last_seen: LastSeen) {
-        if self.pending.is_some() {
+        if let Some(loss) = self.pending {
             self.last_seen.extend(last_seen);
+            self.last_seen_before.get_or_insert(loss.detected);
         }
     }
 
@@ -103,8 +106,11 @@ impl DataLosses {
         self.last_seen.clone()
     }
 
-    /// Forgets a loss whose holds would have expired by now.
+    /// Forgets a loss whose holds would have expired by now, and what was seen before such a loss.
     pub fn expire(&mut self, hold_for: Duration, now: Instant) {
+        if self.last_seen_before.is_some_and(|detected| now - detected >= hold_for) {
+            self.forget_last_seen();
+        }
         self.forget_if(|loss| now - loss.detected >= hold_for);
     }
 
@@ -115,8 +121,13 @@ impl DataLosses {
 
     fn forget_if(&mut self, is_over: impl FnOnce(&mut DataLoss) -> bool) {
         if self.pending.take_if(is_over).is_some() {
-            self.last_seen.clear();
+            self.forget_last_seen();
         }
+    }
+
+    fn forget_last_seen(&mut self) {
+        self.last_seen.clear();
+        self.last_seen_before = None;
     }
 }
 
@@ -152,6 +163,21 @@ mod tests {
         assert_eq!(losses.last_seen(), seen());
         losses.handled(1);
         assert_eq!(losses.last_seen(), LastSeen::new());
+    }
+
+    #[test]
+    fn a_second_loss_does_not_renew_what_was_seen_before_the_first() {
+        let seen = || LastSeen::from([(0, ["10.0.0.1:80".parse().unwrap()].into())]);
+        let start = Instant::now();
+        let minute = Duration::from_secs(60);
+        let mut losses = DataLosses::default();
+        losses.record(0, start);
+        losses.end_term(seen());
+        losses.record(1, start + 10 * minute);
+        losses.expire(15 * minute, start + 10 * minute);
+        assert_eq!(losses.last_seen(), seen(), "a restore often follows a wipe");
+        losses.expire(15 * minute, start + 15 * minute);
+        assert_eq!((losses.last_seen(), losses.pending().is_some()), (LastSeen::new(), true));
     }
 
     #[test]
