@@ -149,13 +149,12 @@ fn the_other_scripts_pass() {
 fn all_pass(runs: &[Run<'_>]) -> Vec<Tally> {
     let mut tallies = Vec::new();
     let mut failures = Vec::new();
-    for (run, result) in runs.iter().zip(in_parallel(runs, Run::execute)) {
+    // A full run takes most of an hour, so each failure is printed when it happens.
+    let execute = |run: &Run<'_>| run.execute().inspect_err(|failure| println!("{failure}\n  {run}\n"));
+    for (run, result) in runs.iter().zip(in_parallel(runs, execute)) {
         match result {
             Ok(tally) => tallies.push(tally),
-            Err(failure) => {
-                println!("{failure}\n");
-                failures.push(format!("{}\n  {run}", headline(&failure)));
-            }
+            Err(failure) => failures.push(format!("{}\n  {run}", headline(&failure))),
         }
     }
     println!("{}", tally::report(&tallies));
