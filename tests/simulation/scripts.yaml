@@ -332,18 +332,29 @@
       - [13, {user: toggle-node}, 0]
       - [16, {user: toggle-node}, 0]
 
-# A node recovers during an outage of the API server and fails again before the relist, which counts towards `keepFor`.
+# A node recovers during an outage of the API server. The relist is longer than `keepFor`, and counts towards it.
 - name: counts-relist
   violation: is removed too early
   scenario:
     controllers: [groups]
-    conditions: {latency-ms: 4000}
+    conditions: {latency-ms: 4000, page-size: 1, throttles-every: 2}
+    is-scripted: true
+    script:
+      - [40, {user: toggle-node}, 0]
+      - [42, {api-for-all: refused}, 15]
+      - [44, {user: toggle-node}, 0]
+
+# A node recovers and fails again during an outage that is too short for the probe, and keeps its first deadline.
+- name: ignores-short-outage
+  violation: is removed too early
+  scenario:
+    controllers: [groups]
     is-scripted: true
     script:
       - [10, {user: toggle-node}, 0]
-      - [12, {api-for-all: refused}, 15]
-      - [14, {user: toggle-node}, 0]
-      - [30, {user: toggle-node}, 0]
+      - [14, {api-for-all: refused}, 3]
+      - [15, {user: toggle-node}, 0]
+      - [16, {user: toggle-node}, 0]
 
 # A node recovers while its watch restarts. The leader is then paused, and that time counts towards `keepFor`.
 - name: counts-pause

@@ -337,13 +337,11 @@ impl Leader {
     }
 
     fn observed(&mut self, observation: Observation, now: Duration) {
-        match &observation {
-            Observation::Node(InitDone) => self.planner.members_listed(&MemberSource::Nodes, now),
-            Observation::Lease(name, InitDone) => {
-                self.planner.members_listed(&MemberSource::Lease(name.clone()), now);
-            }
-            _ => {}
-        }
+        let listed = match &observation {
+            Observation::Node(InitDone) => Some(MemberSource::Nodes),
+            Observation::Lease(name, InitDone) => Some(MemberSource::Lease(name.clone())),
+            _ => None,
+        };
         let is_measured = self.planner.is_synced() && matches!(observation, Observation::Slice(_));
         let received =
             is_measured.then(|| Received { at: Instant::now(), began_ms: observation.change_began_ms() });
@@ -366,6 +364,9 @@ impl Leader {
             } else {
                 self.planner.changed(&self.store, owner);
             }
+        }
+        if let Some(source) = listed {
+            self.planner.members_listed(&source, &self.store, now);
         }
     }
 

@@ -200,6 +200,13 @@ impl Groups {
     }
 }
 
+impl Sign {
+    /// Counts `keepFor` from now. The candidate joins no group that it has left, or was never in.
+    pub(crate) fn restart(&mut self, now: Duration) {
+        self.last_seen = self.last_seen.and(Some(now));
+    }
+}
+
 impl Uncertainty {
     fn sign(&self, before: Option<&Sign>, exists: impl Fn() -> bool, now: Duration) -> Sign {
         let mark = self.mark;

@@ -65,6 +65,15 @@ impl GroupPlanner {
         }
     }
 
+    /// Restarts `keepFor` of the unready nodes that have changed while their watch was broken. They may have recovered
+    /// and failed again. A Lease needs no such rule, because its list shows the last renewal.
+    pub(super) fn restart_changed_nodes(&mut self, store: &impl StoreView, now: Duration) {
+        let signs = self.heartbeats.get_mut(&MemberSource::Nodes).into_iter().flatten();
+        for (_, sign) in signs.filter(|(name, _)| store.has_node_changed_unseen(name)) {
+            sign.restart(now);
+        }
+    }
+
     /// Forgets since when nodes have been unready, if they are ready again. A plan may come too late to see that.
     pub(super) fn forget_recovered(&mut self, store: &impl StoreView) {
         if let Some(signs) = self.heartbeats.get_mut(&MemberSource::Nodes)

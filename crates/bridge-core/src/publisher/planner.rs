@@ -294,8 +294,11 @@ impl Planner {
     }
 
     /// A list of a group's members is complete, whether or not they have changed.
-    pub fn members_listed(&mut self, source: &MemberSource, now: Duration) {
+    pub fn members_listed(&mut self, source: &MemberSource, store: &impl StoreView, now: Duration) {
         self.groups.listed(source, now);
+        if *source == MemberSource::Nodes && !failpoints::is_active("ignores-short-outage") {
+            self.groups.restart_changed_nodes(store, now);
+        }
     }
 
     /// Processes an event of the staging root.

@@ -54,6 +54,9 @@ pub trait StoreView {
     /// The node of this name, if its kubelet is silent.
     fn silent_node(&self, name: &str) -> Option<SilentNode>;
 
+    /// Whether this node was unready both before and in the last list of the nodes, but was written in between.
+    fn has_node_changed_unseen(&self, name: &str) -> bool;
+
     /// The members that come from this source. Unknown before its list is complete.
     fn members(&self, source: &MemberSource) -> Known<Members<'_>>;
 

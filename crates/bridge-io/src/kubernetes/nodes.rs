@@ -1,6 +1,6 @@
 //! The store of nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kube::runtime::watcher;
@@ -16,22 +16,38 @@ pub(super) struct NodeStore {
     nodes: NodeList,
     staged: Option<NodeList>,
     complete_once: bool,
+    /// The nodes that were unready both before and in the last list, with different resource versions.
+    changed_unseen: BTreeSet<Arc<str>>,
 }
 
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 struct NodeList {
     all: Nodes,
     silent: BTreeMap<Arc<str>, SilentNode>,
+    /// The resource versions of the unready nodes.
+    unready: BTreeMap<Arc<str>, String>,
 }
 
 impl NodeList {
     /// Sets or removes a node. Returns whether that is a change.
-    fn set(&mut self, name: Arc<str>, node: Option<Node>, silent: Option<SilentNode>) -> bool {
+    fn set(&mut self, name: Arc<str>, node: Option<Node>, silent: Option<SilentNode>, version: &str) -> bool {
+        if node.as_ref().is_some_and(|node| !node.ready) {
+            self.unready.insert(Arc::clone(&name), version.to_owned());
+        } else {
+            self.unready.remove(&name);
+        }
         let has_toggled = self.silent.remove(&name) != silent;
         self.silent.extend(silent.map(|silent| (Arc::clone(&name), silent)));
         let has_changed = self.all.remove(&name) != node;
         self.all.extend(node.map(|node| (name, node)));
         has_toggled || has_changed
+    }
+
+    /// The nodes that are unready in both lists, with different resource versions.
+    fn unready_changed_since(&self, before: &NodeList) -> BTreeSet<Arc<str>> {
+        let unready = self.unready.iter();
+        let changed = unready.filter(|(name, new)| before.unready.get(*name).is_some_and(|old| old != *new));
+        changed.map(|(name, _)| Arc::clone(name)).collect()
     }
 }
 
@@ -43,6 +59,10 @@ impl NodeStore {
 
     pub(super) fn silent(&self, name: &str) -> Option<SilentNode> {
         self.nodes.silent.get(name).copied()
+    }
+
+    pub(super) fn has_changed_unseen(&self, name: &str) -> bool {
+        self.changed_unseen.contains(name)
     }
 
     /// Applies an event. Returns whether the nodes have changed.
@@ -60,18 +80,22 @@ impl NodeStore {
                         (self.nodes.all.get(&name).cloned(), self.silent(&name), Err(malformed))
                     }
                 };
-                let has_changed = self.staged.as_mut().unwrap_or(&mut self.nodes).set(name, node, silent);
+                let version = object.metadata.known.resource_version.as_deref().unwrap_or_default();
+                let has_changed =
+                    self.staged.as_mut().unwrap_or(&mut self.nodes).set(name, node, silent, version);
                 error?;
                 return Ok(has_changed && self.staged.is_none());
             }
             watcher::Event::Delete(object) => {
                 let name = decode::node_name(&object)?;
-                let existed = self.staged.as_mut().unwrap_or(&mut self.nodes).set(name, None, None);
+                let existed = self.staged.as_mut().unwrap_or(&mut self.nodes).set(name, None, None, "");
                 return Ok(existed && self.staged.is_none());
             }
             watcher::Event::InitDone => {
                 let Some(nodes) = self.staged.take() else { return Ok(false) };
-                let is_new = !self.complete_once || nodes != self.nodes;
+                let is_new =
+                    !self.complete_once || nodes.all != self.nodes.all || nodes.silent != self.nodes.silent;
+                self.changed_unseen = nodes.unready_changed_since(&self.nodes);
                 self.nodes = nodes;
                 self.complete_once = true;
                 return Ok(is_new);
@@ -167,5 +191,22 @@ mod tests {
         assert_eq!(store.observe(Event::InitDone), Ok(false), "a malformed node keeps its old value");
         assert_eq!(store.observe(Event::Delete(node("a", "True", json!({})))), Ok(true));
         assert_eq!(store.get().map(Nodes::len), Some(0));
+    }
+
+    #[test]
+    fn only_a_write_that_the_watch_has_missed_counts_as_an_unseen_change() {
+        let unready = |version: &str| node("a", "Unknown", json!({"metadata": {"resourceVersion": version}}));
+        let list = |store: &mut NodeStore, version| {
+            for event in [Event::Init, Event::InitApply(unready(version)), Event::InitDone] {
+                store.observe(event).unwrap();
+            }
+            store.has_changed_unseen("a")
+        };
+        let mut store = NodeStore::default();
+        assert!(!list(&mut store, "1"));
+        assert!(list(&mut store, "3"));
+        assert!(!list(&mut store, "3"), "repeated lists must not keep a dead node");
+        store.observe(Event::Apply(unready("4"))).unwrap();
+        assert!(!list(&mut store, "4"));
     }
 }

@@ -209,6 +209,10 @@ impl Store {
         self.nodes.as_ref()?.silent(name)
     }
 
+    pub(super) fn has_node_changed_unseen(&self, name: &str) -> bool {
+        self.nodes.as_ref().is_some_and(|nodes| nodes.has_changed_unseen(name))
+    }
+
     /// The members that come from this source. Unknown before its list is complete.
     #[must_use]
     pub fn members(&self, source: &MemberSource) -> Known<Members<'_>> {

@@ -58,6 +58,10 @@ impl StoreView for Store {
         Store::silent_node(self, name)
     }
 
+    fn has_node_changed_unseen(&self, name: &str) -> bool {
+        Store::has_node_changed_unseen(self, name)
+    }
+
     fn members(&self, source: &MemberSource) -> Known<Members<'_>> {
         Store::members(self, source)
     }
