@@ -48,6 +48,13 @@ impl<K: Ord + Clone, V, const MAX_READS: usize> Lookups<K, V, MAX_READS> {
         taken.collect()
     }
 
+    /// Reads a key as soon as a new one, or sooner if it is due anyway, because what it stands for has changed.
+    pub fn invalidate(&mut self, key: &K, now: Duration) {
+        if let Some(lookup) = self.0.get_mut(key) {
+            lookup.due = lookup.due.min(now + MIN_DELAY);
+        }
+    }
+
     /// Records a read. `None` if it has found nothing, or has failed.
     pub fn set_result(&mut self, key: &K, result: Option<V>, now: Duration) {
         let Some(lookup) = self.0.get_mut(key) else { return };
