@@ -472,6 +472,21 @@ async fn an_instance_that_may_not_be_deleted_gets_weight_zero() {
 }
 
 #[tokio::test]
+async fn an_instance_whose_deletion_has_failed_gets_a_neutral_weight() {
+    let world = start(KEYS).await;
+    let _machine = machine(&world, 1).await;
+    application(&world, "orders", &[("traffic", "20")], &[1]).await;
+    until_weights(&world, &["25"]).await;
+    let acl = vec!["world:anyone:cra".parse().unwrap()];
+    let deny_deletes = SetAclRequest { path: DIRECTORY.to_owned(), acl, version: -1 };
+    world.eye.request(Request::SetAcl(deny_deletes)).await.unwrap();
+    world.annotate("orders", "traffic", Some("0")).await;
+    until_values(&world.eye, PROVIDERS, "disabled", &["true"]).await;
+    world.annotate("orders", "traffic", None).await;
+    until_values(&world.eye, DIRECTORY, "weight", &["100"]).await;
+}
+
+#[tokio::test]
 async fn a_new_version_without_an_instance_is_reported() {
     let world = start(KEYS).await;
     let _machine = machine(&world, 1).await;

@@ -92,7 +92,7 @@ pub struct Planner {
     siblings: siblings::Siblings,
     /// The Services whose last plan has left its new weights to the next one.
     postponed_weights: BTreeSet<ServiceKey>,
-    /// The Services whose shares wait until all Services are planned.
+    /// The Services whose shares and instance keys wait until all Services are planned.
     awaiting_siblings: BTreeSet<ServiceKey>,
     /// What each Service and namespace takes of its budget.
     usage: Usage,
@@ -615,9 +615,10 @@ impl Planner {
         self.limits.written(owner, &outcome, &self.roots, now);
         let Outcome { shared_znodes, listed, settled, refusals, end, wrote: _ } = outcome;
         let failed_at = (end == End::Again).then_some(now);
+        let has_deleted = settled.values().any(|leaf| *leaf == Settled::Gone);
         // The deletions have freed capacity for the creates that were refused before them.
-        let can_retry =
-            refusals.iter().any(is_over_budget) && settled.values().any(|leaf| *leaf == Settled::Gone);
+        let can_retry = has_deleted && refusals.iter().any(is_over_budget);
+        let may_drop_keys = has_deleted && end != End::Again && self.has_instance_keys(owner);
         if refusals.iter().any(|refusal| matches!(refusal, Refusal::Traffic(_))) {
             self.alarms.no_later_than(Alarm::Replan(owner.clone()), now + RULE_RETRY_DELAY);
         }
@@ -626,6 +627,10 @@ impl Planner {
         self.guard.further_directories.update(owner, &self.ledger, &self.comparison);
         self.update_listings(owner);
         self.observed(can_retry.then(|| owner.clone()));
+        // A reweighting that is queued must keep its place, because that limits how many are written at a time.
+        if may_drop_keys && !self.ledger.is_queued(owner) {
+            self.ledger.push_last(owner.clone());
+        }
         for (directory, names) in &listed {
             self.directories.listed(directory, names, |path| self.ledger.expects(path.as_str()));
         }

@@ -147,6 +147,9 @@ impl Planner {
             last_good.set_traffic(request.record.clone());
             self.guard.planned(key, Some(&last_good));
         }
+        if !self.ledger.all_planned() && !request.record.is_empty() {
+            self.awaiting_siblings.insert(key.clone());
+        }
         let ServiceShare { reported, mut announced_since, .. } = self.shares.remove(key).unwrap_or_default();
         if !request.record.has_share() {
             return;
@@ -175,16 +178,13 @@ impl Planner {
         }
 
         if self.guard.slices.is_waiting(key, now) {
-            let is_instance = |path: &ZnodePath| {
-                self.roots.format_of(path).is_some_and(|format| format.structure() == Format::Curator)
-            };
             // Without slices, the formats that pods request are unknown.
             let may_have_share =
                 |path: &ZnodePath| !request.formats.contains_key(path) || request.percent_in(path).is_some();
             let directory = self
                 .ledger
                 .leaves_of(key)
-                .filter(is_instance)
+                .filter(|path| self.is_instance(path))
                 .filter_map(|path| path.parent())
                 .find(may_have_share);
             desired.refusals.extend(directory.map(TrafficProblem::NoSlices).map(Refusal::Traffic));
@@ -194,9 +194,6 @@ impl Planner {
         for directory in &plan.waiting {
             self.directories.await_lists(key);
             self.request_siblings(key, directory);
-        }
-        if !self.ledger.all_planned() {
-            self.awaiting_siblings.insert(key.clone());
         }
         if let Some(new) = self.unannounced.get_mut(key) {
             new.waits = desired.waits;
@@ -383,7 +380,8 @@ impl Planner {
             return keys;
         }
         let mut present = BTreeSet::new();
-        let mut is_certain = desired.undetermined.is_empty();
+        let mut is_certain =
+            desired.undetermined.is_empty() && !self.may_have_undesired_instance(key, desired);
         for (path, data) in desired.leaves.iter_mut().filter(|(_, data)| instance_metadata::is_dubbo3(data)) {
             if self.ledger.leaf(path).is_some_and(|owned| owned.fingerprint != Some(Fingerprint::of(data))) {
                 *data = instance_metadata::with_defaults(data, &keys);
@@ -392,6 +390,22 @@ impl Planner {
             present.extend(keys.iter().filter(|key| instance_metadata::has_key(data, key)).cloned());
         }
         if is_certain { present } else { &present | &request.record.instance_keys }
+    }
+
+    /// Such an instance has its keys until it is deleted, and may be desired again before that.
+    fn may_have_undesired_instance(&self, key: &ServiceKey, desired: &Desired) -> bool {
+        let is_undesired = |path: ZnodePath| self.is_instance(&path) && !desired.leaves.contains_key(&path);
+        // Before its first plan, a Service does not hold its inherited leaves.
+        !self.ledger.all_planned() || self.ledger.leaves_of(key).any(is_undesired)
+    }
+
+    /// Whether the record of this owner lists keys of instances, so that a deletion may outdate it.
+    pub(super) fn has_instance_keys(&self, owner: &Owner) -> bool {
+        owner.service().is_some_and(|key| !self.guard.last_good(key).traffic().instance_keys.is_empty())
+    }
+
+    fn is_instance(&self, path: &ZnodePath) -> bool {
+        self.roots.format_of(path).is_some_and(|format| format.structure() == Format::Curator)
     }
 }
 
