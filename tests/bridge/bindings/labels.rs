@@ -213,6 +213,19 @@ async fn a_spring_file_reaches_spring_without_further_annotations_and_stays_whol
 }
 
 #[tokio::test]
+async fn diff_names_a_directory_that_extends_a_list_of_a_file_in_the_default_form() {
+    let bound = Bound::by_label().await;
+    create(&bound.eye, "/config/orders/hosts[2]/port", "1", CreateMode::Persistent).await;
+    bound
+        .create_labelled("orders", &[("path", ROOT)], json!({"application.yaml": "hosts: [{port: 2}]"}))
+        .await;
+    assert!(bound.event("KeyNotBound").await.contains("set expand to true"));
+    let files = Files::whole(&bound.sides.kube, &by_label(&bound.sides, ""));
+    let (code, text) = files.run(&["config", "diff", "default.orders"]).await;
+    assert!(code == 3 && text.contains("below /config/orders/hosts[2]"), "{text}");
+}
+
+#[tokio::test]
 async fn a_list_comes_whole_from_the_file_and_diff_names_the_other_foreign_keys() {
     let bound = Bound::by_label().await;
     for name in

@@ -1,6 +1,7 @@
 //! The part of each side that a binding covers. The planner sees nothing else, and what is left out is reported.
 
-use std::collections::BTreeMap;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use zk_wire::path::validate_component;
@@ -113,14 +114,14 @@ pub fn shadowing_znodes(spec: &Spec, object: &Object, znodes: &Znodes) -> LeftOu
     let root = &spec.binding.path;
     let is_expanded = also_expands(spec, object);
     let directories = znodes.iter().filter(|(_, znode)| is_expanded && znode.has_children);
+    let names: LazyCell<BTreeSet<String>, _> = LazyCell::new(|| {
+        let properties = object.values.keys().filter(|key| !spring::is_file(key));
+        properties.map(|key| name_of(key).unwrap_or_else(|| key.clone())).collect()
+    });
     let shadowing = directories.filter(|(path, _)| {
         // Any item of a list replaces or extends the file's list.
         let prefix = path.split_once('[').map_or_else(|| format!("{path}."), |(list, _)| format!("{list}["));
-        object
-            .values
-            .range(prefix.clone()..)
-            .take_while(|(key, _)| key.starts_with(&prefix))
-            .any(|(key, _)| !spring::is_file(key))
+        names.range(prefix.clone()..).next().is_some_and(|name| name.starts_with(&prefix))
     });
     let problem = |(path, _): (&String, _)| {
         let why = format!(
