@@ -51,7 +51,7 @@ def test_keepers_hold_the_endpoints_until_the_bridge_is_scaled_to_zero(zoobridge
         return set(kubectl("get", "pods", "-l", "app=zoobridge-keeper", "-o", "name", namespace=NAMESPACE).split())
 
     working = keepers()
-    typo = {"server": {"members": 1}, "config": {"zookeeper": {"connect": "zookeeper:2818"}}}
+    typo = {"server": {"enabled": True, "members": 1}, "config": {"zookeeper": {"connect": "zookeeper:2818"}}}
     helm("upgrade", RELEASE, CHART, "--no-hooks", values=values | typo)
     eventually("a keeper with the typo is created", lambda: keepers() - working)
     kubectl("delete", "pods", "-l", "app=zoobridge", namespace=NAMESPACE)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zoobridge_model::ZnodePath;
-use zoobridge_model::compact_path::CompactPath;
+use zoobridge_model::compact_path::{CompactPath, PathKey};
 use zoobridge_model::format::dubbo::weight_rule::is_rule;
 use zoobridge_model::owner::Owner;
 
@@ -21,8 +21,10 @@ impl Ledger {
         held: &BTreeMap<ZnodePath, Owned>,
     ) {
         let absent = desired.leaves.keys().filter(|path| !held.contains_key(*path));
+        // A new leader awaits the data of a pod's instance, while consumers read the copy of its predecessor.
+        let awaited = desired.awaiting_reads.iter().filter(|path| self.owned(path.key()).is_none());
         let mut missing: BTreeSet<_> =
-            absent.chain(&desired.awaiting_reads).filter(|path| !is_rule(path.name())).cloned().collect();
+            absent.chain(awaited).filter(|path| !is_rule(path.name())).cloned().collect();
         if !missing.is_empty() && !held.is_empty() {
             let endpoint = |path: &ZnodePath| Some((path.parent()?, self.roots.endpoint_of(path)?));
             let others = held.keys().filter(|path| !desired.leaves.contains_key(*path));

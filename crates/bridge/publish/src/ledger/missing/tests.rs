@@ -59,3 +59,11 @@ fn an_endpoint_that_gets_another_name_is_not_missing() {
     ledger.plan(&key("a"), providers(&[(1, 2), (2, 2)])).unwrap();
     assert_eq!(ledger.counts().missing, 1, "only the second one is new");
 }
+
+#[test]
+fn a_leaf_that_exists_is_not_missing_while_its_data_is_awaited() {
+    let mut ledger = synced(&[], &["a"]);
+    publish(&mut ledger, "a", &[1]);
+    ledger.plan(&key("a"), Desired { awaiting_reads: [leaf(1), leaf(2)].into(), ..Desired::default() });
+    assert_eq!(ledger.counts().missing, 1);
+}
