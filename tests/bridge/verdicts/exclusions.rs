@@ -82,7 +82,20 @@ async fn an_emptied_import_pages_whatever_keeps_its_provider_out() {
         application.until_series("orders", "not-readable", "outage").await;
         assert!(application.bridge.imports().stale);
     };
+    let returns = async {
+        let (application, mut setup) = curator("*", None).await;
+        setup["config"]["imports"][1]["keepFor"] = json!("1s");
+        let application = application.with_configuration(&setup).await;
+        application.session.delete(&format!("{DIRECTORY}/vm"), -1).await.unwrap();
+        application.session.delete(DIRECTORY, -1).await.unwrap();
+        eventually(async || application.api::<Service>().get_opt("orders").await.unwrap().is_none()).await;
+        let moved = record("10.2.0.1", 80);
+        create(&application.session, &format!("{DIRECTORY}/new"), &moved, CreateMode::Ephemeral).await;
+        application.until_series("orders", "not-imported", "outage").await;
+        assert_eq!(application.verify(&[]).await.0, 3);
+    };
     tokio::join!(
+        Box::pin(returns),
         Box::pin(again(record("10.2.0.1", 80), Acl::open(), CreateMode::Ephemeral, "not-imported")),
         Box::pin(again(record("10.1.0.2", 80), Acl::open(), CreateMode::Persistent, "not-imported")),
         Box::pin(again(record("10.1.0.2", 0), Acl::open(), CreateMode::Ephemeral, "not-imported")),

@@ -39,6 +39,11 @@ impl IdleServices {
         self.idle.get(key).is_some_and(|idle| idle.is_evicted || is_expired(idle))
     }
 
+    /// Whether a Service has stayed for a while without instances.
+    pub(crate) fn has(&self, key: &ServiceKey) -> bool {
+        self.idle.contains_key(key)
+    }
+
     /// Whether the idle timer runs for this Service.
     pub fn is_idle(&self, key: &ServiceKey) -> bool {
         self.idle.get(key).is_some_and(|idle| idle.kept_since.is_some())

@@ -44,6 +44,10 @@ pub(super) struct ImportedName {
     /// Whether an operator has confirmed the change of the import that has emptied the Service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_loss_confirmed: bool,
+    /// Whether the bridge has deleted the Service, because nothing was registered. A person who deletes one knows that
+    /// nobody calls it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_expired: bool,
 }
 
 /// The directory of the records.
@@ -80,6 +84,14 @@ impl Memory {
         self.names.iter().filter(|(_, name)| name.retired.is_none()).map(|(key, _)| key)
     }
 
+    /// The Services that the bridge has deleted, because nothing was registered.
+    pub(super) fn expired(&self) -> impl Iterator<Item = &ServiceKey> {
+        self.retired
+            .iter()
+            .map(|(_, key)| key)
+            .filter(|key| self.get(key).is_some_and(|name| name.is_expired))
+    }
+
     /// Records a Service that exists.
     pub(super) fn remember(&mut self, key: &ServiceKey, source: &Source, ports: Ports) {
         let before = self.get(key).filter(|before| before.source().as_ref() == Some(source));
@@ -90,6 +102,7 @@ impl Memory {
             retired: None,
             leftovers_until: before.and_then(|before| before.leftovers_until),
             is_loss_confirmed: before.is_some_and(|before| before.is_loss_confirmed),
+            is_expired: before.is_some_and(|before| before.is_expired),
         };
         self.set(key, Some(name));
     }

@@ -597,6 +597,11 @@ impl ImportPlanner {
         }
         let is_unclaimed = !self.is_registered(key) && self.cluster.import_of(key).is_some();
         let kept_until = self.idle.record_plan(key, &planned, is_unclaimed, self.now);
+        if state.service.is_some() {
+            let is_deleted = |change: &ObjectChange| matches!(change, ObjectChange::DeleteService { .. });
+            let is_expired = self.idle.has(key) && planned.changes.iter().any(is_deleted);
+            self.claims.memory.update(key, |name| name.is_expired = is_expired);
+        }
 
         if planned.changes.is_empty() {
             planned.changes = self.refresh(key, &state);

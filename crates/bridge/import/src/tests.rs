@@ -705,6 +705,7 @@ fn plain_instances_and_those_of_dubbo_never_share_a_port() {
         ("", &[&[(20880, "")], &[HTTP, (20880, "")], &[HTTP, DUBBO]], "default:20880>8080 dubbo:20881>20880"),
         ("", &[&[(20880, "")], &[DUBBO], &[(20881, "dubbo")]], "dubbo:20880>20881"),
         ("", &[&[(20880, "")], &[HTTP, DUBBO]], both),
+        ("", &[&[HTTP, (20880, "")], &[(20880, "")], &[DUBBO], &[HTTP, DUBBO]], both),
     ] {
         let mut state = State::default();
         for ports in steps {

@@ -19,13 +19,21 @@ const MAX_REFUSED: usize = 32;
 
 impl ImportPlanner {
     /// The existing Services that depend on imports, and have no ready endpoint, or none at the port of a refused
-    /// instance. None while one side is unknown.
+    /// instance, and the expired ones whose instances are refused. None while one side is unknown.
     pub fn empty_imports(&self) -> BTreeMap<ServiceKey, EmptyImport> {
         if self.is_stale || !self.cluster.is_synced() {
             return BTreeMap::new();
         }
         let keys = self.cluster.ours().into_iter();
-        keys.filter_map(|key| Some((key.clone(), self.empty_import(&key)?))).collect()
+        let existing = keys.filter_map(|key| Some((key.clone(), self.empty_import(&key)?)));
+        // A provider that has paused for longer than `keepFor` still has its callers.
+        let is_kept_out = |key: &&ServiceKey| {
+            self.refusals.instances_of(key).next().is_some() && self.cluster.service(key).is_none()
+        };
+        let deleted = self.claims.memory.expired().filter(is_kept_out);
+        existing
+            .chain(deleted.filter_map(|key| Some((key.clone(), self.with_refused_instances(key)?))))
+            .collect()
     }
 
     fn empty_import(&self, key: &ServiceKey) -> Option<EmptyImport> {
@@ -53,29 +61,7 @@ impl ImportPlanner {
             .map_or(Cause::NotWritten, |refusal| Cause::NotImported(refusal.to_string()));
         let providers = ready
             .map(|(address, _)| Provider::named(address.to_string(), Visibility::Missing(cause.clone())));
-        let remembered = self.claims.memory.get(key);
-        let leftovers_until = remembered.and_then(|name| name.leftovers_until);
-        let refused = self.refusals.instances_of(key).take(MAX_REFUSED).map(|(index, path, denied)| {
-            let registry = &self.registries[index];
-            // Servers do not tell the age of a znode to those who may not read it.
-            let created = registry.leaf(path).map(|leaf| leaf.czxid).filter(|czxid| *czxid != Zxid::ZERO);
-            RefusedZnode {
-                path: path.clone(),
-                format: registry.import().format,
-                service: denied.service.clone(),
-                why: denied.why.clone(),
-                is_new: leftovers_until.is_some_and(|last| created.is_none_or(|czxid| czxid.0 > last)),
-            }
-        });
-        let mut empty = EmptyImport {
-            ports: None,
-            providers: providers.collect(),
-            refused: refused.collect(),
-            source: None,
-            interface: None,
-            is_published: IsPublished(Arc::clone(self.is_ours.as_ref()?)),
-            is_confirmed: remembered.is_some_and(|name| name.is_loss_confirmed),
-        };
+        let mut empty = EmptyImport { providers: providers.collect(), ..self.with_refused_instances(key)? };
         if is_partly_served {
             empty.ports = Some(EmptyPorts::of(&service, self.cluster.details(key), &served)?);
             empty.providers.clear();
@@ -103,6 +89,33 @@ impl ImportPlanner {
         }
         empty.source = Some(EmptySource { source, format: *format, is_dropped: is_read && !is_wanted });
         Some(empty)
+    }
+
+    /// What is known of a name from its refused instances alone.
+    fn with_refused_instances(&self, key: &ServiceKey) -> Option<EmptyImport> {
+        let remembered = self.claims.memory.get(key);
+        let leftovers_until = remembered.and_then(|name| name.leftovers_until);
+        let refused = self.refusals.instances_of(key).take(MAX_REFUSED).map(|(index, path, denied)| {
+            let registry = &self.registries[index];
+            // Servers do not tell the age of a znode to those who may not read it.
+            let created = registry.leaf(path).map(|leaf| leaf.czxid).filter(|czxid| *czxid != Zxid::ZERO);
+            RefusedZnode {
+                path: path.clone(),
+                format: registry.import().format,
+                service: denied.service.clone(),
+                why: denied.why.clone(),
+                is_new: leftovers_until.is_some_and(|last| created.is_none_or(|czxid| czxid.0 > last)),
+            }
+        });
+        Some(EmptyImport {
+            ports: None,
+            providers: Default::default(),
+            refused: refused.collect(),
+            source: None,
+            interface: None,
+            is_published: IsPublished(Arc::clone(self.is_ours.as_ref()?)),
+            is_confirmed: remembered.is_some_and(|name| name.is_loss_confirmed),
+        })
     }
 
     /// The instances of a Service that are admitted with only some of their ports.

@@ -7,6 +7,8 @@
 //! | the port that is named after no protocol | belongs to | the accident that this prevents |
 //! |---|---|---|
 //! | leads to plain instances, perhaps among others | the plain instances | HTTP clients lose their port. |
+//! | has the number of the plain instances, and not that of the protocol that it leads to | the plain instances | Dubbo takes the port of HTTP, which was restarting when a mixed port was divided. |
+//! | has no name, and not the number of the only protocol | nobody yet | The same. |
 //! | leads only to one protocol | that protocol | Dubbo's clients reach HTTP when the application adds it. |
 //! | leads to nobody who is registered | the plain instances | Dubbo registers first after a restart, and takes the port of HTTP. |
 //! | does not exist | | The plain instances get a new port, and never that of a protocol. |
@@ -155,7 +157,20 @@ impl<'a> GeneralPort<'a> {
         };
         // The empty protocol is the first.
         let protocol = protocols.keys().find(|protocol| leads_to(name, protocol));
-        let protocol = protocol.map_or("", String::as_str);
+        let mut protocol = protocol.map_or("", String::as_str);
+        let has_number_of = |protocol: &str| {
+            protocols
+                .get(protocol)
+                .zip(existing.ports.get(name))
+                .is_some_and(|(all, port)| all.contains(port))
+        };
+        if !protocol.is_empty() && !has_number_of(protocol) {
+            if has_number_of("") {
+                protocol = "";
+            } else if name.is_empty() && protocols.len() == 1 {
+                return None;
+            }
+        }
         if existing.ports.contains_key(protocol) && !protocol.is_empty() {
             // It is a further port of a protocol that has its own.
             return has_plain.then_some(GeneralPort { name: DEFAULT_PORT, protocol: "" });

@@ -57,6 +57,8 @@ pub(super) async fn providers(
         }
         all.insert(key.clone(), providers);
     }
+    // These Services were deleted, and their providers have returned.
+    empty.extend(imports.empty.iter().filter(|(key, _)| is_selected(key) && store.service(key).is_none()));
     if !empty.is_empty() {
         let session = session(config).await?;
         let reads = empty.into_iter().map(async |(key, empty): (&ServiceKey, &EmptyImport)| {
