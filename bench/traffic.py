@@ -1,7 +1,7 @@
 """Measures changes of `zoobridge.io/traffic` in a full installation. Run it as root, with tests/python.
 
 The table `traffic` has changes of shares, and removals meanwhile. The table `urgent` has returns to 0 % and the writes of a
-rolling update, and can compare two programs.
+rolling update. Both can compare two programs.
 """
 
 import argparse
@@ -121,6 +121,8 @@ def timed_shares(site: LargeInstallation, applications: list[int], percent: int)
     with ThreadPoolExecutor(1) as threads:
         renamed = threads.submit(until_renamed)
         removals = timed_removals(site, applications, renamed.done)
+    # The new weights of the remaining pods follow a removal.
+    until_quiet(site)
     for application in applications:
         check_share(site, application, FIRST_AND_LAST, percent)
     restore_pods(site, applications[: len(removals)])
@@ -302,7 +304,7 @@ def measured(measure: Callable[[LargeInstallation, list[int]], T], count: int, p
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--zoobridge", metavar="PROGRAM", type=Path, default=ROOT / "target/release/zoobridge")
-    parser.add_argument("--earlier", metavar="PROGRAM", type=Path, help="a bridge to compare in the table `urgent`")
+    parser.add_argument("--earlier", metavar="PROGRAM", type=Path, help="a bridge to compare")
     parser.add_argument("--only", choices=("traffic", "urgent"), help="measure only this table")
     parser.add_argument("--applications", type=int, default=APPLICATIONS)
     parser.add_argument("--write", action="store_true", help="also rewrite the tables on the benchmark page")
@@ -323,8 +325,10 @@ def main() -> None:
             PAGE.write_text(replace_section(PAGE.read_text(), name, text))
 
     if options.only != "urgent":
-        rows = measured(measure_traffic, options.applications, program)
-        report("traffic", captioned(str(program), table(["Change", "Samples", "p50", "Longest"], rows)))
+        # The last table stays on the page.
+        for one in programs:
+            rows = measured(measure_traffic, options.applications, one)
+            report("traffic", captioned(str(one), table(["Change", "Samples", "p50", "Longest"], rows)))
     if options.only != "traffic":
         columns = [measured(measure_urgent, options.applications, one) for one in programs]
         rows = [[title, *(column[title] for column in columns)] for title in columns[0]]

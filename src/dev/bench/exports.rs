@@ -48,11 +48,11 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
             args.create(&client, application, source).await?;
         }
         let _providers = if source == "registration" { args.register(&stage).await? } else { Vec::new() };
-        // Only the source that is measured is on.
+        // Each source is named, so that `--binary` can be a program with other defaults.
         let keys = match source {
-            "pod" => "readinessGates: false\npaths: {staging: none}",
-            "registration" => "readinessGates: false\npodAnnotations: false",
-            _ => "readinessGates: false\npodAnnotations: false\npaths: {staging: none}",
+            "pod" => "readinessGates: false\npodAnnotations: true",
+            "registration" => "readinessGates: false\npodAnnotations: false\npaths: {staging: /staging}",
+            _ => "readinessGates: false\npodAnnotations: false",
         };
         stage.configure(&format!(
             "{keys}\nsessions: {{limit: 500}}\nrules: [{{formats: [dubbo], names: ['*']}}]"
