@@ -145,6 +145,52 @@ async fn pods_that_an_operator_has_disabled_replace_nobody() {
     until(&world, REPLACEABLE, "False OtherProvidersNeeded").await;
 }
 
+/// Writes an override or a route of an interface.
+async fn steer(world: &World, interface: &str, directory: &str, url: &str) -> String {
+    let path = format!("/dubbo/{interface}/{directory}/{}", utf8_percent_encode(url, NON_ALPHANUMERIC));
+    create(&world.eye, &path, "", CreateMode::Persistent).await;
+    path
+}
+
+#[tokio::test]
+async fn a_rule_that_may_reserve_calls_for_the_other_providers_gives_no_yes() {
+    let world = start(RULES).await;
+    let _machine = provide(&world, "dubbo", "shop.A", "application=orders").await;
+    let url = "route://0.0.0.0/shop.A?category=routers&rule=%3D%3E+host+%3D+192.0.2.*";
+    let route = steer(&world, "shop.A", "routers", url).await;
+    publish(&world, "shop.A", "90%").await;
+    assert!(until(&world, REPLACEABLE, "Unknown RoutingRules").await.contains("=> host = 192.0.2.*"));
+    assert_eq!(can_stop(&world).await["answer"], "unknown");
+
+    world.eye.delete(&route, -1).await.unwrap();
+    let tags = "/dubbo/config/dubbo/orders.tag-router";
+    create(&world.eye, tags, "tags: [{name: blue, addresses: ['192.0.2.1:20880']}]", CreateMode::Persistent)
+        .await;
+    world.annotate("orders", "traffic", Some("95%")).await;
+    eventually(async || conditions(&world).await[REPLACEABLE].contains("orders.tag-router")).await;
+    assert_eq!(can_stop(&world).await["answer"], "unknown");
+
+    world.eye.delete(tags, -1).await.unwrap();
+    world.annotate("orders", "traffic", Some("100%")).await;
+    until(&world, REPLACEABLE, "True AllOffered").await;
+}
+
+#[tokio::test]
+async fn overrides_decide_which_other_providers_and_which_siblings_count() {
+    let world = start(RULES).await;
+    let _first = provide(&world, "dubbo", "shop.A", "application=orders").await;
+    let _enabled = provide(&world, "dubbo", "shop.B", "application=orders&disabled=true").await;
+    let _replaced = provide(&world, "dubbo", "shop.C", "application=orders").await;
+    steer(&world, "shop.B", "configurators", "override://192.0.2.1:20880/shop.B?disabled=false").await;
+    steer(&world, "shop.C", "configurators", "override://10.0.0.2:8080/shop.C?disabled=true").await;
+    world.service("sibling", &[("dubbo", "shop.C"), ("dubbo-application", "orders")]).await;
+    world.slice("sibling", &[2]).await;
+    eventually(async || world.leaves("/dubbo/shop.C/providers").await.len() == 2).await;
+    publish(&world, "shop.A", "100%").await;
+    let answer = until(&world, REPLACEABLE, "False OtherProvidersNeeded").await;
+    assert!(answer.ends_with("shop.B (protocol dubbo), shop.C (protocol dubbo)"), "{answer}");
+}
+
 #[tokio::test]
 async fn an_interface_that_a_new_provider_registers_after_its_first_is_noticed() {
     let world = start(RULES).await;

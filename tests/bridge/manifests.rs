@@ -47,6 +47,10 @@ impl Move {
 
     /// The share in the objects that `manifest` prints with these options.
     async fn printed(&self, options: &[&str], has_cluster: bool) -> Option<String> {
+        share_in(&self.objects(options, has_cluster).await)
+    }
+
+    async fn objects(&self, options: &[&str], has_cluster: bool) -> String {
         let server = self.sides.zookeeper().to_string();
         let mut command =
             self.files.command(&[&["manifest", "orders", "--server", &server], options].concat());
@@ -55,7 +59,7 @@ impl Move {
         }
         let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
         assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
-        share_in(&String::from_utf8(output.stdout).unwrap())
+        String::from_utf8(output.stdout).unwrap()
     }
 
     /// Checks the dashboard's manifest, and its command with and without a cluster.
@@ -109,6 +113,26 @@ async fn dubbo_keeps_its_share_even_without_a_cluster() {
     eventually(async || leaves(&moving.machine, RULES).await.len() == 2).await;
     assert_eq!(moving.printed(&[], true).await.unwrap(), "5%");
     assert_eq!(moving.printed(&[], false).await.unwrap(), "0%");
+}
+
+#[tokio::test]
+async fn a_service_with_a_split_keeps_it_and_gets_no_share() {
+    let moving = Move::of_dubbo().await;
+    let _bridge = moving.files.bridge();
+    service(&moving.sides.client, SERVICE, &DUBBO).await;
+    slice(&moving.sides.client, SERVICE, &[1, 2]).await;
+    eventually(async || leaves(&moving.machine, PROVIDERS).await.len() == 3).await;
+    for source in ["rollout/orders", "httproute/orders"] {
+        annotate(&moving.sides.client, SERVICE, "split", Some(source)).await;
+        eventually(async || !leaves(&moving.machine, RULES).await.is_empty()).await;
+        let (_, details) = moving.files.json(&["explain", "orders", "--registered"]).await;
+        let printed = moving.objects(&["--outside"], true).await;
+        for objects in [details["manifest"]["objects"].as_str().unwrap(), &printed] {
+            assert!(objects.contains(source) && share_in(objects).is_none(), "{objects}");
+            assert_eq!(objects.contains("kind: Rollout"), source.starts_with("rollout/"));
+        }
+    }
+    assert_eq!(moving.printed(&["--rollout"], false).await, None);
 }
 
 #[tokio::test]

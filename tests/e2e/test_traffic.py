@@ -194,11 +194,6 @@ class Shop:
         self.vms = everyone
         self.wait_for_vms()
 
-    def wait_for_warm_up(self, seconds):
-        """Waits until each VM has warmed up for so long."""
-        newest = max(int(url["timestamp"]) for url in dubbo_urls(self.client) if url["host"] in self.vms)
-        time.sleep(max(0, newest / 1000 + seconds - time.time()))
-
     def set_disabled(self, address, is_disabled):
         """Writes both rules of dubbo-admin for `WITH_GROUP`, and keeps the items of the bridge."""
         interface, version = ORDERS.split(":")
@@ -409,8 +404,7 @@ def test_default_consumers_keep_the_share_through_warm_ups_and_an_operators_rule
     shop = Shop(network, processes, api, vms, PODS[:2], consumers, provided=[WITH_GROUP], called=[WITH_GROUP])
     shop.release_at_zero(PODS[:2])
 
-    # No consumer gives a provider less than weight 1, which is all that Dubbo 2.7.23 gives each VM at first.
-    shop.wait_for_warm_up(WARM_UP_SECONDS / 2)
+    # Dubbo 2.7.23 gives each VM weight 1 at first, so with any weight, the pods would get 40 %.
     for percent in (5, 50):
         shop.set_share(f"{percent}%")
         shop.expect_at_most(percent)

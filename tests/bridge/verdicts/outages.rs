@@ -6,6 +6,7 @@ use serde_json::json;
 use zk_wire::acl::{Acl, perms};
 use zk_wire::codes::CreateMode;
 use zoobridge_controllers::evidence::is_outage;
+use zoobridge_model::format::Format;
 use zoobridge_model::verdict::{LostOffers, OutageCheck};
 use zoobridge_model::{ServiceKey, ZnodePath};
 use zoobridge_publish::Roots;
@@ -53,6 +54,34 @@ async fn an_unreadable_directory_is_no_outage_and_hides_none() {
             expected,
             "{paths:?}"
         );
+    }
+}
+
+#[tokio::test]
+async fn a_provider_that_an_operator_has_disabled_prevents_no_outage() {
+    let sides = Sides::new().await;
+    let session = session(sides.zookeeper()).await;
+    let directory = ZnodePath::new("/dubbo/shop.A/providers").unwrap();
+    let address = "%3A%2F%2F192.0.2.1%3A20880%2Fshop.A";
+    create(&session, &format!("{directory}/dubbo{address}"), "", CreateMode::Ephemeral).await;
+    let roots = Roots([(Format::Dubbo, ZnodePath::new("/dubbo").unwrap())].into());
+    let check = OutageCheck {
+        service: ServiceKey::new("default", SERVICE),
+        directories: [directory].into(),
+        needs_former_child: false,
+    };
+    let has_outage = async || is_outage(&session, &roots, &check, &LostOffers::default()).await.unwrap();
+    for (rule, data) in [
+        (format!("/dubbo/shop.A/configurators/override{address}%3Fdisabled%3Dtrue"), ""),
+        (
+            "/dubbo/config/dubbo/shop.A::.configurators".to_owned(),
+            "configs: [{side: consumer, parameters: {disabled: true}}]",
+        ),
+    ] {
+        assert!(!has_outage().await);
+        create(&session, &rule, data, CreateMode::Persistent).await;
+        assert!(has_outage().await, "{rule}");
+        session.delete(&rule, -1).await.unwrap();
     }
 }
 

@@ -380,6 +380,12 @@ service_conditions:
     meaning: No ready endpoint is published, or a new revision has a weight and no such pod.
     remedy: Check that pods are ready, and the Events of the Service.
     type: "False"
+  - reason: FirstRevision
+    meaning: >-
+      The Service is new or was created again, so no release has tried its stable pods, and they
+      [get no calls](../guides/rollouts.md#move-from-vms) beside other providers.
+    remedy: Release another revision. If the pods have served before, set `zoobridge.io/traffic` to `100%`, and remove it once it applies.
+    type: "False"
   - reason: NotWritten
     meaning: ZooKeeper lacks znodes of ready endpoints.
     remedy: If it lasts, check the bridge and ZooKeeper.
@@ -393,4 +399,8 @@ service_conditions:
       An ACL hides a part of the registry. Or other providers register only a Dubbo instance, whose revision no pod has, so
       their interfaces are unknown.
     remedy: Let the bridge read the whole registry, or compare the interfaces yourself.
+    type: Unknown
+  - reason: RoutingRules
+    meaning: A route or a tag rule applies to the other providers. Its effect depends on the call, so the bridge cannot evaluate it.
+    remedy: Check that the rule sends no call only to those providers, as by their addresses. Then you can stop them.
     type: Unknown

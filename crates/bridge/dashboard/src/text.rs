@@ -305,7 +305,7 @@ pub(crate) enum Message {
     UnknownPublishers,
     #[error("No ready pod is published. At 0%, only the conditions of their Service compare the pods.")]
     NoPublishedPod,
-    #[error("Some names have no ready pod, or a rule may keep calls away from the pods.")]
+    #[error("Some names have no ready pod.")]
     NamesWithoutPod,
     #[error("An import lacks published pods. Check its `addresses` and `ports`.")]
     ImportLacksPods,
@@ -313,6 +313,10 @@ pub(crate) enum Message {
     MayOfferMore,
     #[error("Some register only an instance, so the registry does not list their interfaces.")]
     UnlistedInterfaces,
+    #[error(
+        "The pods offer the same, but a route or a tag rule may send some calls only to the VMs. Check that it admits the pods."
+    )]
+    MayBeRouted,
     #[error("The pods offer the same, but imports cannot be checked without the cluster's Services.")]
     UncheckedImports,
     #[error("The published pods offer all their names, versions, groups, tags and protocols.")]

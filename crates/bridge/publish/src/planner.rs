@@ -66,8 +66,8 @@ use reports::{INSTANCE_INTERVAL, Reports};
 pub struct Planner {
     rules: Rules,
     roots: Roots,
-    /// The start of the planner's clock, in milliseconds since 1970. `None` in a dry run, where nothing is written.
-    began_ms: Option<i64>,
+    /// Nothing is written in a dry run, and no time passes.
+    is_dry_run: bool,
     is_synced: bool,
     alarms: Deadlines<Alarm>,
 
@@ -166,7 +166,7 @@ impl Planner {
         let mut alarms = Deadlines::default();
         alarms.set(Alarm::Audit, Some(Duration::ZERO));
         Planner {
-            began_ms: None,
+            is_dry_run: true,
             is_synced: false,
             alarms,
             requests: Requests::default(),
@@ -190,7 +190,7 @@ impl Planner {
         let limits = Limits::new(policy, self.rules.coalesce_for());
         let exports = exports.with_clock(began_ms);
         let planner = self.with_groups(groups, began_ms).with_stored(stored);
-        Planner { limits, exports, began_ms: Some(began_ms), ..planner }
+        Planner { limits, exports, is_dry_run: false, ..planner }
     }
 
     /// Also publishes these groups. Its clock began at this time, in milliseconds since 1970.
@@ -314,7 +314,7 @@ impl Planner {
                 .collect::<BTreeSet<_>>(),
         );
         self.ledger.synced(&all.iter().cloned().collect());
-        let is_takeover = self.began_ms.is_some() && self.ledger.znodes() > 0;
+        let is_takeover = !self.is_dry_run && self.ledger.znodes() > 0;
         self.limits.is_taking_over = is_takeover;
         for owner in all {
             if is_takeover && owner.service().is_none() {
@@ -558,7 +558,7 @@ impl Planner {
         self.limits.apply(&mut draft, &self.ledger, now);
         // This must see the deletions that the next step postpones until a sibling has created its leaves. If the dead
         // pods still counted, the sibling would make way for them, and the two would queue each other without end.
-        let may_wait = self.began_ms.is_some();
+        let may_wait = !self.is_dry_run;
         if let Some(check) =
             self.traffic.await_siblings(&mut draft, &mut self.ledger, &self.directories, may_wait, now)
         {

@@ -62,7 +62,7 @@ async fn run_ensemble(
     let dry_run = DryRun::new(now, config.roots()?, tree.clone(), ours).with_policy(config.policy);
     let dry_run = dry_run.with_exports(sources.clone(), &tree, &records);
     drop(tree);
-    let mut dry_run = dry_run.with_groups(config.groups_here(), now_ms()).with_records(&records);
+    let mut dry_run = dry_run.with_groups(config.groups_here(), now_ms()).with_records(&records, now_ms());
     let mut store = Store::with(&extra).with_exports(&sources);
     let metrics = WatchMetrics::default();
     let mut observations = std::pin::pin!(observations_with(client, &metrics, &extra, &sources));

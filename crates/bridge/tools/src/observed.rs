@@ -145,8 +145,8 @@ impl ObservedState {
 
     /// A completed dry run of publishing under other rules, without holds.
     pub(super) async fn dry_run_with(&self, config: &Config, rules: Rules) -> anyhow::Result<DryRun> {
-        let mut dry_run =
-            dry_run(config, rules, &self.tree, &self.ours, &self.records)?.with_records(&self.records);
+        let mut dry_run = dry_run(config, rules, &self.tree, &self.ours, &self.records)?
+            .with_records(&self.records, now_ms());
         dry_run.settle(&self.store).await;
         Ok(dry_run)
     }
@@ -200,7 +200,7 @@ impl ObservedState {
         let dry_run = dry_run(config, config.rules.clone(), &tree, &ours, &records)?;
         let mut dry_run = match holds {
             Holds::Continued => dry_run.with_holds(&records, now_ms()),
-            Holds::Ended => dry_run.with_records(&records),
+            Holds::Ended => dry_run.with_records(&records, now_ms()),
         };
         if let Some(addresses) = searched {
             dry_run.set_searched(addresses);

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
+use zoobridge_io::zookeeper::steering::read_steering;
 use zoobridge_model::ZnodePath;
 use zoobridge_model::format::dubbo::routing::ProviderSettings;
-use zoobridge_model::format::{DubboOffer, Format, Overrides};
+use zoobridge_model::format::{DubboOffer, Format};
 use zoobridge_model::verdict::{LostOffers, Offers, OutageCheck, Providers, missed_offer, replaced_provider};
 use zoobridge_publish::Roots;
 
@@ -56,7 +57,8 @@ pub async fn replaced_providers(
         let wanted: BTreeSet<_> = names.iter().filter_map(|name| DubboOffer::of(name)).collect();
         if missed_offer(replaced, &wanted, &BTreeSet::new()).is_some()
             && let Some(names) = children(&directory).await?
-            && let Some(offer) = missed_offer(replaced, &wanted, &enabled_offers(roots, &directory, &names))
+            && let Some(offer) =
+                missed_offer(replaced, &wanted, &enabled_offers(session, roots, &directory, &names).await?)
         {
             // One is enough for the page, and a release changes all its interfaces alike.
             return Ok([replaced_provider(&directory, offer)].into());
@@ -77,7 +79,7 @@ async fn has_outage(
         return Ok(false);
     }
     if directory.child("provider").is_ok_and(|leaf| roots.format_of(&leaf) == Some(Format::Dubbo)) {
-        let offered = enabled_offers(roots, directory, &names);
+        let offered = enabled_offers(session, roots, directory, &names).await?;
         let is_served = |wanted: &DubboOffer| offered.iter().any(|offer| offer.serves(wanted));
         let lost = last.get(directory.as_str());
         return Ok(!lost.map_or_else(|| is_served(&DubboOffer::any()), |lost| lost.iter().all(is_served)));
@@ -95,13 +97,18 @@ async fn has_outage(
     Ok(names.len() <= MAX_ZNODES)
 }
 
-/// The offers of the providers with these names. Dubbo's consumers call one with weight 0 if they have no other.
-fn enabled_offers(roots: &Roots, directory: &ZnodePath, names: &[String]) -> BTreeSet<DubboOffer> {
-    let is_enabled = |name: &&String| {
-        let provider = directory.child(name).ok().and_then(|path| roots.registered(&path, &[]));
-        provider.is_some_and(|provider| {
-            !ProviderSettings::of_url(&Overrides::default(), &provider, name).is_disabled
-        })
+/// The offers of the providers with these names, after operators' rules. Dubbo's consumers call one with weight 0 if they
+/// have no other.
+async fn enabled_offers(
+    session: &Session,
+    roots: &Roots,
+    directory: &ZnodePath,
+    names: &[String],
+) -> Result<BTreeSet<DubboOffer>, RequestError> {
+    let paths = Vec::from_iter(names.iter().filter_map(|name| directory.child(name).ok()));
+    let rules = read_steering(session, roots, &paths).await?;
+    let is_enabled = |path: &&ZnodePath| {
+        roots.registered(path, &[]).is_some_and(|provider| !rules.is_disabled(path, &provider))
     };
-    names.iter().filter(is_enabled).filter_map(|name| DubboOffer::of(name)).collect()
+    Ok(paths.iter().filter(is_enabled).filter_map(|path| DubboOffer::of(path.name())).collect())
 }

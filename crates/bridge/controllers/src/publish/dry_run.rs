@@ -75,13 +75,13 @@ impl DryRun {
         DryRun { planner: self.planner.with_groups(groups, now_ms), ..self }
     }
 
-    /// Uses the last known good requests in these records. No deletions are held.
-    pub fn with_records(self, records: &Records) -> Self {
-        let stored = StoredState::new(Duration::ZERO, 0, records, Vec::new());
+    /// Uses the last known good requests in these records. No deletions are held. The time is in milliseconds since 1970.
+    pub fn with_records(self, records: &Records, now_ms: i64) -> Self {
+        let stored = StoredState::new(Duration::ZERO, now_ms, records, Vec::new());
         DryRun { planner: self.planner.with_stored(stored), ..self }
     }
 
-    /// Like [`DryRun::with_records`], and continues the leader's holds. The time is in milliseconds since 1970.
+    /// Like [`DryRun::with_records`], and continues the leader's holds.
     pub fn with_holds(self, records: &Records, now_ms: i64) -> Self {
         let hold_for = self.planner.rules().hold_for();
         let stored = StoredState::continuing(hold_for, now_ms, records, stored_holds(records));

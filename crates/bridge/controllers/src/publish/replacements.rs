@@ -12,6 +12,7 @@
 mod answer;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use zoobridge_import::Import;
@@ -162,8 +163,11 @@ impl Replacements {
         let mut keys = Vec::new();
         for (key, tracked) in self.services.iter_mut().filter(|(_, tracked)| tracked.is_searched) {
             let znodes = found.znodes.iter().filter(|znode| tracked.pods.query.matches(znode));
-            tracked.others =
-                Some(OtherOffers { offers: znodes.cloned().collect(), is_partial: found.is_partial });
+            tracked.others = Some(OtherOffers {
+                offers: znodes.cloned().collect(),
+                rules: Arc::clone(&found.rules),
+                is_partial: found.is_partial,
+            });
             if tracked.stage == Stage::Due {
                 // An earlier no must not count as the confirmation of this one.
                 tracked.answer = None;
@@ -180,7 +184,7 @@ impl Replacements {
     fn judge(&mut self, key: &ServiceKey, planner: &Planner, store: &Store, now: Duration) {
         let Some((tracked, service)) = self.services.get_mut(key).zip(store.service(key)) else { return };
         let Some(others) = &tracked.others else { return };
-        let is_of_sibling = |offer: &_| planner.is_offered_by_sibling(key, offer);
+        let is_of_sibling = |offer: &_| planner.is_offered_by_sibling(key, offer, &others.rules);
         let answer = answer(&tracked.pods.offers, others, &self.imports, is_of_sibling);
         let is_new = tracked.answer.as_ref() != Some(&answer);
         if is_new && answer.status != Some(true) && tracked.stage != Stage::Due {

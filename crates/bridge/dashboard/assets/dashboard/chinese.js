@@ -343,10 +343,11 @@ export const MESSAGES = {
   // Whether the other providers may stop.
   "message.UnknownPublishers": "无法读取哪些提供者由 zoobridge 发布。",
   "message.NoPublishedPod": "没有已发布的就绪 Pod。比例为 0% 时，只有 Service 的状况（conditions）会比较这些 Pod。",
-  "message.NamesWithoutPod": "有些服务名没有就绪的 Pod，或者有规则可能使 Pod 收不到调用。",
+  "message.NamesWithoutPod": "有些服务名没有就绪的 Pod。",
   "message.ImportLacksPods": "有导入缺少已发布的 Pod。请检查它的 `addresses` 和 `ports`。",
   "message.MayOfferMore": "注册中心有一部分无法读取，因此虚拟机提供的服务可能多于 Pod。",
   "message.UnlistedInterfaces": "有些提供者只注册实例，因此注册中心没有列出它们的接口。",
+  "message.MayBeRouted": "Pod 提供的服务相同，但路由或标签规则可能把部分调用只发给虚拟机。请确认该规则也允许 Pod。",
   "message.UncheckedImports": "Pod 提供的服务相同，但无法读取集群的 Service，因此不能检查导入。",
   "message.AllOffered": "已发布的 Pod 提供了虚拟机的全部服务名、版本、分组、标签和协议。",
   // What a manifest lacks.

@@ -10,6 +10,7 @@ use zoobridge_publish::manifest::{
     Application, DEFAULT_STAGING, HostsByApplication, Manifest, ManifestOptions, Note, Obstacle,
     Registration, SecondName, Surroundings, host_names, manifest,
 };
+use zoobridge_publish::split::{SourceKind, SourceName};
 
 use super::details::Selection;
 use super::{Location, View, namespace_of};
@@ -152,13 +153,18 @@ impl<'m> View<'m> {
                 .filter(|name| is_label(name)),
             image: entered(&fields.image).filter(|image| is_image(image)),
             address: entered(&fields.address),
-            // A manifest without the annotation would give all revisions calls.
-            is_rollout: self.releases(services).iter().any(|release| release.source.starts_with("rollout/")),
+            kept_split: self
+                .releases(services)
+                .iter()
+                .find_map(|release| SourceName::parse(&release.source).ok()),
             ..ManifestOptions::default()
         };
         let service = options.service_name(application);
-        options.kept_share =
-            self.annotated_share(&service, services).or_else(|| self.kept_share(application, &service, None));
+        options.is_rollout =
+            options.kept_split.as_ref().is_some_and(|source| source.kind == SourceKind::Rollout);
+        // The marks of a split are no share.
+        let listed = || self.kept_share(application, &service, None).filter(|_| options.kept_split.is_none());
+        options.kept_share = self.annotated_share(&service, services).or_else(listed);
         // The command may find no evidence of the share, and must then print 0 %.
         options.is_outside |= options.kept_share.is_some() && !self.has_pods_without_share(application);
         let card = ManifestCard {
@@ -227,6 +233,7 @@ impl<'m> View<'m> {
             }
             Some(Registration {
                 root: of_name.parent()?,
+                directory: &directory.path,
                 host: &provider.process.host,
                 port: provider.process.port?,
                 is_persistent: provider.process.owner == Owner::Nobody,

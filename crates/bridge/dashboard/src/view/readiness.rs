@@ -85,11 +85,11 @@ impl<'m> View<'m> {
         peers
     }
 
-    /// Whether a provider is ready, and no override, route or rule with an unknown effect applies to it.
-    pub(super) fn is_certainly_ready(&self, name: &str, provider: &Registration) -> bool {
-        self.is_ready(name, provider)
-            && provider.offer.caveat.is_none()
-            && !self.has_unknown_rule(name, provider)
+    /// Whether an override, a route or a rule with an unknown effect may reserve some calls for some providers.
+    pub(super) fn may_be_routed(&self, name: &str, provider: &Registration) -> bool {
+        matches!(provider.offer.caveat, Some(Clause::UnknownRoute | Clause::HiddenOverrides))
+            || self.has_unknown_rule(name, provider)
+            || self.with_rules(name, provider, |rules, target| rules.router(target).is_some())
     }
 
     /// The strongest reason why a provider is not simply offered.

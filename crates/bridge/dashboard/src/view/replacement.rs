@@ -11,7 +11,7 @@ use zoobridge_publish::exports::{BUILT_IN_INTERFACES, Offer};
 use super::View;
 use super::details::Selection;
 use crate::registry::{Directory, Registers, Registration};
-use crate::text::{Message, Phrase, Text};
+use crate::text::{Clause, Message, Phrase, Text};
 
 /// Whether the other providers of an application may stop.
 #[derive(Debug, Serialize)]
@@ -56,15 +56,20 @@ impl<'m> View<'m> {
         has_all_providers: bool,
     ) -> Option<Replacement> {
         let mut offers = BTreeMap::<Offer, Sides<'m>>::new();
+        let mut may_be_routed = false;
         for name in selection.provided.keys().filter(|name| !name.starts_with(BUILT_IN_INTERFACES)) {
             for directory in self.registry.directories(name) {
                 for provider in
                     directory.providers.iter().filter(|one| one.process.application == application)
                 {
                     let sides = offers.entry(offer_of(name, directory, provider)).or_default();
+                    if !self.is_ready(name, provider) {
+                        continue;
+                    }
+                    may_be_routed |= self.may_be_routed(name, provider);
                     if !self.registry.is_published(&provider.process) {
-                        sides.others.extend(self.is_ready(name, provider).then_some(provider));
-                    } else if self.is_certainly_ready(name, provider) {
+                        sides.others.push(provider);
+                    } else if provider.offer.caveat != Some(Clause::NoRevision) {
                         sides.pods.push(provider);
                     }
                 }
@@ -99,6 +104,8 @@ impl<'m> View<'m> {
             (Answer::Unknown, Message::MayOfferMore)
         } else if has_unlisted_interfaces(&others, &pods) {
             (Answer::Unknown, Message::UnlistedInterfaces)
+        } else if may_be_routed {
+            (Answer::Unknown, Message::MayBeRouted)
         } else if !knows_imports {
             (Answer::Unknown, Message::UncheckedImports)
         } else {

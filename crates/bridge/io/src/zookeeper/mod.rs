@@ -59,6 +59,7 @@ mod read_back;
 mod reads;
 mod restores;
 pub mod search;
+pub mod steering;
 mod tree;
 pub mod watcher;
 

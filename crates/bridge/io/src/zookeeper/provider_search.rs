@@ -2,18 +2,22 @@
 //! providers, at a limited rate and without watches, and reads only the znodes that may match.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
 use futures::stream::iter;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
 use zoobridge_model::ZnodePath;
 use zoobridge_model::format::Format;
+use zoobridge_model::format::dubbo::steering::SteeringRules;
 use zoobridge_publish::Roots;
 use zoobridge_publish::exports::{OfferingZnode, ProviderQuery, RegistrationRoots};
 
 use super::search::{LISTS, READS};
+use super::steering::read_steering;
 use super::{Pace, Pool};
 
 /// The providers that the bridge has not published.
@@ -21,9 +25,14 @@ use super::{Pace, Pool};
 pub struct FoundProviders {
     /// Their znodes.
     pub znodes: Vec<OfferingZnode>,
+    /// The rules of operators for their interfaces and applications.
+    pub rules: Arc<SteeringRules>,
     /// Whether an ACL may hide more.
     pub is_partial: bool,
 }
+
+/// A znode of another client that may be such a provider, with its data.
+type Candidate = (ZnodePath, Bytes);
 
 struct ProviderSearch<'a> {
     session: &'a Session,
@@ -47,12 +56,19 @@ pub async fn search_providers(
     let whole = query.directories(roots);
     let search =
         ProviderSearch { session: &session, pool, roots, query, pace, whole, is_partial: false.into() };
-    let znodes = search.run().await.ok()?;
-    Some(FoundProviders { znodes, is_partial: search.is_partial.into_inner() })
+    let candidates = search.run().await.ok()?;
+    // An override may enable a provider, so the rules decide which candidates offer anything.
+    let paths = Vec::from_iter(candidates.iter().map(|(path, _)| path.clone()));
+    let rules = read_steering(&session, roots, &paths).await.ok()?;
+    let znodes =
+        candidates.iter().filter_map(|(path, data)| OfferingZnode::under_rules(roots, path, data, &rules));
+    let znodes = znodes.filter(|znode| query.matches(znode)).collect();
+    let is_partial = search.is_partial.into_inner() || rules.is_partial;
+    Some(FoundProviders { znodes, rules: Arc::new(rules), is_partial })
 }
 
 impl ProviderSearch<'_> {
-    async fn run(&self) -> Result<Vec<OfferingZnode>, RequestError> {
+    async fn run(&self) -> Result<Vec<Candidate>, RequestError> {
         self.session.sync("/").await?;
         let mut directories = self.whole.clone();
         if let Some(root) = self.roots.0.get(&Format::Dubbo) {
@@ -65,7 +81,7 @@ impl ProviderSearch<'_> {
         searches.buffer_unordered(LISTS).boxed().try_concat().await
     }
 
-    async fn in_directory(&self, directory: ZnodePath) -> Result<Vec<OfferingZnode>, RequestError> {
+    async fn in_directory(&self, directory: ZnodePath) -> Result<Vec<Candidate>, RequestError> {
         let mut names = self.list(&directory).await?;
         if !self.whole.contains(&directory) {
             names.retain(|name| self.query.may_match_url(name));
@@ -76,16 +92,13 @@ impl ProviderSearch<'_> {
         Ok(found.into_iter().flatten().collect())
     }
 
-    async fn read(&self, path: ZnodePath) -> Result<Option<OfferingZnode>, RequestError> {
+    async fn read(&self, path: ZnodePath) -> Result<Option<Candidate>, RequestError> {
         self.pace.wait().await;
         let Some((data, stat)) = self.unless_hidden(self.session.get(path.as_str()).await)? else {
             return Ok(None);
         };
         self.pace.charge(data.len());
-        if self.pool.has_published(&path, stat.ephemeral_owner) {
-            return Ok(None);
-        }
-        Ok(OfferingZnode::read(self.roots, &path, &data).filter(|znode| self.query.matches(znode)))
+        Ok((!self.pool.has_published(&path, stat.ephemeral_owner)).then_some((path, data)))
     }
 
     async fn list(&self, path: &ZnodePath) -> Result<Vec<String>, RequestError> {

@@ -6,6 +6,7 @@
 //! | a URL | one with its interface, version, group, tag and protocol | Pods with another profile pass every step of a share. |
 //! | an instance | one of the same kind in its directory | Consumers by application find nobody. |
 //! | a Dubbo instance, and no URL | an instance with its revision, or else the answer is unknown | Only the revision stands for its interfaces. |
+//! | a route or a tag rule | a person's judgement, so the answer is unknown | A route names the addresses of the VMs. |
 //! | a disabled znode, or one of Dubbo's own services | nothing | |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,8 @@ use std::fmt;
 use serde::Serialize;
 use zoobridge_model::format::description::describe_url;
 use zoobridge_model::format::dubbo::routing::{ProviderSettings, revision};
-use zoobridge_model::format::{Export, Format, Overrides, shortened};
+use zoobridge_model::format::dubbo::steering::SteeringRules;
+use zoobridge_model::format::{Export, Format, shortened};
 use zoobridge_model::{Host, ZnodePath};
 
 use crate::roots::Roots;
@@ -47,6 +49,8 @@ pub struct OfferingZnode {
     /// Empty if its URL names none.
     application: String,
     revision: Option<String>,
+    /// Names a rule that may keep some of its calls from other providers.
+    router: Option<String>,
 }
 
 /// The offers of some providers, each with their addresses.
@@ -55,6 +59,7 @@ pub struct Offers {
     endpoints: BTreeMap<Offer, BTreeSet<(Host, u16)>>,
     /// That of each host's Dubbo instance, if it has one.
     revisions: BTreeMap<Host, Option<String>>,
+    routers: BTreeSet<String>,
 }
 
 /// Which providers a search of the registry is for.
@@ -93,9 +98,14 @@ impl fmt::Display for Offer {
 impl OfferingZnode {
     /// `None` for a znode that offers nothing, and in other formats than those of Dubbo, Curator and Spring Cloud.
     pub fn read(roots: &Roots, path: &ZnodePath, data: &[u8]) -> Option<Self> {
+        Self::under_rules(roots, path, data, &SteeringRules::default())
+    }
+
+    /// The same, as consumers see it with these rules.
+    pub fn under_rules(roots: &Roots, path: &ZnodePath, data: &[u8], rules: &SteeringRules) -> Option<Self> {
         let provider = roots.registered(path, data)?;
         let mut offer = Offer { directory: path.parent_str()?.to_owned(), ..Offer::default() };
-        let (application, revision, is_disabled) = match roots.format_of(path)?.structure() {
+        let (application, revision, is_disabled, router) = match roots.format_of(path)?.structure() {
             Format::Dubbo => {
                 let url = describe_url(path.name())?;
                 let [interface, ..] = Format::Dubbo.identity(&provider.service);
@@ -104,8 +114,12 @@ impl OfferingZnode {
                 offer.protocol = shortened(path.name().split('%').next()?);
                 offer.version = url.version;
                 offer.group = url.group;
-                let settings = ProviderSettings::of_url(&Overrides::default(), &provider, path.name());
-                (url.application, None, settings.is_disabled)
+                (
+                    url.application,
+                    None,
+                    rules.is_disabled(path, &provider),
+                    rules.router_of_url(path, &provider),
+                )
             }
             Format::Curator => {
                 offer.name.clone_from(&provider.service);
@@ -116,13 +130,14 @@ impl OfferingZnode {
                     Some(_) => ProviderSettings::of_instance(data).is_disabled,
                     None => !provider.ready,
                 };
-                (provider.service.clone(), revision, is_disabled)
+                let router = rules.router_of_instance(&provider).filter(|_| offer.is_application);
+                (provider.service.clone(), revision, is_disabled, router)
             }
             _ => return None,
         };
         let is_offered = !is_disabled && !offer.name.starts_with(BUILT_IN_INTERFACES);
         let endpoint = (provider.host, provider.port);
-        is_offered.then_some(OfferingZnode { offer, endpoint, application, revision })
+        is_offered.then_some(OfferingZnode { offer, endpoint, application, revision, router })
     }
 
     /// The same at another address.
@@ -142,7 +157,8 @@ impl OfferingZnode {
 impl FromIterator<OfferingZnode> for Offers {
     fn from_iter<I: IntoIterator<Item = OfferingZnode>>(znodes: I) -> Self {
         let mut offers = Offers::default();
-        for OfferingZnode { offer, endpoint, revision, .. } in znodes {
+        for OfferingZnode { offer, endpoint, revision, router, .. } in znodes {
+            offers.routers.extend(router);
             if offer.is_application {
                 offers.revisions.insert(endpoint.0.clone(), revision);
             }
@@ -166,6 +182,11 @@ impl Offers {
     /// The addresses of the providers of one offer.
     pub fn endpoints(&self, offer: &Offer) -> Option<&BTreeSet<(Host, u16)>> {
         self.endpoints.get(offer)
+    }
+
+    /// Names a rule that may keep some calls of these providers from others.
+    pub fn router(&self) -> Option<&str> {
+        self.routers.first().map(String::as_str)
     }
 
     /// Whether one of these providers may have interfaces that the `pods` lack, although the registry lists none.

@@ -30,6 +30,7 @@ use self::workload::Workload;
 use crate::adopt::address::Staging;
 use crate::adopt::ipv6_annotations;
 use crate::roots::Roots;
+use crate::split::{SourceKind, SourceName};
 
 pub use self::moved_pod::{
     DubboProviders, Framework, GRACE_SECONDS, MovedPod, SPRING_PORT, SPRING_REGISTER, moved_pod, variable_of,
@@ -82,6 +83,8 @@ pub struct ManifestOptions {
     pub is_old_kubernetes: bool,
     /// Whether a Rollout of Argo Rollouts takes the place of the Deployment.
     pub is_rollout: bool,
+    /// The source of weights that the Service follows already. Without the annotation, all revisions would get calls.
+    pub kept_split: Option<SourceName>,
     /// Whether the values of Spring's metadata and its URI template may be shown.
     pub shows_metadata: bool,
 }
@@ -195,13 +198,14 @@ fn workload_of(
         workload.service.further_annotations = ipv6_annotations(formats.contains(&Format::Dubbo));
     }
     let strategy = if formats.contains(&Format::Spring) { Strategy::BlueGreen } else { Strategy::Canary };
-    workload.strategy = options.is_rollout.then_some(strategy);
+    workload.strategy = (options.is_rollout || options.follows_rollout()).then_some(strategy);
+    let is_split = options.is_rollout || options.kept_split.is_some();
     // The first revision of a Rollout gets no calls anyway, and 0 % would also stop the steps of the next.
-    let begins_at_zero = options.is_outside && !options.is_rollout;
+    let begins_at_zero = options.is_outside && !is_split;
     workload.service.share = options.kept_share.or(begins_at_zero.then_some(0));
     notes.extend(match options.kept_share {
         Some(percent) => Some(Note::KeptShare(percent)),
-        None if options.is_rollout => None,
+        None if is_split => None,
         None if options.is_outside => Some(Note::NoShare),
         None => Some(Note::FullShare),
     });
@@ -221,6 +225,10 @@ impl<'a> Application<'a> {
 }
 
 impl ManifestOptions {
+    fn follows_rollout(&self) -> bool {
+        self.kept_split.as_ref().is_some_and(|source| source.kind == SourceKind::Rollout)
+    }
+
     /// The name of the Service in the manifest of an application.
     pub fn service_name(&self, application: &str) -> String {
         workload::service_name(&self.workload_name(application))

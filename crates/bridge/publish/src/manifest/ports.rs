@@ -6,13 +6,13 @@
 //! | The protocol of a port that the probe or a host port needs | Variable |
 //! |---|---|
 //! | Has only its default port | None |
-//! | Has several ports on one host | None, since it would apply to all |
-//! | Has another port | `PROTOCOL_DUBBO_PORT_TO_BIND` |
+//! | Has several ports on one host, with different interfaces | None, since it would apply to all |
+//! | Has another port, or one for each JVM on a host | `PROTOCOL_DUBBO_PORT_TO_BIND` |
 //! | Is that of a metadata service at another port, with host ports | The same, which moves that service too |
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zoobridge_model::Host;
+use zoobridge_model::{Host, ZnodePath};
 
 use super::{ManifestOptions, Obstacle, Registration, RegistrationKind};
 
@@ -21,6 +21,8 @@ use super::{ManifestOptions, Obstacle, Registration, RegistrationKind};
 pub(super) struct RegisteredPorts<'r> {
     by_host: BTreeMap<&'r Host, BTreeSet<u16>>,
     by_protocol: BTreeMap<&'r str, BTreeMap<&'r Host, BTreeSet<u16>>>,
+    /// The directories in which each address is registered. Two JVMs of one application have the same.
+    directories: BTreeMap<(&'r Host, u16), BTreeSet<&'r ZnodePath>>,
     /// Where consumers fetch the metadata of the instances.
     metadata_services: BTreeSet<(u16, &'r str)>,
 }
@@ -36,7 +38,8 @@ pub(super) struct PodPorts<'r> {
 impl<'r> RegisteredPorts<'r> {
     pub(super) fn of(registrations: &[&Registration<'r>]) -> Self {
         let mut ports = RegisteredPorts::default();
-        for &&Registration { host, port, kind, .. } in registrations {
+        for &&Registration { directory, host, port, kind, .. } in registrations {
+            ports.directories.entry((host, port)).or_default().insert(directory);
             ports.by_host.entry(host).or_default().insert(port);
             match kind {
                 RegistrationKind::Interface { protocol, .. } => ports.add(host, port, protocol),
@@ -107,11 +110,15 @@ impl<'r> RegisteredPorts<'r> {
     }
 
     fn needs_variable(&self, protocol: &str, port: u16, options: &ManifestOptions) -> bool {
-        let of_hosts = || self.by_protocol.get(protocol).into_iter().flat_map(BTreeMap::values);
-        let is_default = of_hosts().flatten().chain([&port]).all(|one| Some(*one) == default_port(protocol));
+        let of_hosts = || self.by_protocol.get(protocol).into_iter().flatten();
+        let mut all = of_hosts().flat_map(|(_, ports)| ports).chain([&port]);
+        let is_default = all.all(|one| Some(*one) == default_port(protocol));
+        let has_one_for_each_jvm = |(host, ports): (&&'r Host, &BTreeSet<u16>)| {
+            BTreeSet::from_iter(ports.iter().map(|port| self.directories.get(&(*host, *port)))).len() == 1
+        };
         let has_other_metadata_port = options.has_host_ports
             && self.metadata_services.iter().any(|(other, its)| *its == protocol && *other != port);
-        of_hosts().all(|ports| ports.len() == 1) && (!is_default || has_other_metadata_port)
+        of_hosts().all(has_one_for_each_jvm) && (!is_default || has_other_metadata_port)
     }
 }
 

@@ -15,6 +15,8 @@ use crate::exports::ANNOUNCEMENT;
 pub struct Registration<'a> {
     /// The root below which consumers find it.
     pub root: ZnodePath,
+    /// The directory of its znode.
+    pub directory: &'a ZnodePath,
     /// The registered host.
     pub host: &'a Host,
     /// The registered port.

@@ -16,6 +16,7 @@ const USUAL: &str = "accepts=dubbo,tri,rest,grpc,hessian,http";
 /// A znode of a provider.
 struct Znode {
     root: &'static str,
+    directory: ZnodePath,
     host: Host,
     port: u16,
     is_persistent: bool,
@@ -33,7 +34,14 @@ impl Znode {
 }
 
 fn znode(root: &'static str, port: u16, kind: RegistrationKind) -> Znode {
-    Znode { root, host: Host::parse("10.0.0.1").unwrap(), port, is_persistent: false, kind }
+    Znode {
+        root,
+        directory: path("/orders"),
+        host: Host::parse("10.0.0.1").unwrap(),
+        port,
+        is_persistent: false,
+        kind,
+    }
 }
 
 fn interface(release: Option<&str>) -> Znode {
@@ -84,6 +92,7 @@ fn with_address(address: &str) -> ManifestOptions {
 fn application<'a>(name: &'a str, znodes: &'a [Znode]) -> Application<'a> {
     let registrations = znodes.iter().map(|znode| Registration {
         root: path(znode.root),
+        directory: &znode.directory,
         host: &znode.host,
         port: znode.port,
         is_persistent: znode.is_persistent,

@@ -93,6 +93,7 @@ impl Workload {
     pub(super) fn objects(&self, name: &str, options: &ManifestOptions) -> String {
         let mut lines = Vec::new();
         let source = self.strategy.map(|_| SourceName { kind: SourceKind::Rollout, name: name.to_owned() });
+        let source = source.or_else(|| options.kept_split.clone());
         for service in std::iter::once(&self.service).chain(&self.second_service) {
             lines.extend(head("v1", "Service", &service.name, options));
             lines.extend(service.lines(&self.service.name, source.as_ref()));
@@ -124,7 +125,11 @@ impl Workload {
 
     /// `None` if the chart cannot render it.
     pub(super) fn values(&self, options: &ManifestOptions) -> Option<String> {
-        if self.host_ports.len() > 1 || self.second_service.is_some() || self.strategy.is_some() {
+        if self.host_ports.len() > 1
+            || self.second_service.is_some()
+            || self.strategy.is_some()
+            || options.kept_split.is_some()
+        {
             return None;
         }
         let mut zoobridge = self.chart_values.clone();

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use zoobridge_model::format::weighting::position_of_reweighted;
+use zoobridge_model::guard::ms_after;
 use zoobridge_model::rules::Rules;
 use zoobridge_model::{Nodes, Service, ServiceKey, Slice, ZnodePath};
 
@@ -54,14 +55,14 @@ impl Planner {
     /// The holds, with what they may read.
     pub(super) fn keeping(&self) -> Keeping<'_, Self> {
         let Planner { holds, rules, roots, requests, exports, ledger, directories, .. } = self;
-        let is_dry_run = self.began_ms.is_none();
+        let is_dry_run = self.is_dry_run;
         Keeping { holds, rules, roots, requests, exports, ledger, directories, is_dry_run, planner: self }
     }
 
     /// What a share may read.
     pub(super) fn surroundings(&self, now: Duration) -> Surroundings<'_> {
         let Planner { roots, ledger, directories, .. } = self;
-        let moment = Moment { now, began_ms: self.holds.began_ms, is_dry_run: self.began_ms.is_none() };
+        let moment = Moment { now, began_ms: self.holds.began_ms, is_dry_run: self.is_dry_run };
         Surroundings { roots, ledger, directories, policy: self.limits.policy, moment }
     }
 
@@ -128,9 +129,7 @@ impl Planner {
             draining: self.leaves.draining(key).unwrap_or(&Drains::new()),
             now,
             warm_up: WarmUp {
-                now_ms: self
-                    .began_ms
-                    .map_or(0, |began| began + i64::try_from(now.as_millis()).unwrap_or_default()),
+                now_ms: if self.is_dry_run { 0 } else { ms_after(self.holds.began_ms, now) },
                 before: &first_ready,
                 in_leaves: &|directory| self.ledger.first_ready(directory),
             },

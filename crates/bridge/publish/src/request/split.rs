@@ -24,6 +24,9 @@ pub(crate) struct SplitRecord {
     /// `None` once the stable pods have had calls, or have come from a release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) untried: Option<Untried>,
+    /// The untried revisions that a release has replaced, while they have pods. An abort may return to them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) replaced: BTreeSet<String>,
 }
 
 /// The stable pods of a new Service. No controller runs steps for a first revision, so nothing has tested them.

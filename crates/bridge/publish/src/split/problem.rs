@@ -25,9 +25,15 @@ pub enum SplitProblem {
     /// The object has no weights, for this reason.
     #[error("{0} {1}, {KEPT}; correct it")]
     Invalid(SourceName, String),
+    /// The object names none of the ready pods.
+    #[error(
+        "{0} has none of the ready pods of this Service, {KEPT}; correct the annotation, or wait for its pods"
+    )]
+    OtherPods(SourceName),
     /// Argo Rollouts scales the stable pods down during the release.
     #[error(
-        "{0} removes stable pods during a release, so its pods count alike, whatever the weight is; set \
+        "{0} removes stable pods during a release, so its pods count alike, whatever the weight is, and a new Service \
+         stays at 0% beside other providers; set \
          strategy.canary.trafficRouting to {{}}, and leave out dynamicStableScale"
     )]
     RemovesStablePods(SourceName),

@@ -3,19 +3,22 @@
 //! | the table of a split | the groups are | the accident that this prevents |
 //! |---|---|---|
 //! | is about to be listed, or the pods are | not known yet | A new leader gives calls to an aborted canary. |
+//! | is read, and names neither a ready pod nor an earlier group | as if it could not be read | The Rollout of another application unlists all pods. |
 //! | is read | those | |
 //! | cannot be read | those of the last table | A deleted Rollout gives the canary as many calls as any pod. |
 //! | has never been read | one; at 0 % if its pods are untried | A wrong name takes the calls from pods that serve, or gives new ones a full share. |
 
 use std::collections::{BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use zoobridge_model::{Host, PodId, Service, ServiceKey, SliceEndpoint};
 
+use super::first_revision::Revisions;
 use super::listed::NamedShare;
 use super::request::TrafficRequest;
-use crate::request::{SplitRecord, Untried};
-use crate::split::{Group, PodLabels, Reading, SourceName, Table};
+use crate::request::SplitRecord;
+use crate::split::{Group, PodLabels, Reading, SourceName, SplitProblem, Table};
 use crate::store::StoreView;
 
 /// The index of the stable group in a table.
@@ -35,8 +38,18 @@ pub(super) struct Grouping {
     /// Whether the labels of a pod that is up are unknown. No event may follow when they are.
     pub(super) lacks_labels: bool,
     pub(super) reading: Reading,
+    /// Why the groups do not follow the source.
+    pub(super) problem: Option<SplitProblem>,
     /// The next [`TrafficRecord::split`](crate::request::TrafficRecord::split).
     pub(super) record: Option<SplitRecord>,
+}
+
+/// An address of a Service.
+struct Member {
+    ip: IpAddr,
+    is_pod: bool,
+    labels: Option<Arc<PodLabels>>,
+    is_up: bool,
 }
 
 /// What the source of a Service says now.
@@ -63,6 +76,7 @@ impl Grouping {
             awaits_pods: false,
             lacks_labels: false,
             reading: Reading::default(),
+            problem: None,
             record: None,
         };
         let Some(before) = &request.record.split else { return grouping };
@@ -70,46 +84,39 @@ impl Grouping {
         grouping.reading = before.source.as_ref().map(|source| read(source, key, store)).unwrap_or_default();
         grouping.is_pending = grouping.reading.is_pending;
         grouping.awaits_pods = store.awaits_pods() || store.slices_of(key).next().is_none();
-        let table = grouping
-            .reading
-            .table
-            .clone()
-            .or_else(|| before.table.clone().filter(|_| !failpoints::is_active("forgets-table")));
-        let mut untried = before.untried.clone();
+        grouping.problem.clone_from(&grouping.reading.problem);
+        let members = pods_of(key, request, store);
+        let mut table = grouping.reading.table.clone();
+        if table.take_if(|table| is_of_other_pods(table, before.table.as_ref(), &members)).is_some() {
+            grouping.problem = before.source.clone().map(SplitProblem::OtherPods);
+        }
+        let table =
+            table.or_else(|| before.table.clone().filter(|_| !failpoints::is_active("forgets-table")));
+        let mut record = before.clone();
         if let Some(table) = &table {
             grouping.table = table.clone();
-            let revisions = grouping.add_members(key, request, store);
-            untried = untried.and_then(|untried| untried.next(revisions, before.table.as_ref()));
-        } else if untried.is_some() {
+            if let Some(revisions) = grouping.add_members(members) {
+                record.follow_revisions(revisions);
+            }
+        } else if record.untried.is_some() {
             grouping.table = Table::of_all_pods(0);
         }
-        grouping.record = Some(SplitRecord { source: before.source.clone(), table, untried });
+        grouping.record = Some(SplitRecord { table, ..record });
         grouping
     }
 
-    /// Returns the revisions of the stable pods, unless the labels of no pod are known.
-    fn add_members(
-        &mut self,
-        key: &ServiceKey,
-        request: &TrafficRequest,
-        store: &impl StoreView,
-    ) -> Option<BTreeSet<String>> {
-        let of_endpoints =
-            endpoints(store, key).map(|(endpoint, pod)| (endpoint.ip, pod, endpoint.conditions.is_up()));
-        let registered = request.pods.iter().map(|pod| (pod.ip, Some(pod.pod), pod.is_ready));
-        let mut pods = Vec::from_iter(of_endpoints.chain(registered));
-        // A new pod may have the address of one that is still terminating.
-        pods.sort_by_key(|(.., is_up)| *is_up);
-        let mut revisions = None::<BTreeSet<_>>;
-        for (ip, pod, is_up) in pods {
-            let labels = pod.and_then(|pod| labels_of(store, pod));
+    /// Returns the revisions of the pods, unless the labels of none are known.
+    fn add_members(&mut self, members: Vec<Member>) -> Option<Revisions> {
+        let mut revisions = None::<Revisions>;
+        for Member { ip, is_pod, labels, is_up } in members {
             let group = labels.as_ref().and_then(|labels| self.table.group_of(labels));
             self.members.insert(Host::Ip(ip), group);
             self.running.extend(group.filter(|_| is_up));
-            self.lacks_labels |= is_up && pod.is_some() && labels.is_none();
+            self.lacks_labels |= is_up && is_pod && labels.is_none();
             if let Some(labels) = labels {
-                let of_stable = (group == Some(STABLE)).then(|| labels.revision().to_owned());
-                revisions.get_or_insert_default().extend(of_stable);
+                let Revisions { stable, all } = revisions.get_or_insert_default();
+                stable.extend((is_up && group == Some(STABLE)).then(|| labels.revision().to_owned()));
+                all.insert(labels.revision().to_owned());
             }
         }
         if revisions.is_none() {
@@ -156,17 +163,29 @@ impl Grouping {
     }
 }
 
-impl Untried {
-    /// `None` if a release has replaced the stable pods: they have a new revision, and the table `before` had another
-    /// group. A Rollout that is created again with another template has had none.
-    fn next(self, revisions: Option<BTreeSet<String>>, before: Option<&Table>) -> Option<Untried> {
-        let Some(revisions) = revisions else { return Some(self) };
-        match self.revisions {
-            Some(first) if revisions.is_subset(&first) => Some(Untried { revisions: Some(first) }),
-            Some(_) if before.is_some_and(|table| table.groups().len() > 1) => None,
-            _ => Some(Untried { revisions: Some(revisions) }),
-        }
-    }
+/// The address, the labels and the state of each pod. Those that are up come last, since a new pod may have the address of
+/// one that is still terminating.
+fn pods_of(key: &ServiceKey, request: &TrafficRequest, store: &impl StoreView) -> Vec<Member> {
+    let of_endpoints =
+        endpoints(store, key).map(|(endpoint, pod)| (endpoint.ip, pod, endpoint.conditions.is_up()));
+    let registered = request.pods.iter().map(|pod| (pod.ip, Some(pod.pod), pod.is_ready));
+    let member = |(ip, pod, is_up): (_, Option<PodId>, _)| Member {
+        ip,
+        is_pod: pod.is_some(),
+        labels: pod.and_then(|pod| labels_of(store, pod)),
+        is_up,
+    };
+    let mut members = Vec::from_iter(of_endpoints.chain(registered).map(member));
+    members.sort_by_key(|member| member.is_up);
+    members
+}
+
+/// Whether a table has nothing in common with the pods that are up, nor with the table `before`.
+fn is_of_other_pods(table: &Table, before: Option<&Table>, members: &[Member]) -> bool {
+    let up = || members.iter().filter(|member| member.is_up).filter_map(|member| member.labels.as_deref());
+    let mut known = before.into_iter().flat_map(Table::groups);
+    let is_known = |old: &Group| table.groups().iter().any(|new| new.selector == old.selector);
+    up().next().is_some() && up().all(|labels| table.group_of(labels).is_none()) && !known.any(is_known)
 }
 
 fn endpoints<'s>(

@@ -13,6 +13,7 @@
 //! `request/share.rs` reads the annotation. `service.rs` has the steps of one Service, and `plan.rs` those of each name.
 //! `spec/traffic.md` has the exact rules.
 
+mod first_revision;
 mod followers;
 mod formula;
 mod grouping;
@@ -99,6 +100,17 @@ struct ServiceShare {
     reported: Option<String>,
 }
 
+/// Why untried pods get no calls.
+pub(crate) const FIRST_REVISION: &str = "beside other providers, the first revision gets calls only by \
+    zoobridge.io/traffic, and the next one by the steps of its release";
+
+impl ServiceShare {
+    fn withholds_first_revision(&self) -> bool {
+        let record = &self.request.record;
+        record.dubbo.is_none() && record.split.as_ref().is_some_and(|split| split.untried.is_some())
+    }
+}
+
 impl Traffic {
     pub(crate) fn new(roots: Roots) -> Self {
         Traffic {
@@ -132,6 +144,11 @@ impl Traffic {
 
     pub(crate) fn is_split(&self, key: &ServiceKey) -> bool {
         self.shares.get(key).is_some_and(|share| share.request.record.split.is_some())
+    }
+
+    /// Whether its stable pods get calls only if no other provider is left, because nothing has tried them.
+    pub(crate) fn withholds_first_revision(&self, key: &ServiceKey) -> bool {
+        self.shares.get(key).is_some_and(ServiceShare::withholds_first_revision)
     }
 
     /// The Service that is being planned has a share, perhaps for the first time.
@@ -218,10 +235,8 @@ impl Traffic {
                 "; the providers of a name have left, and the pods may take over if none returns within {seconds} s"
             );
         }
-        let record = &share.request.record;
-        if record.dubbo.is_none() && record.split.as_ref().is_some_and(|split| split.untried.is_some()) {
-            message += "; beside other providers, the first revision gets calls only by zoobridge.io/traffic, and the \
-                        next one by the steps of its release";
+        if share.withholds_first_revision() {
+            message += &format!("; {FIRST_REVISION}");
         }
         if let Some(time) = share.warm_at_ms.and_then(|at_ms| Timestamp::from_millisecond(at_ms).ok()) {
             message += &format!("; less until {} UTC, while providers warm up", time.strftime("%H:%M"));

@@ -95,6 +95,8 @@ pub(crate) struct TrafficPlan {
     pub(crate) shares: Vec<NamedShare>,
     /// When the last pod is warm, and so the shares are reached, in milliseconds since 1970.
     pub(crate) warm_at_ms: Option<i64>,
+    /// When the other providers may be warm enough for more pods to get their weights.
+    pub(crate) more_room_at_ms: BTreeSet<i64>,
     /// The order in which the pods of Spring Cloud have become ready.
     pub(crate) arrivals: HashMap<Host, u64>,
     /// Whether another Service with a share has pods under one of those names.
@@ -272,14 +274,17 @@ impl Planning<'_> {
             self.add_rules(interface, &leaves);
         }
         let knows_groups = self.assign_groups(directory, format, &mut leaves);
+        let neighbors = self.neighbors(directory, format, percent, !leaves.is_empty());
+        let has_others =
+            neighbors.iter().flat_map(|all| &all.foreign).any(|other| other.weighting.is_callable());
         let Some(Neighbors { foreign, preceding, mut following, pending_marks }) =
-            self.neighbors(directory, format, percent, !leaves.is_empty()).filter(|_| knows_groups)
+            neighbors.filter(|_| knows_groups)
         else {
             self.interfaces.extend(interface.map(|interface| (interface, None)));
             let has_listed = leaves.iter().any(|leaf| leaf.existing.is_some() && !leaf.is_draining);
             self.keep_existing(directory, format, leaves);
-            if !knows_groups && has_listed {
-                // Removals wait for such creates, and must not wait for a source.
+            if !knows_groups && (has_listed || has_others) {
+                // Removals wait for such creates. Only those of a name's last providers may wait for a source.
                 self.desired.awaiting_reads.retain(|path| !path.is_below(directory));
             }
             return;

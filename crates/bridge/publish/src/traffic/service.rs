@@ -101,8 +101,7 @@ impl Traffic {
             if plan.waiting.is_empty() {
                 grouping.note_calls(&plan.shares);
             }
-            plan.split_problems
-                .extend(grouping.reading.problem.clone().filter(|_| !request.formats.is_empty()));
+            plan.split_problems.extend(grouping.problem.clone().filter(|_| !request.formats.is_empty()));
             add_warnings(around, store, request, &plan, desired);
             desired
                 .refusals
@@ -224,8 +223,8 @@ impl Traffic {
             .warm_at_ms
             .filter(|at_ms| *at_ms > now_ms)
             .map(|at_ms| (at_ms - at_ms % MINUTE_MS).saturating_add(MINUTE_MS));
-        let deadlines =
-            deadlines.chain(takeovers.chain(warm_at_ms).map(|at_ms| time_until(moment.began_ms, at_ms)));
+        let times_ms = takeovers.chain(warm_at_ms).chain(plan.more_room_at_ms.iter().copied());
+        let deadlines = deadlines.chain(times_ms.map(|at_ms| time_until(moment.began_ms, at_ms)));
         let deadlines = deadlines.chain(lacks_labels.then_some(moment.now + LABELS_RETRY));
         desired.wake = deadlines.filter(|at| *at > moment.now).chain(desired.wake).min();
 

@@ -8,10 +8,44 @@
 //! | Its interfaces state a duration, which overrides that of its instance | keeps that duration, and begins later | The same. |
 //! | Its weight is 0 | stays | Pods that get no calls are rewritten. |
 //!
-//! None of this depends on the time, so a znode changes only when a provider comes or goes.
+//! None of this depends on the time, so a znode changes only when a provider comes or goes. But no consumer lowers a weight
+//! below 1, which is all that a provider has at first. So beside a cold base, only [some pods](room_beside) get a weight.
 
 use zoobridge_model::format::ramp::{MAX_DURATION_MS, Ramp};
 use zoobridge_model::format::weighting::DEFAULT_WEIGHT;
+
+/// How many pods may have a weight beside a base that is warming up.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Room {
+    pub(super) pods: usize,
+    /// When there may be room for more, in milliseconds since 1970.
+    pub(super) until_ms: i64,
+}
+
+/// The room grows in steps, because each rewrites znodes.
+const ROOM_STEP_MS: i64 = 30_000;
+/// A consumer may exceed a share by two percentage points, or by a fifth of it if that is more.
+const EXCESS: f64 = 0.02;
+const RELATIVE_EXCESS: f64 = 0.2;
+
+/// The pods that stay within this `share` of the calls, from 0 to 1, if each has weight 1, and the base has what the slowest
+/// consumer gives it. `None` if any number does, or the base is warm.
+pub(super) fn room_beside(base: &[(u32, Option<Ramp>)], share: f64, now_ms: i64) -> Option<Room> {
+    let limit = share + EXCESS.max(share * RELATIVE_EXCESS);
+    let called = || base.iter().filter(|(weight, _)| *weight > 0);
+    let ramps = || called().filter_map(|(_, ramp)| ramp.filter(|ramp| ramp.duration_ms() > 0));
+    let end_ms = ramps().map(|ramp| ramp.end_ms).max().filter(|end_ms| now_ms < *end_ms && limit < 1.0)?;
+    let newest_ms = ramps().map(|ramp| ramp.begin_ms).max()?;
+    let step_ms = now_ms - (now_ms - newest_ms).rem_euclid(ROOM_STEP_MS);
+    let reached = |&(weight, ramp): &(u32, Option<Ramp>)| {
+        let warming = ramp.filter(|ramp| step_ms < ramp.end_ms && ramp.duration_ms() > 0);
+        let part =
+            warming.map_or(1.0, |ramp| (step_ms - ramp.begin_ms).max(0) as f64 / ramp.duration_ms() as f64);
+        (f64::from(weight) * part * part).floor().max(1.0)
+    };
+    let pods = called().map(reached).sum::<f64>() * limit / (1.0 - limit);
+    Some(Room { pods: pods as usize, until_ms: end_ms.min(step_ms + ROOM_STEP_MS) })
+}
 
 /// A ramp that is not ahead of these providers together, from the start of the newest on. Each has its weight.
 ///
@@ -91,7 +125,36 @@ mod tests {
         assert_eq!(of_base(&[(100, started(0, Some(0))), (0, started(0, None))]), None);
     }
 
+    #[test]
+    fn beside_providers_that_have_just_started_only_some_pods_get_a_weight() {
+        let room = |seconds_ago, share| room_beside(&[(100, started(seconds_ago, None)); 4], share, NOW);
+        let pods = |seconds_ago, share| room(seconds_ago, share).map(|room| room.pods);
+        assert_eq!(
+            [0, 60, 179, 185, 600].map(|age| pods(age, 0.01)),
+            [Some(0), Some(0), Some(0), Some(1), None]
+        );
+        assert_eq!([0.1, 0.45, 0.9].map(|share| pods(0, share)), [Some(0), Some(4), None]);
+        assert_eq!(room(70, 0.1).map(|room| room.until_ms), Some(NOW + 20_000));
+        let with_warm = [(100, started(0, None)), (100, None)];
+        assert_eq!(room_beside(&with_warm, 0.1, NOW).map(|room| room.pods), Some(13));
+    }
+
     proptest! {
+        #[test]
+        fn pods_with_the_least_weight_stay_near_their_share_until_the_next_step(
+            others in vec((1..500_u32, 0..700_i64), 1..6),
+            percent in 1..80_u32,
+        ) {
+            let others = Vec::from_iter(others.into_iter().map(|(weight, age)| (weight, started(age, None))));
+            let share = f64::from(percent) / 100.0;
+            let Some(Room { pods, until_ms }) = room_beside(&others, share, NOW) else { return Ok(()) };
+            prop_assert!(until_ms > NOW);
+            prop_assert_eq!(room_beside(&others, share, until_ms - 1).map(|room| room.pods), Some(pods));
+            let weights = others.iter().map(|(weight, ramp)| (f64::from(*weight) * reached(*ramp, NOW, 2)).max(1.0));
+            let called = pods as f64 / (pods as f64 + weights.sum::<f64>());
+            prop_assert!(called <= (share + 0.02).max(1.2 * share) + 1e-9, "{called}");
+        }
+
         #[test]
         fn a_pod_is_never_ahead_of_the_base_and_is_warm_with_it(
             others in vec((1..500_u32, 0..2_000_i64, prop_oneof![Just(None), (0..900_000_i64).prop_map(Some)]), 1..12),

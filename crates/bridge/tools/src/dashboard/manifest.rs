@@ -19,6 +19,7 @@ use zoobridge_publish::manifest::{
     Addresses, DEFAULT_STAGING, MAX_NAME_LENGTH, Manifest, ManifestOptions, Obstacle, SecondName,
     percent_of_annotation,
 };
+use zoobridge_publish::split::{self, SourceName};
 use zoobridge_publish::traffic;
 
 use super::address::{AddressParser, RegistryAddress};
@@ -129,31 +130,43 @@ pub async fn run(args: Args) -> anyhow::Result<ExitCode> {
         has_host_ports: args.host_ports,
         is_old_kubernetes: args.old_kubernetes,
         is_rollout: args.rollout,
+        kept_split: None,
         shows_metadata: true,
     };
     let application = args.application;
     let kept_share = async |application: &str, service: String| {
-        let annotated = annotated_share(options.namespace.clone(), &service).await;
+        let existing = existing_service(options.namespace.clone(), &service).await;
+        let annotation =
+            |name: &str| existing.as_ref()?.annotations().get(&format!("{ANNOTATION_PREFIX}{name}"));
+        let annotated = annotation(traffic::ANNOTATION).map(|value| percent_of_annotation(value));
+        let split = annotation(split::ANNOTATION).and_then(|value| SourceName::parse(value).ok());
         dashboard.query(|view| {
-            let share = view.kept_share(application, &service, annotated);
+            // The marks of a split look like those of a share, and only its Service tells them apart.
+            if split.is_some() {
+                return Ok((annotated, split));
+            }
+            let mut share = view.kept_share(application, &service, annotated);
+            if options.is_rollout && existing.is_none() {
+                share = share.and(Some(0)).filter(|_| !view.has_pods_without_share(application));
+            }
             ensure!(
                 !options.is_outside || share.is_some() || !is_published(view, application),
                 "omit --outside: a bridge publishes pods of {application} already, and 0 % would take away their calls"
             );
-            Ok(share)
+            Ok((share, None))
         })
     };
     let first = kept_share(&application, options.service_name(&application)).await?;
     match &options.second_name {
         SecondName::Is(name) => {
-            options.second_kept_share = kept_share(name, ManifestOptions::second_service_name(name)).await?;
+            options.second_kept_share = kept_share(name, ManifestOptions::second_service_name(name)).await?.0;
         }
         SecondName::Unknown => {
             options.addresses = resolve(dashboard.query(|view| view.host_names(&application))).await;
         }
         SecondName::None => {}
     }
-    options.kept_share = first;
+    (options.kept_share, options.kept_split) = first;
     let Manifest { notes, objects, values } = dashboard.query(|view| {
         view.manifest(&application, &options).map_err(|obstacle| {
             let hint =
@@ -163,7 +176,7 @@ pub async fn run(args: Args) -> anyhow::Result<ExitCode> {
     })?;
     let text = if args.values {
         values.context(
-            "the example chart has only one host port and one framework; use the manifest, without --values",
+            "the example chart has only one host port and one framework, and follows no rollout controller; use the manifest, without --values",
         )?
     } else {
         objects
@@ -175,16 +188,14 @@ pub async fn run(args: Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The share of a Service in the cluster of the kubeconfig; `None` also if the Service cannot be read.
-async fn annotated_share(namespace: Option<String>, name: &str) -> Option<u8> {
+/// A Service in the cluster of the kubeconfig; `None` also if it cannot be read.
+async fn existing_service(namespace: Option<String>, name: &str) -> Option<Service> {
     let read = async {
         let (client, _) = kubernetes().await.ok()?;
         let namespace = namespace.or_else(|| current_namespace().ok())?;
         Api::<Service>::namespaced(client, &namespace).get(name).await.ok()
     };
-    let service = tokio::time::timeout(CLUSTER_TIMEOUT, read).await.ok()??;
-    let value = service.annotations().get(&format!("{ANNOTATION_PREFIX}{}", traffic::ANNOTATION))?;
-    Some(percent_of_annotation(value))
+    tokio::time::timeout(CLUSTER_TIMEOUT, read).await.ok()?
 }
 
 /// A loopback address counts as none: a machine often has one for its own name.

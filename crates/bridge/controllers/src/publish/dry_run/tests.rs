@@ -160,7 +160,7 @@ async fn only_a_leader_with_records_begins_with_new_endpoints_and_all_delete_las
         (true, &Records::new(), ["a", "b", "c", "new", "nobody"]),
         (true, &records, ["c", "a", "b", "new", "nobody"]),
     ] {
-        let mut run = dry_run(tree(&[(1, OURS), (2, OURS), (3, OURS), (9, OURS)])).with_records(records);
+        let mut run = dry_run(tree(&[(1, OURS), (2, OURS), (3, OURS), (9, OURS)])).with_records(records, 0);
         if is_leader {
             run.planner = run.planner.leading(Leading {
                 policy: Policy::default(),

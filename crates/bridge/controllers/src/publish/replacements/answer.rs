@@ -5,16 +5,21 @@
 //! | offer something that no published pod does | no |
 //! | are admitted by an import whose `addresses` or `ports` refuse a pod | no |
 //! | may be hidden by an ACL, or do not list their interfaces | unknown |
+//! | have a route or a tag rule | unknown |
 //! | offer nothing else, or do not exist | yes |
+
+use std::sync::Arc;
 
 use zoobridge_import::{Import, Inadmissible};
 use zoobridge_model::format::Format;
+use zoobridge_model::format::dubbo::steering::SteeringRules;
 use zoobridge_publish::Condition;
 use zoobridge_publish::exports::{Offer, Offers};
 
 /// What a search has found for one Service.
 pub(super) struct OtherOffers {
     pub(super) offers: Offers,
+    pub(super) rules: Arc<SteeringRules>,
     /// Whether an ACL may hide more.
     pub(super) is_partial: bool,
 }
@@ -46,6 +51,12 @@ pub(super) fn answer(
         let message = "other providers register only an instance, with another revision than the pods', so the registry \
                        does not list their interfaces; compare those yourself";
         Condition::new(None, "SearchIncomplete", message)
+    } else if let Some(router) = others.offers.router() {
+        let message = format!(
+            "the pods offer all that the other providers do, but {router} may send some calls only to those; check that it \
+             admits the pods"
+        );
+        Condition::new(None, "RoutingRules", message)
     } else if others.offers.is_empty() {
         Condition::new(Some(true), "NoOtherProviders", "no provider of the application registers itself")
     } else {

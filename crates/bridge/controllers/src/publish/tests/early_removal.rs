@@ -13,6 +13,7 @@ use zoobridge_model::rules::Rules;
 use zoobridge_model::{ServiceKey, ZnodePath};
 use zoobridge_publish::{
     Audit, Departures, EarlyRemoval, Leading, ListedService, Outcome, Owned, Planned, Planner, Roots,
+    StoredState,
 };
 
 const NOW: Duration = Duration::ZERO;
@@ -89,7 +90,7 @@ impl World {
         Planner::new(self.rules.clone(), roots(), Vec::new(), Audit::every(Duration::MAX)).leading(Leading {
             policy: Default::default(),
             groups: Default::default(),
-            stored: Default::default(),
+            stored: StoredState::new(Duration::ZERO, began_ms, &Records::new(), Vec::new()),
             exports: Default::default(),
             began_ms,
         })

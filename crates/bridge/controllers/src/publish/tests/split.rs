@@ -23,6 +23,7 @@ use crate::publish::write::write;
 const URLS: &str = "/dubbo/shop.Orders/providers";
 const INSTANCES: &str = "/services/orders";
 const VMS: &str = "vm";
+const WARM_UP: Duration = Duration::from_secs(600);
 const BEGAN_MS: i64 = 1_800_000_000_000;
 
 /// One Service with both formats of Dubbo. The pods of the revision `N` have the addresses `10.0.N.*`.
@@ -84,6 +85,7 @@ impl World {
         world.pods(&[(1, 4)]);
         world.rollout(1, 1, 0);
         world.annotate(json!({"split": "rollout/orders"}));
+        world.wait(WARM_UP);
         world
     }
 
@@ -195,6 +197,18 @@ impl World {
         self.observe_source(SourceKind::Rollout, Event::Delete(from_value(object).unwrap()).into());
     }
 
+    /// A blue-green release.
+    fn switch(&mut self, active: u8, new: u8) {
+        let status =
+            json!({"blueGreen": {"activeSelector": active.to_string()}, "currentPodHash": new.to_string()});
+        self.apply_source(SourceKind::Rollout, json!({"strategy": {"blueGreen": {}}}), status);
+    }
+
+    fn wait(&mut self, time: Duration) {
+        self.now += time;
+        self.converge();
+    }
+
     fn converge(&mut self) {
         for _ in 0..20 {
             self.now += Duration::from_millis(50);
@@ -272,6 +286,7 @@ fn a_release_follows_its_steps_and_rewrites_no_stable_pod() {
         world.annotate(traffic.clone());
         world.pods(&[(1, 4)]);
         world.rollout(1, 1, 0);
+        world.wait(WARM_UP);
         world.take_written();
         let mut annotations = traffic;
         annotations["split"] = "rollout/orders".into();
@@ -324,7 +339,6 @@ fn without_a_stated_share_the_canary_gets_its_weight_of_all_calls() {
 #[test]
 fn a_canary_is_warm_as_soon_as_an_ordinary_pod_would_have_its_weight() {
     let mut world = World::serving(0);
-    world.now += Duration::from_secs(3_600);
     world.pods(&[(1, 4), (2, 1)]);
     world.rollout(1, 2, 1);
     let canary = world
@@ -423,6 +437,67 @@ fn a_first_revision_gets_no_calls_beside_vms_until_a_release_has_replaced_it() {
 }
 
 #[test]
+fn an_abort_after_a_blue_green_switch_gives_a_first_revision_no_calls() {
+    let mut world = World::new(6);
+    world.annotate(json!({"split": "rollout/orders"}));
+    world.switch(1, 1);
+    world.pods(&[(1, 4)]);
+    world.switch(1, 2);
+    world.pods(&[(1, 4), (2, 4)]);
+    world.switch(2, 2);
+    world.assert_shares("2=40 vm=60");
+    world.switch(1, 2);
+    world.assert_shares("vm=100");
+    assert_eq!(world.condition(), "FirstRevision");
+}
+
+#[test]
+fn a_first_revision_whose_pods_start_after_the_canary_gets_no_calls_until_a_share_has_tried_it() {
+    let mut world = World::new(6);
+    world.annotate(json!({"split": "rollout/orders"}));
+    world.rollout(1, 2, 0);
+    world.pods(&[(2, 1)]);
+    world.pods(&[(1, 4), (2, 1)]);
+    world.assert_shares("vm=100");
+    world.annotate(json!({"split": "rollout/orders", "traffic": "100%"}));
+    world.annotate(json!({"split": "rollout/orders"}));
+    world.assert_shares("1=40 vm=60");
+    assert_eq!(world.condition(), "Applied0");
+}
+
+#[test]
+fn a_rollout_of_other_pods_takes_no_calls_away() {
+    let mut world = World::serving(6);
+    world.rollout(7, 7, 0);
+    world.assert_shares("1=40 vm=60");
+    assert!(world.warnings().contains("has none of the ready pods"), "{}", world.warnings());
+    world.pods(&[(1, 4), (7, 4)]);
+    world.assert_shares("7=40 vm=60");
+    assert_eq!(world.warnings(), "");
+}
+
+#[test]
+fn a_canary_gets_no_weight_while_the_least_one_would_exceed_its_share() {
+    let mut world = World::new(0);
+    world.annotate(json!({"split": "rollout/orders"}));
+    world.rollout(1, 1, 0);
+    world.pods(&[(1, 4), (2, 1)]);
+    world.rollout(1, 2, 1);
+    world.wait(Duration::from_secs(170));
+    world.assert_shares("1=100 2=0");
+    world.wait(Duration::from_secs(10));
+    world.assert_shares("1=99 2=1");
+}
+
+#[test]
+fn a_new_leader_removes_the_last_listed_pods_beside_vms_before_its_list() {
+    let mut world = World::serving(6);
+    world.fail_over();
+    world.pods(&[(2, 1)]);
+    world.assert_shares("vm=100");
+}
+
+#[test]
 fn a_first_revision_gets_the_stated_share_and_keeps_its_calls() {
     let mut world = World::new(6);
     world.annotate(json!({"split": "rollout/orders", "traffic": "5%"}));
@@ -445,11 +520,20 @@ fn flaggers_primary_gets_calls_beside_vms_after_a_promotion_and_not_after_an_abo
     world.route(100);
     world.route(0);
     world.assert_shares("vm=100");
+    // A restart of the primary, and a promotion that stops after one pod.
+    world.pods(&[(10, 4)]);
+    world.assert_shares("vm=100");
     world.route(50);
+    world.pods(&[(10, 3), (11, 1), (2, 4)]);
     world.assert_shares("2=50 vm=50");
-    world.pods(&[(10, 4), (2, 4)]);
     world.route(0);
-    world.assert_shares("10=40 vm=60");
+    world.assert_shares("vm=100");
+
+    world.route(50);
+    world.pods(&[(10, 3), (12, 1), (2, 4)]);
+    world.pods(&[(12, 4), (2, 4)]);
+    world.route(0);
+    world.assert_shares("12=40 vm=60");
 
     world.apply_service("canary", json!({}), json!({}));
     assert!(world.warnings().contains("canary, which has no selector"), "{}", world.warnings());

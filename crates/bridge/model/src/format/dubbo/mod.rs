@@ -24,6 +24,7 @@ pub mod release;
 pub mod routes;
 pub mod routing;
 pub mod rule_item;
+pub mod steering;
 mod stripping;
 pub(in crate::format) mod text;
 pub mod traffic_rules;

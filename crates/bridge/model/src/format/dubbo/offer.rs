@@ -13,9 +13,9 @@ use crate::format::shortened;
 #[serde(default)]
 pub struct DubboOffer {
     #[serde(skip_serializing_if = "String::is_empty")]
-    version: String,
+    pub(super) version: String,
     #[serde(skip_serializing_if = "String::is_empty")]
-    group: String,
+    pub(super) group: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     tag: String,
 }

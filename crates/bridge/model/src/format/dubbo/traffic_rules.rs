@@ -271,6 +271,19 @@ impl DubboRules {
     /// The rules for a provider that are not evaluated, each with its name and the reason.
     #[must_use]
     pub fn problems(&self, provider: &RuleTarget<'_>) -> Vec<(&str, &'static str)> {
+        let rules = self.rules_of(provider).into_iter();
+        rules.filter_map(|rule| Some((rule.name.as_str(), rule.problem?))).collect()
+    }
+
+    /// The name of a rule by which some calls to this provider's name may be meant only for some of its providers.
+    #[must_use]
+    pub fn router(&self, provider: &RuleTarget<'_>) -> Option<&str> {
+        let routes =
+            |rule: &&DubboRule| rule.problem.is_some() || rule.settings.iter().any(|one| one.has_tag);
+        self.rules_of(provider).into_iter().find(routes).map(|rule| rule.name.as_str())
+    }
+
+    fn rules_of(&self, provider: &RuleTarget<'_>) -> Vec<&DubboRule> {
         let mut rules = Vec::from_iter(self.of_application(provider));
         match provider.service {
             Some(service) => rules.extend(self.of_services.get(service).into_iter().flatten()),
@@ -280,7 +293,7 @@ impl DubboRules {
                 rules.extend(provided.flat_map(|(_, rules)| rules));
             }
         }
-        rules.into_iter().filter_map(|rule| Some((rule.name.as_str(), rule.problem?))).collect()
+        rules
     }
 
     fn of_application(&self, provider: &RuleTarget<'_>) -> impl Iterator<Item = &DubboRule> + use<'_> {

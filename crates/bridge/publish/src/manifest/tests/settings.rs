@@ -53,6 +53,7 @@ fn a_dubbo_pod_listens_on_the_port_of_its_probe() {
     let chosen = |port| ManifestOptions { port: Some(port), ..defaults() };
     let one = "10.0.0.1";
     let two = "10.0.0.2";
+    let other_interface = Znode { directory: path("/admin"), ..at("dubbo", one, 20882) };
     for (znodes, options, probed, expected) in [
         (vec![at("dubbo", one, 20880), at("tri", one, 50052)], defaults(), 20880, None),
         (vec![at("tri", one, 50051)], defaults(), 50051, None),
@@ -60,7 +61,8 @@ fn a_dubbo_pod_listens_on_the_port_of_its_probe() {
         (vec![at("tri", one, 50052), at("tri", two, 50053)], defaults(), 50052, Some("TRI")),
         (vec![at("dubbo", one, 20881)], chosen(20880), 20880, Some("DUBBO")),
         (vec![at("dubbo", one, 20880)], chosen(9000), 9000, Some("DUBBO")),
-        (vec![at("dubbo", one, 20881), at("dubbo", one, 20882)], defaults(), 20881, None),
+        (vec![at("dubbo", one, 20881), at("dubbo", one, 20882)], defaults(), 20881, Some("DUBBO")),
+        (vec![at("dubbo", one, 20881), other_interface], defaults(), 20881, None),
     ] {
         let (_, pod) = objects(&write(&znodes, &options).unwrap());
         assert_eq!(pod["spec"]["containers"][0]["readinessProbe"]["tcpSocket"]["port"], probed);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use zoobridge_model::format::dubbo::steering::SteeringRules;
 use zoobridge_model::format::{DubboOffer, Format};
 use zoobridge_model::guard::fingerprint;
 use zoobridge_model::{Service, ServiceKey, ZnodePath};
@@ -60,7 +61,7 @@ impl Planner {
     }
 
     /// Whether another Service publishes this offer, as when two share the names of one application.
-    pub fn is_offered_by_sibling(&self, key: &ServiceKey, offer: &Offer) -> bool {
+    pub fn is_offered_by_sibling(&self, key: &ServiceKey, offer: &Offer, rules: &SteeringRules) -> bool {
         let Ok(directory) = ZnodePath::new(&offer.directory) else { return false };
         let is_of_sibling = |path: &ZnodePath| {
             self.ledger.holder(path).and_then(|holder| holder.service()).is_some_and(|other| other != key)
@@ -68,7 +69,8 @@ impl Planner {
         // The ledger has no data, but the bridge gives the instances of one directory one format.
         self.ledger.leaves_in(&directory).filter(is_of_sibling).any(|path| {
             self.roots.is_instance(&path)
-                || OfferingZnode::read(&self.roots, &path, &[]).is_some_and(|znode| znode.offer() == offer)
+                || OfferingZnode::under_rules(&self.roots, &path, &[], rules)
+                    .is_some_and(|znode| znode.offer() == offer)
         })
     }
 

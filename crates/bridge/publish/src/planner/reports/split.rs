@@ -6,7 +6,7 @@ use super::conditions::Condition;
 use crate::planner::Planner;
 use crate::refusal::{Refusal, TrafficProblem};
 use crate::split::ANNOTATION;
-use crate::traffic::GroupShare;
+use crate::traffic::{FIRST_REVISION, GroupShare};
 
 impl Planner {
     /// Each group of a Service under the name at which it gets least, of those for which it has pods. The stable one comes
@@ -43,6 +43,11 @@ impl Planner {
         let message = Vec::from_iter(groups.iter().map(ToString::to_string)).join(", ");
         Some(if others.iter().any(|group| group.weight > 0.0 && group.hosts.is_empty()) {
             Condition::new(Some(false), "NoEndpoints", message)
+        } else if stable.weight == 100.0
+            && stable.percent == 0.0
+            && self.traffic.withholds_first_revision(key)
+        {
+            Condition::new(Some(false), "FirstRevision", format!("{message}; {FIRST_REVISION}"))
         } else {
             Condition::new(Some(true), &format!("Applied{:.0}", 100.0 - stable.weight), message)
         })

@@ -11,7 +11,13 @@ use super::{Planning, PodLeaf, SharedName, spring};
 use crate::leaves::{Leaf, Provider};
 use crate::traffic::formula::Role;
 use crate::traffic::portions::{Total, divide};
-use crate::traffic::warm_up;
+use crate::traffic::warm_up::{self, Room};
+
+/// What the pods of a group follow while the providers of their base warm up.
+struct BaseWarmUp {
+    ramp: Option<Ramp>,
+    room: Option<Room>,
+}
 
 impl Planning<'_> {
     /// Divides the share among these leaves, and adds them to the plan.
@@ -54,10 +60,14 @@ impl Planning<'_> {
         let totals = total.map(|total| total.among_groups(&parts)).unwrap_or_default();
         let mut base =
             Vec::from_iter(name.base().map(|other| (other.weighting.effective_weight(), other.ramp)));
+        let all_weights: f64 = totals.iter().map(|total| f64::from(total.weight)).sum();
         for (leaves, total) in groups.into_values().zip(totals) {
-            let has_ramp = role == Role::Share && name.format != Format::Spring;
-            let listed =
-                self.list_group(name, &total, leaves, has_ramp.then(|| warm_up::of_base(&base)), waits);
+            let share = claim.percent() / 100.0 * f64::from(total.weight) / all_weights;
+            let warm_up = (role == Role::Share && name.format != Format::Spring).then(|| BaseWarmUp {
+                ramp: warm_up::of_base(&base),
+                room: warm_up::room_beside(&base, share, self.context.clock.now_ms),
+            });
+            let listed = self.list_group(name, &total, leaves, warm_up.as_ref(), waits);
             // A canary must not be warm before the stable pods.
             base.extend(listed);
         }
@@ -76,18 +86,27 @@ impl Planning<'_> {
         name: &SharedName<'_>,
         total: &Total,
         leaves: Vec<PodLeaf>,
-        base: Option<Option<Ramp>>,
+        base: Option<&BaseWarmUp>,
         waits: bool,
     ) -> Vec<(u32, Option<Ramp>)> {
         let current = Vec::from_iter(leaves.iter().map(|leaf| self.portion_of(leaf)));
         let has_go_consumer = self.desired.overlapping.contains(name.directory);
         let mut listed = Vec::new();
-        for (pod, portion) in leaves.into_iter().zip(divide(total, &current)) {
-            let weighting = portion.weighting(name.claim.seniority);
-            self.note_share([(&pod, weighting)].into_iter());
-            let ramp =
-                base.filter(|_| portion.weight > 0).and_then(|base| self.ramp_of(&pod, portion.weight, base));
+        let mut with_weight = 0;
+        for (pod, mut portion) in leaves.into_iter().zip(divide(total, &current)) {
+            self.note_share([(&pod, portion.weighting(name.claim.seniority))].into_iter());
+            let base = base.filter(|_| portion.weight > 0);
+            let mut ramp = base.and_then(|base| self.ramp_of(&pod, portion.weight, base.ramp));
             self.plan.warm_at_ms = self.plan.warm_at_ms.max(ramp.map(|ramp| ramp.end_ms));
+            if let Some(room) =
+                base.and_then(|base| base.room.as_ref()).filter(|room| with_weight >= room.pods)
+            {
+                self.plan.more_room_at_ms.insert(room.until_ms);
+                portion.weight = 0;
+                ramp = None;
+            }
+            with_weight += usize::from(portion.weight > 0);
+            let weighting = portion.weighting(name.claim.seniority);
             let changed = ramp.filter(|ramp| Some(*ramp) != self.own_ramp(&pod));
             let weighted = pod.weighted(weighting, changed, has_go_consumer);
             let postponed = pod.existing.filter(|existing| waits && *existing != weighted.0);
