@@ -83,7 +83,9 @@ def interface_of(application: str) -> str:
 def registration(application: str, address: str) -> tuple[str, bytes]:
     """The encoded URL and the instance of a provider."""
     interface = interface_of(application)
-    url = f"dubbo://{address}:20880/{interface}?application={application}&interface={interface}&release=3.3.6&side=provider"
+    # Beside stable pods that are warming up, a small step would wait for minutes.
+    query = f"application={application}&interface={interface}&release=3.3.6&side=provider&warmup=0"
+    url = f"dubbo://{address}:20880/{interface}?{query}"
     metadata = {"dubbo.metadata.revision": "1f", "dubbo.endpoints": '[{"port":20880,"protocol":"dubbo"}]'}
     payload = {"@class": "org.apache.dubbo.registry.zookeeper.ZookeeperInstance", "metadata": metadata}
     instance = {"name": application, "id": f"{address}:20880", "address": address, "port": 20880, "payload": payload}

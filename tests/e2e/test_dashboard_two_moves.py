@@ -28,7 +28,7 @@ def test_each_application_has_its_own_share(zoobridge: Path, network: Network, p
     }
     for address, (name, *properties) in providers.items():
         network.add_machine(address, f"{address}/16", "zb-pods")
-        keys = [f"com.acme.{'Order' if name == 'orders' else 'Stock'}Service:1.0.0", f"{COMMON}?group={name}"]
+        keys = [f"com.acme.{'Order' if name == 'orders' else 'Stock'}Service:1.0.0?warmup=0", f"{COMMON}?group={name}&warmup=0"]
         home = processes.directory / address
         command = dubbo("dubbo3", name, *FAST_START, *properties, provide=keys, address=address, home=home)
         processes.start(address, "ip", "netns", "exec", address, *command)

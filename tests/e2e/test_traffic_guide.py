@@ -18,6 +18,8 @@ from framework.pages import merged
 from framework.process import eventually, run
 
 VMS = [f"10.0.0.{last}" for last in range(1, 7)]
+# A canary gets no weight beside pods that have just started.
+COLD_SECONDS = 300
 
 
 def registration(address):
@@ -42,7 +44,7 @@ def test_team_shifts_calls_goes_back_and_releases_a_canary(zoobridge, manual, ow
 
     def expect(others, pods, pod_weight):
         expected = dict.fromkeys(others, 100) | dict.fromkeys(pods, pod_weight)
-        eventually(f"the providers are {expected}", lambda: weights() == expected)
+        eventually(f"the providers are {expected}", lambda: weights() == expected, COLD_SECONDS)
         run(zoobridge, "verify")
 
     def stage(name, count):
