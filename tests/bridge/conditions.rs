@@ -208,6 +208,9 @@ async fn neither_more_pods_nor_a_new_leader_rewrite_a_condition() {
     world.service("orders", &[("dubbo", "shop.A")]).await;
     world.slice("orders", &[1]).await;
     until(&world, "Published", "True").await;
+    let erased = Patch::Merge(json!({"status": {"conditions": null}}));
+    services(&world).patch_status("orders", &PatchParams::default(), &erased).await.unwrap();
+    until(&world, "Published", "True").await;
     let version =
         async |world: &World| services(world).get("orders").await.unwrap().metadata.resource_version;
     let before = version(&world).await;

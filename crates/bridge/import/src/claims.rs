@@ -42,7 +42,8 @@ pub struct Claims {
 #[derive(Debug, Default)]
 struct Table {
     by_service: BTreeMap<ServiceKey, BTreeMap<Claim, Backends>>,
-    by_directory: BTreeMap<(usize, ZnodePath), BTreeSet<Source>>,
+    /// Most directories have one source, for which a set would allocate room for eleven.
+    by_directory: BTreeMap<(usize, ZnodePath), Box<[Source]>>,
 }
 
 /// The special cases in one directory, by the names of registered services.

@@ -129,7 +129,8 @@ impl Conditions {
         self.compare_later(answered, planner);
     }
 
-    fn compare_later(&mut self, keys: Vec<ServiceKey>, planner: &Planner) {
+    /// Queues Services whose status may differ from the conditions that they should have.
+    pub(super) fn compare_later(&mut self, keys: impl IntoIterator<Item = ServiceKey>, planner: &Planner) {
         for key in keys.into_iter().filter(|_| self.prefix.is_some()) {
             let is_urgent = planner.has_traffic_share(&key);
             self.queue.push(key, is_urgent);

@@ -687,6 +687,7 @@ impl Leader {
     /// Starts the search for other providers, and the writes of the Services' conditions.
     fn report_conditions(&mut self, driver: &mut Driver<'_, Event>) {
         let now = driver.now();
+        self.conditions.compare_later(self.store.take_new_conditions(), &self.planner);
         if let Some(query) = self.conditions.examine(&self.planner, &self.store, now) {
             let pool = self.pool.clone();
             let roots = self.planner.roots().clone();

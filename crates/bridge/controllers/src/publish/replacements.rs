@@ -97,7 +97,10 @@ impl Replacements {
     pub(super) fn update(&mut self, key: &ServiceKey, planner: &Planner, store: &Store, now: Duration) {
         let before = self.services.remove(key);
         let service = store.service(key).filter(|_| planner.has_traffic_share(key));
-        let current = service.map(|service| (service, planner.pod_offers(store, service, now)));
+        let known =
+            before.as_ref().map(|before| &before.pods).filter(|pods| planner.has_pod_offers(key, pods));
+        let pods_of = |service| known.cloned().unwrap_or_else(|| planner.pod_offers(store, service, now));
+        let current = service.map(|service| (service, pods_of(service)));
         let Some((service, pods)) = current.filter(|(_, pods)| !pods.offers.is_empty()) else {
             return self.warnings.remove(key);
         };

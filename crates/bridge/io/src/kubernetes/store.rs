@@ -105,6 +105,8 @@ pub struct Store {
     requested_imports: HashMap<ServiceKey, String>,
     /// The conditions that bridges have written, for the Services that have any.
     conditions: HashMap<ServiceKey, StoredConditions>,
+    /// See [`Store::take_new_conditions`].
+    with_new_conditions: BTreeSet<ServiceKey>,
     /// The slices that list each pod as not serving.
     not_serving: BTreeSet<(PodId, ServiceKey)>,
     /// The lists that [`Store::is_synced`] no longer waits for.
@@ -337,6 +339,12 @@ impl Store {
         self.requested_imports.get(key).map(String::as_str)
     }
 
+    /// Takes the Services of which only the conditions have changed. [`Store::apply`] does not return them, since they need
+    /// no plan.
+    pub fn take_new_conditions(&mut self) -> BTreeSet<ServiceKey> {
+        std::mem::take(&mut self.with_new_conditions)
+    }
+
     /// The conditions of all bridges in the Service's status, each with its type.
     #[must_use]
     pub fn conditions(&self, key: &ServiceKey) -> &[(Box<str>, Condition)] {
@@ -396,11 +404,18 @@ impl Store {
                     Some(import) => self.requested_imports.insert(key.clone(), import.clone()),
                     None => self.requested_imports.remove(&key),
                 };
-                match service_conditions::decode(&object) {
-                    conditions if conditions.is_empty() => self.conditions.remove(&key),
-                    conditions => self.conditions.insert(key.clone(), conditions),
-                };
+                let conditions = service_conditions::decode(&object);
+                let has_new_conditions = *conditions != *self.conditions(&key);
+                if conditions.is_empty() {
+                    self.conditions.remove(&key);
+                } else {
+                    self.conditions.insert(key.clone(), conditions);
+                }
                 match decode::service(&object) {
+                    Ok(service) if has_new_conditions && self.has_same_service(&service) => {
+                        self.put_service(service);
+                        self.with_new_conditions.insert(key);
+                    }
                     Ok(service) => return Ok(self.service_is(service)),
                     Err(malformed) => {
                         self.services_list.mentioned(key);
@@ -412,6 +427,14 @@ impl Store {
             watcher::Event::InitDone => return Ok(self.services_listed()),
         }
         Ok(BTreeSet::new())
+    }
+
+    /// Whether the store has this Service in another version, and no list is being staged.
+    fn has_same_service(&self, service: &Service) -> bool {
+        let is_same = |stored: &Service| {
+            *stored == Service { resource_version: stored.resource_version.clone(), ..service.clone() }
+        };
+        self.services_list.staged.is_none() && self.service(&service.key).is_some_and(is_same)
     }
 
     fn slice_event(&mut self, event: watcher::Event<SliceObject>) -> Result<BTreeSet<ServiceKey>, Malformed> {
@@ -611,6 +634,7 @@ impl Store {
         self.being_deleted.remove(key);
         self.requested_imports.remove(key);
         self.conditions.remove(key);
+        self.with_new_conditions.remove(key);
         if let Some(entry) = self.entries.get_mut(key) {
             entry.service = None;
         }

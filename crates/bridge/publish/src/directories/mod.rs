@@ -59,6 +59,8 @@ pub(crate) struct Directories {
     /// Directories to relist.
     unlisted: BTreeSet<ZnodePath>,
     operator_rules: OperatorRules,
+    /// Counts the changes of those rules.
+    pub(crate) rule_changes: u64,
 }
 
 #[derive(Debug, Default)]
@@ -484,6 +486,7 @@ impl Directories {
 
     fn queue_concerned(&mut self, concerned: impl IntoIterator<Item = Concerned>) {
         for concerned in concerned {
+            self.rule_changes += 1;
             match concerned {
                 Concerned::Waiting => self.due.extend(self.waiting.iter().cloned()),
                 Concerned::All => self.due.extend(self.wanted.keys().cloned()),

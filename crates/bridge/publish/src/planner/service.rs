@@ -17,7 +17,7 @@ use crate::leaves::{Desired, Resolution, Size};
 use crate::refusal::Refusal;
 use crate::request::ExportSource;
 use crate::store::StoreView;
-use crate::traffic::{PlannedShare, TrafficRequest, warn_without_slices};
+use crate::traffic::{LeavesHash, PlannedShare, TrafficRequest, warn_without_slices};
 
 impl Planner {
     /// Returns the desired znodes of a Service and those of them that are only kept. `None` if they are unknown.
@@ -214,6 +214,8 @@ impl Planner {
         let key = &service.key;
         let around = self.surroundings(now);
         let moment = around.moment;
+        let leaves_hash =
+            request.record.has_share().then(|| LeavesHash::new(desired, kept, &self.directories));
         let applied = self.traffic.apply(&around, store, service, &mut request, desired);
         if self.holds.slices.is_waiting(key, now) {
             warn_without_slices(&around, key, &request, desired);
@@ -226,7 +228,7 @@ impl Planner {
         if applied.update_record(&mut request.record) {
             self.requests.amend(key, |record| record.set_traffic(request.record.clone()));
         }
-        let plan = PlannedShare { service, request, applied, moment };
+        let plan = PlannedShare { service, request, applied, moment, leaves_hash };
         self.traffic.planned(plan, desired, &mut self.ledger, &mut self.directories);
     }
 }

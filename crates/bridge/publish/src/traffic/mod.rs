@@ -17,6 +17,7 @@ mod first_revision;
 mod followers;
 mod formula;
 mod grouping;
+mod handover;
 mod instance_keys;
 mod listed;
 mod marks;
@@ -43,12 +44,13 @@ use zoobridge_model::{Host, ServiceKey, ZnodePath};
 use crate::request::Percent;
 use crate::roots::Roots;
 use followers::Follower;
+use handover::Handover;
 use siblings::Siblings;
 use standby::TAKEOVER_DELAY;
 
 pub use listed::{GroupShare, ListedShare, NamedShare, listed_share};
 pub(crate) use request::TrafficRequest;
-pub(crate) use service::{Moment, PlannedShare, Surroundings};
+pub(crate) use service::{LeavesHash, Moment, PlannedShare, Surroundings};
 pub use unlisted::NeededCapacity;
 pub(crate) use unlisted::Unlisted;
 pub(crate) use warnings::{has_share_on_pod, warn_without_slices};
@@ -82,6 +84,7 @@ struct ServiceShare {
     request: TrafficRequest,
     /// `None` before the first plan.
     seniority: Option<Seniority>,
+    leaves_hash: Option<LeavesHash>,
     unlisted: Unlisted,
     rule_directories: BTreeSet<ZnodePath>,
     /// Since when each application has been in [`TrafficPlan::announced`].
@@ -96,6 +99,7 @@ struct ServiceShare {
     is_interdependent: bool,
     /// When its new weights are written, if they [wait](TrafficPlan::postpones_renames).
     renames_at: Option<Duration>,
+    handover: Handover,
     /// The message of its last Event.
     reported: Option<String>,
 }
@@ -175,6 +179,10 @@ impl Traffic {
     /// The share that a Service states for Dubbo's formats, as of its last plan.
     pub(crate) fn dubbo_percent(&self, key: &ServiceKey) -> Option<Percent> {
         self.shares.get(key)?.request.record.dubbo
+    }
+
+    pub(crate) fn leaves_hash(&self, key: &ServiceKey) -> Option<LeavesHash> {
+        self.shares.get(key)?.leaves_hash
     }
 
     pub(crate) fn unlisted(&self, key: &ServiceKey) -> Option<&Unlisted> {

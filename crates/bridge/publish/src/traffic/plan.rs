@@ -484,8 +484,10 @@ impl Planning<'_> {
         }
         let callable = || name.others.iter().filter(|other| other.weighting.is_callable());
         let foreign = name.others.iter().any(is_awaited);
-        let is_listed =
-            || self.existing_of(name.directory, leaves).iter().any(|leaf| !leaf.weighting.is_disabled);
+        let is_listed = || {
+            let existing = self.of_endpoints((self.context.existing)(name.directory), leaves);
+            existing.iter().any(|leaf| !leaf.weighting.is_disabled)
+        };
         let serving = Serving {
             foreign,
             siblings: name.pending_marks > 0 || callable().any(|other| !other.is_foreign),
@@ -520,15 +522,15 @@ impl Planning<'_> {
         }
     }
 
-    /// The znodes that the endpoints of these leaves have now.
-    fn existing_of(&self, directory: &ZnodePath, leaves: &[PodLeaf]) -> Vec<Provider> {
+    /// Those of these znodes that belong to the endpoints of these leaves.
+    fn of_endpoints(&self, znodes: Vec<ZnodePath>, leaves: &[PodLeaf]) -> Vec<Provider> {
         let roots = self.context.roots;
         let endpoints: HashSet<_> = leaves.iter().map(|leaf| leaf.provider.endpoint()).collect();
         let read = |path: ZnodePath| {
             Provider::read(roots, &path, &[])
                 .or_else(|| Provider::of_instance(roots, &path, Weighting::default()))
         };
-        let existing = (self.context.existing)(directory).into_iter().filter_map(read);
+        let existing = znodes.into_iter().filter_map(read);
         existing.filter(|provider| endpoints.contains(&provider.endpoint())).collect()
     }
 
@@ -546,8 +548,14 @@ impl Planning<'_> {
         if leaves.is_empty() {
             return;
         }
-        let existing = self.existing_of(directory, &leaves);
-        self.desired.unlisted.extend(existing.into_iter().map(|provider| provider.path));
+        // Most of those znodes are known, and need not be parsed.
+        let known: BTreeSet<_> = leaves.iter().filter_map(|leaf| leaf.existing.clone()).collect();
+        let mut further = (self.context.existing)(directory);
+        further.retain(|path| !known.contains(path));
+        let further = self.of_endpoints(further, &leaves);
+        self.desired
+            .unlisted
+            .extend(known.into_iter().chain(further.into_iter().map(|provider| provider.path)));
         let shift_bytes =
             if self.desired.overlapping.contains(directory) { dubbo_go::SHIFT_BYTES } else { 0 };
         for PodLeaf { provider, leaf, is_static, is_draining, .. } in leaves {

@@ -2,6 +2,7 @@
 //! too. [`Traffic::planned`] records its result.
 
 use std::collections::{BTreeSet, HashMap};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use zoobridge_model::format::dubbo::consumers::consumers_beside;
@@ -16,6 +17,7 @@ use zoobridge_model::{RequiredContent, Service, ServiceKey, SharedZnode, ZnodePa
 
 use super::followers::Follower;
 use super::grouping::Grouping;
+use super::handover::Handover;
 use super::plan::{RENAME_DELAY, RenameDelay, TrafficContext, TrafficPlan, plan_names};
 use super::request::TrafficRequest;
 use super::standby::Clock;
@@ -68,6 +70,23 @@ pub(crate) struct PlannedShare<'a> {
     pub(crate) request: TrafficRequest,
     pub(crate) applied: AppliedTraffic,
     pub(crate) moment: Moment,
+    /// `None` without a share.
+    pub(crate) leaves_hash: Option<LeavesHash>,
+}
+
+/// Stands for the leaves of a Service as they are without its share, and for the rules of operators.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LeavesHash(u64);
+
+impl LeavesHash {
+    pub(crate) fn new(desired: &Desired, kept: &KeptZnodes, directories: &Directories) -> Self {
+        let mut hasher = DefaultHasher::new();
+        for (path, leaf) in &desired.leaves {
+            (path, leaf.data(), kept.contains_key(path)).hash(&mut hasher);
+        }
+        directories.rule_changes.hash(&mut hasher);
+        LeavesHash(hasher.finish())
+    }
 }
 
 /// How long a provider may take between its URLs and its instance. After that it probably registers the instance
@@ -194,21 +213,38 @@ impl Traffic {
         ledger: &mut Ledger,
         directories: &mut Directories,
     ) {
-        let PlannedShare { service, request, applied: AppliedTraffic { plan, grouping, .. }, moment } =
-            planned;
+        let PlannedShare {
+            service,
+            request,
+            applied: AppliedTraffic { plan, grouping, .. },
+            moment,
+            leaves_hash,
+        } = planned;
         let key = &service.key;
         if !ledger.all_planned() && !request.record.is_empty() {
             self.awaiting_siblings.insert(key.clone());
         }
-        let ServiceShare { reported, mut announced_since, arrivals, renames_at, .. } =
-            self.shares.remove(key).unwrap_or_default();
+        let ServiceShare {
+            reported,
+            mut announced_since,
+            arrivals,
+            renames_at,
+            handover,
+            request: before,
+            ..
+        } = self.shares.remove(key).unwrap_or_default();
         self.followers.remove(key);
         let Some(Grouping { table, reading, lacks_labels, .. }) = grouping else { return };
         if let Some(source) = request.record.split.as_ref().and_then(|split| split.source.clone()) {
             self.followers.insert(key.clone(), Follower { source, reading, table });
         }
 
+        // A pipeline may wait for the condition of a new share, so that gets its warnings at once.
+        let is_new = reported.is_none() || before.record.dubbo != request.record.dubbo;
+        let handover = if is_new { Handover::Until(moment.now) } else { handover };
+        let next_handover = handover.next(key, desired, directories, moment);
         // A plan that waits has not looked at the other providers.
+        let handover = if plan.waiting.is_empty() { next_handover } else { handover };
         announced_since
             .retain(|directory, _| plan.announced.contains(directory) || plan.waiting.contains(directory));
         for directory in &plan.announced {
@@ -252,6 +288,7 @@ impl Traffic {
         let share = ServiceShare {
             request,
             seniority: Some(seniority_of(service)),
+            leaves_hash,
             unlisted: plan.unlisted,
             rule_directories,
             announced_since,
@@ -260,6 +297,7 @@ impl Traffic {
             arrivals: if plan.waiting.is_empty() { plan.arrivals } else { arrivals },
             is_interdependent: plan.has_marked_neighbors || plan.has_several_groups,
             renames_at,
+            handover,
             reported,
         };
         self.shares.insert(key.clone(), share);

@@ -261,3 +261,17 @@ fn a_pod_that_is_unready_when_the_last_provider_leaves_waits_too() {
         assert_eq!(world.seconds_until_takeover(), expected);
     }
 }
+
+#[test]
+fn a_takeover_from_another_service_is_reported_only_if_it_outlasts_a_promotion() {
+    let mut world = World::with_canary();
+    let canary = ServiceKey::new("shop", "canary");
+    world.planner.take_share_report(&canary).unwrap();
+    world.set("stable", &[]);
+    let seconds = (1..10).find(|_| {
+        world.converge();
+        assert_eq!(world.instances(), [format!("{CANARY_POD}:80")]);
+        world.planner.take_refusals(&Owner::Service(canary.clone())).is_some_and(|(_, now)| !now.is_empty())
+    });
+    assert_eq!(seconds, Some(6));
+}

@@ -19,7 +19,7 @@ const MULTI_OPS: usize = 500;
 
 /// The directory of an op, if it is one of these.
 pub(super) fn weighted_directory<'w>(op: &Op, weighted: &'w BTreeSet<ZnodePath>) -> Option<&'w ZnodePath> {
-    weighted.get(zk_wire::path::parent(op.paths().next()?.as_str())?)
+    weighted.get(op.paths().next()?.parent_str()?)
 }
 
 /// The multis in their order, each with its session.

@@ -33,7 +33,7 @@ impl SteeringRules {
     /// Names a rule by which some calls may be meant only for some providers of this URL's interface.
     pub fn router_of_url(&self, path: &ZnodePath, provider: &Registered) -> Option<String> {
         let route = || {
-            let routes = self.routes.get(path.parent_str()?)?;
+            let routes = self.routes.get(path.parent_str()?).filter(|routes| !routes.is_empty())?;
             let offer = DubboOffer::of(path.name())?;
             let route = routes.iter().find(|route| route.applies_to(&offer.version, &offer.group))?;
             Some(format!("the route \"{}\" of {}", shortened(&route.rule), shortened(&provider.service)))

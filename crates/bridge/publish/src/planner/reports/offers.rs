@@ -14,9 +14,10 @@ use crate::leaves::Leaf;
 use crate::planner::Planner;
 use crate::planner::service_plan::ServicePlan;
 use crate::store::StoreView;
+use crate::traffic::LeavesHash;
 
 /// The side of a Service in the comparison with its application's other providers.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct PodOffers {
     /// Those of its ready pods.
     pub offers: Offers,
@@ -24,6 +25,8 @@ pub struct PodOffers {
     pub query: ProviderQuery,
     /// A fingerprint of the foreign instances in its directories. No watch reports those in other directories.
     pub neighbors: String,
+    /// That of the plan which they are from.
+    leaves: Option<LeavesHash>,
 }
 
 impl Planner {
@@ -41,14 +44,10 @@ impl Planner {
         let directories = directories.into_iter().filter_map(|path| ZnodePath::new(path).ok()).collect();
         let applications = znodes.iter().map(OfferingZnode::application).filter(|name| !name.is_empty());
         let mut applications: BTreeSet<_> = applications.map(str::to_owned).collect();
-        let mut neighbors = Vec::new();
-        let mut of_neighbors = BTreeSet::new();
-        for directory in self.directories.shared_by(key) {
-            for (provider, profile) in self.directories.foreign(directory).unwrap_or_default() {
-                neighbors.push(format!("{directory} {provider:?} {profile:?}"));
-                of_neighbors.extend(profile.and_then(|profile| profile.application.as_deref()));
-            }
-        }
+        let neighbors =
+            self.directories.shared_by(key).filter_map(|path| self.directories.foreign(path)).flatten();
+        let of_neighbors: BTreeSet<_> =
+            neighbors.filter_map(|(_, profile)| profile?.application.as_deref()).collect();
         // The pods may have another application name than the providers whose calls they take.
         if !of_neighbors.iter().any(|name| applications.contains(*name)) {
             applications.extend(of_neighbors.into_iter().map(str::to_owned));
@@ -56,8 +55,21 @@ impl Planner {
         PodOffers {
             offers: znodes.into_iter().collect(),
             query: ProviderQuery { applications, directories },
-            neighbors: fingerprint(neighbors),
+            neighbors: self.fingerprint_of_neighbors(key),
+            leaves: self.traffic.leaves_hash(key),
         }
+    }
+
+    /// Whether [`Planner::pod_offers`] would return these again. That costs a plan, and a new share does not change them.
+    pub fn has_pod_offers(&self, key: &ServiceKey, pods: &PodOffers) -> bool {
+        pods.leaves == self.traffic.leaves_hash(key) && pods.neighbors == self.fingerprint_of_neighbors(key)
+    }
+
+    fn fingerprint_of_neighbors(&self, key: &ServiceKey) -> String {
+        fingerprint(self.directories.shared_by(key).flat_map(|directory| {
+            let foreign = self.directories.foreign(directory).into_iter().flatten();
+            foreign.map(move |(provider, profile)| format!("{directory} {provider:?} {profile:?}"))
+        }))
     }
 
     /// Whether another Service publishes this offer, as when two share the names of one application.
