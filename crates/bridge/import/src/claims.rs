@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zk_wire::ids::SessionId;
 use zoobridge_model::{ServiceKey, ZnodePath};
 
@@ -38,11 +39,10 @@ pub struct Claims {
     special_cases: BTreeMap<(usize, ZnodePath), SpecialCases>,
 }
 
-/// Endpoints by Service and source.
+/// Endpoints by Service and source. Most have one source, for which a tree would allocate room for eleven.
 #[derive(Debug, Default)]
 struct Table {
-    by_service: BTreeMap<ServiceKey, BTreeMap<Claim, Backends>>,
-    /// Most directories have one source, for which a set would allocate room for eleven.
+    by_service: BTreeMap<ServiceKey, LiteMap<Claim, Backends>>,
     by_directory: BTreeMap<(usize, ZnodePath), Box<[Source]>>,
 }
 
@@ -59,13 +59,13 @@ struct SpecialCases {
 impl Claims {
     /// The claims for one Service.
     #[must_use]
-    pub fn of(&self, key: &ServiceKey) -> &BTreeMap<Claim, Backends> {
+    pub fn of(&self, key: &ServiceKey) -> &LiteMap<Claim, Backends> {
         self.foreign.of(key)
     }
 
     /// The pods that this bridge publishes under the name of a Service.
     #[must_use]
-    pub fn published(&self, key: &ServiceKey) -> &BTreeMap<Claim, Backends> {
+    pub fn published(&self, key: &ServiceKey) -> &LiteMap<Claim, Backends> {
         self.published.of(key)
     }
 
@@ -77,7 +77,7 @@ impl Claims {
         import: &Import,
     ) -> impl Iterator<Item = (&'c Claim, &'c Backends)> + use<'c> {
         let name = import.service_of(&holder.source.service);
-        let renamed = self.published(&name).get_key_value(holder).filter(|_| name != *key);
+        let renamed = self.published(&name).iter().find(|(claim, _)| *claim == holder && name != *key);
         self.published(key).iter().chain(renamed)
     }
 
@@ -224,9 +224,9 @@ impl Claims {
 }
 
 impl Table {
-    fn of(&self, key: &ServiceKey) -> &BTreeMap<Claim, Backends> {
-        const NONE: &BTreeMap<Claim, Backends> = &BTreeMap::new();
-        self.by_service.get(key).unwrap_or(NONE)
+    fn of(&self, key: &ServiceKey) -> &LiteMap<Claim, Backends> {
+        static NONE: LiteMap<Claim, Backends> = LiteMap::new_vec();
+        self.by_service.get(key).unwrap_or(&NONE)
     }
 
     /// Replaces the endpoints of a directory. Returns the Services whose endpoints have changed.
@@ -256,7 +256,7 @@ impl Table {
         }
         for (source, backends) in now {
             let key = key(&source);
-            let claims = self.by_service.entry(key.clone()).or_default();
+            let claims = self.by_service.entry(key.clone()).or_insert_with(|| LiteMap::with_capacity(1));
             let before = claims.insert(Claim { import, source }, backends.clone());
             if before != Some(backends) {
                 changed.insert(key);

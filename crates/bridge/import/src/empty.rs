@@ -35,8 +35,9 @@ pub struct EmptyImport {
     pub refused: Vec<RefusedZnode>,
     /// Its source. No watch reports a change of an ACL, nor a znode that the bridge may not read.
     pub source: Option<EmptySource>,
-    /// The Dubbo interface that it stands for, if that has no admitted registration.
-    pub interface: Option<EmptyInterface>,
+    /// The Dubbo interface that it stands for, if that has no admitted registration. It is large, and during the first
+    /// import, thousands of Services are empty.
+    pub interface: Option<Box<EmptyInterface>>,
     /// The ports without a ready endpoint, if others have one.
     pub(super) ports: Option<EmptyPorts>,
     pub(super) is_published: IsPublished,

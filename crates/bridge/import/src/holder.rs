@@ -45,7 +45,7 @@ pub(super) fn holder<'c>(
     }
     let here = claims.of(key);
     let with_instances =
-        || here.first_key_value().map(|(claim, backends)| Holder::Is(claim.clone(), Some(backends), None));
+        || here.first().map(|(claim, backends)| Holder::Is(claim.clone(), Some(backends), None));
     let with_pods = || claims.published(key).keys().next().map(|claim| Holder::Is(claim.clone(), None, None));
     let next = || with_instances().or_else(with_pods);
     let Some(import) = imports.iter().position(|registry| registry.import().name == ours.import) else {

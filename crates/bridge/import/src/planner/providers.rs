@@ -85,7 +85,7 @@ impl ImportPlanner {
             && import.service_of(&source.service) == *key
         {
             empty.interface =
-                Some(EmptyInterface { import: import.clone(), service: source.service.clone() });
+                Some(Box::new(EmptyInterface { import: import.clone(), service: source.service.clone() }));
         }
         empty.source = Some(EmptySource { source, format: *format, is_dropped: is_read && !is_wanted });
         Some(empty)

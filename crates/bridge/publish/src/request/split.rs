@@ -33,9 +33,9 @@ pub(crate) struct SplitRecord {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Untried {
-    /// Their pod templates; `None` until the Service has had both a table and a pod.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) revisions: Option<BTreeSet<String>>,
+    /// Their pod templates.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) revisions: BTreeSet<String>,
 }
 
 impl SourceName {

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use crate::request::{SplitRecord, Untried};
-use crate::split::Table;
+use crate::split::{ROLLOUT_HASH, Table};
 
 /// The revisions of a Service's pods.
 #[derive(Debug, Default)]
@@ -28,7 +28,8 @@ impl SplitRecord {
             return;
         }
         let is_released = self.table.as_ref().is_some_and(|table| was_releasing(table, &stable));
-        match self.untried.as_mut().map(|untried| untried.revisions.get_or_insert_with(|| stable.clone())) {
+        // A first revision that is only a placeholder has had no pods.
+        match self.untried.as_mut().map(|untried| &mut untried.revisions) {
             Some(first) if is_released && first.is_disjoint(&stable) => {
                 self.replaced = std::mem::take(first);
                 self.untried = None;
@@ -41,14 +42,17 @@ impl SplitRecord {
             }
             None if stable.is_subset(&self.replaced) => {
                 let revisions = std::mem::take(&mut self.replaced);
-                self.untried = (!is_released).then_some(Untried { revisions: Some(revisions) });
+                self.untried = (!is_released).then_some(Untried { revisions });
             }
             None => {}
         }
     }
 }
 
-/// Whether a group other than the stable one had calls, or was about to become these `stable` revisions.
+/// Whether a group other than the stable one was about to become these `stable` revisions. The backend of a route names
+/// none, so it must have had calls.
 fn was_releasing(table: &Table, stable: &BTreeSet<String>) -> bool {
-    table.groups().iter().skip(1).any(|group| group.weight > 0 || stable.contains(&group.name))
+    let mut others = table.groups().iter().skip(1);
+    others
+        .any(|group| group.selector.get(ROLLOUT_HASH).map_or(group.weight > 0, |hash| stable.contains(hash)))
 }

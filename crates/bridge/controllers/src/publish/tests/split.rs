@@ -455,14 +455,36 @@ fn an_abort_after_a_blue_green_switch_gives_a_first_revision_no_calls() {
 fn a_first_revision_whose_pods_start_after_the_canary_gets_no_calls_until_a_share_has_tried_it() {
     let mut world = World::new(6);
     world.annotate(json!({"split": "rollout/orders"}));
-    world.rollout(1, 2, 0);
+    world.rollout(1, 2, 10);
     world.pods(&[(2, 1)]);
     world.pods(&[(1, 4), (2, 1)]);
+    world.rollout(1, 2, 0);
     world.assert_shares("vm=100");
     world.annotate(json!({"split": "rollout/orders", "traffic": "100%"}));
     world.annotate(json!({"split": "rollout/orders"}));
     world.assert_shares("1=40 vm=60");
     assert_eq!(world.condition(), "Applied0");
+}
+
+#[test]
+fn the_release_that_replaces_a_placeholder_keeps_its_calls() {
+    let mut world = World::new(6);
+    world.annotate(json!({"split": "rollout/orders"}));
+    world.rollout(1, 2, 100);
+    world.pods(&[(2, 4)]);
+    world.rollout(2, 2, 0);
+    world.assert_shares("2=40 vm=60");
+
+    let mut world = World::new(6);
+    for name in ["primary", "canary"] {
+        world.apply_service(name, json!({}), json!({"app": name}));
+    }
+    world.annotate(json!({"split": "httproute/orders"}));
+    world.route(100);
+    world.pods(&[(2, 4)]);
+    world.pods(&[(10, 4), (2, 4)]);
+    world.route(0);
+    world.assert_shares("10=40 vm=60");
 }
 
 #[test]
