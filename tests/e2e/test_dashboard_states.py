@@ -235,12 +235,15 @@ def test_the_next_step_follows_a_move(zoobridge, processes, api, server, registr
         lambda: registry.provide("orders", "10.0.0.1", "a.Orders", root="/prod"),
         lambda: registry.provide("orders", "10.0.0.1", "a.Orders", "&dubbo.tag=blue"),
         lambda: registry.url("a.Orders", "providers", "rest://10.0.0.1:80/a.Orders?application=orders&version=1.0.0"),
-        lambda: registry.url("a.Orders", *route("=> host = 10.0.0.*")),
     ):
         path = only_on_the_machine()
         step_is("completePods")
         registry.client.delete(path)
         step_is("stopOutside")
+    path = registry.url("a.Orders", *route("=> host = 10.0.0.*"))
+    step_is("comparePods")
+    registry.client.delete(path)
+    step_is("stopOutside")
     registry.client.delete(machine[0])
     step_is("moveConsumers")
     registry.client.create(machine[0])

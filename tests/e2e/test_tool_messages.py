@@ -160,7 +160,7 @@ def test_in_a_large_installation_a_canary_does_not_seem_to_have_taken_over(api, 
         api.ready([f"10.{number}.{host // 200}.{host % 200 + 1}" for host in range(800)])
     for name, pod, more in [("stable", "10.244.0.1", {}), ("canary", "10.244.0.2", {"traffic": "20%"})]:
         api.name = name
-        api.service({"dubbo": INTERFACE, "port": "dubbo", **more})
+        api.service({"dubbo": f"{INTERFACE}?warmup=0", "port": "dubbo", **more})
         api.ready([pod])
     share = "1 pod gets 20 % beside 1 other provider"
 

@@ -59,8 +59,10 @@ impl Releases {
     pub(super) fn new(cluster: &mut Cluster) -> Self {
         let (percent, has_machines) =
             cluster.choose(&[(None, false), (Some(100), false), (Some(50), true)]).unwrap();
+        // Without a warm-up, no canary waits for the stable pods, so each share is exact at rest.
+        let interface = "acme.orders?warmup=0";
         let mut annotations = json!({
-            "zoobridge.io/dubbo": "acme.orders", "zoobridge.io/dubbo3": "acme.orders",
+            "zoobridge.io/dubbo": interface, "zoobridge.io/dubbo3": interface,
             "zoobridge.io/split": format!("rollout/{NAME}"),
         });
         if let Some(percent) = percent {

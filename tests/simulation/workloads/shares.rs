@@ -9,6 +9,7 @@
 //!
 //! At rest, the weights give each Service its share, by interface and by application, and no bridge writes.
 //! Its marks add up to that share, and none of its pods warms up ahead of the providers without a mark.
+//! The exception is a pod that waits at weight 0 while those providers are too cold for it.
 
 pub(super) mod registry;
 mod rule_items;
@@ -45,6 +46,8 @@ pub(super) struct Shares {
     unserved: BTreeSet<&'static str>,
     /// Until when the pods at 0 % must wait, if nothing has happened since the last VM left.
     takeover_at: Option<Duration>,
+    /// Whether a pod waits for the other providers to warm up, so that time alone causes a write.
+    has_waiting_pod: bool,
     rule_items: RuleItems,
 }
 
@@ -89,6 +92,8 @@ const STANDBY: &str = "10.9.0.1";
 /// In percentage points. It covers the rounding of three Services beside one VM, and the cap.
 const MAX_ERROR: f64 = 1.5;
 const TAKEOVER_DELAY: Duration = Duration::from_secs(30);
+/// How often the bridge looks for room for a pod that waits.
+const WAITING_STEP: Duration = Duration::from_secs(30);
 /// The length of a parameter that makes a URL long.
 const PADDING_BYTES: usize = 3_200;
 
@@ -166,6 +171,7 @@ impl Shares {
             recent: Default::default(),
             unserved: [PROVIDERS, INSTANCES].into(),
             takeover_at: None,
+            has_waiting_pod: false,
             rule_items: RuleItems::default(),
         };
         shares.note_change(cluster);
@@ -375,6 +381,7 @@ impl Shares {
         for (index, Team { service, percent, pods, .. }) in teams() {
             let share = percentage(&listed, pods);
             let is_right = match percent {
+                Some(_) if listed.iter().any(Listed::is_waiting) => true,
                 Some(_) => (share - self.target(index)).abs() < MAX_ERROR,
                 None => listed.iter().all(|one| !pods.contains(&one.address) || one.weight() == 100.0),
             };
@@ -403,6 +410,15 @@ fn check_marks_and_warm_up(percent: u8, pods: &[&Listed], listed: &[Listed], now
         return Err(format!("the marks for {percent} % add up to {marks}"));
     }
     let base = || listed.iter().filter(|one| !one.is_marked());
+    if pods.iter().any(|pod| pod.is_waiting()) {
+        // What the slowest consumer gave the base at the last step. A further pod would have weight 1 there.
+        let step_ms = now_ms - (WAITING_STEP + PROMPT).as_millis() as i64;
+        let cold: f64 = base().map(|one| (one.weight() * one.warmth(step_ms).powi(2)).floor().max(1.0)).sum();
+        let further = 1.0 + pods.iter().filter(|pod| pod.weight() > 0.0).count() as f64;
+        if base().count() > 0 && 100.0 * further / (cold + further) < f64::from(percent) / 2.0 {
+            return Err(format!("a pod waits, although {percent} % have room for it"));
+        }
+    }
     let full: f64 = base().map(Listed::weight).sum();
     let warm: f64 = base().map(|one| one.weight() * one.warmth(now_ms)).sum();
     match pods.iter().find(|pod| pod.weight() > 0.0 && pod.warmth(now_ms) * full > warm + 0.01 * full) {
@@ -485,6 +501,14 @@ impl Workload for Shares {
             self.except(|_| true, Exception::Expiry);
             self.takeover_at = None;
         }
+        if self.has_waiting_pod && self.is_at_rest(cluster) {
+            self.changed = cluster.now;
+            self.except_two_shares();
+        }
+        self.has_waiting_pod = [PROVIDERS, INSTANCES]
+            .iter()
+            .flat_map(|path| Listed::all_in(path, cluster))
+            .any(|one| one.is_waiting());
         changes().try_for_each(|change| self.check_change(change, cluster))?;
         let was_unmarked = |change: &Change| {
             let before = change.before.as_ref().filter(|_| directory_of(&change.path).is_some());

@@ -53,6 +53,11 @@ impl Listed {
         self.parameters.contains_key("zoobridge.traffic")
     }
 
+    /// Whether it has a part of a share, but no weight yet.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.weight() == 0.0 && self.number("zoobridge.traffic") > Some(0.0)
+    }
+
     pub(crate) fn weight(&self) -> f64 {
         self.number("weight").unwrap_or(100.0)
     }
