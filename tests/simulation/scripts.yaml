@@ -646,6 +646,15 @@
   violation: the shares have not converged
   scenario: {controllers: [shares], is-scripted: true, script: [[10, {user: replace-pods}, 0]]}
 
+# While the canary is written, the stable Service waits and seems to have other weights, so the canary is written again.
+- name: forgets-waiting-sibling
+  violation: is written in a loop
+  scenario:
+    controllers: [shares]
+    is-scripted: true
+    conditions: {has-old-multi: true}
+    script: [[10, {user: {set-share: 1}}, 0]]
+
 # A rule is deleted while it is read back after a lost connection.
 - name: deletes-dirty-rules
   violation: a rule is deleted

@@ -1,6 +1,7 @@
 //! The world: runs replicas, ZooKeeper, Kubernetes and the workloads on one clock, and passes every write to the checks.
 
 mod faults;
+mod rewrites;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -20,6 +21,7 @@ use crate::verdicts::Verdicts;
 use crate::workloads::{self, Workload};
 use crate::zookeeper::{EPOCH_MS, Seen};
 use faults::Faults;
+use rewrites::Rewrites;
 
 struct World {
     cluster: Cluster,
@@ -29,6 +31,7 @@ struct World {
     keeper: KeeperProcess,
     faults: Faults,
     verdicts: Verdicts,
+    rewrites: Rewrites,
     config: Config,
     processes: Vec<Process>,
     /// Decides the order of processes and the disk's delays. How often that happens depends on the bridge, and must not
@@ -143,6 +146,7 @@ impl World {
             leadership: Leadership::default(),
             faults: Faults::new(scenario),
             verdicts: Verdicts::default(),
+            rewrites: Rewrites::default(),
             processes: (0..replicas).map(|_| Process::default()).collect(),
             next_check: Duration::ZERO,
             transactions: 0,
@@ -282,6 +286,7 @@ impl World {
                 tracing::debug!(by = commit.by, exists = change.after.is_some(), "committed {}", change.path);
             }
             leadership.committed(&commit, cluster)?;
+            self.rewrites.committed(&commit, cluster.now)?;
             workloads.iter_mut().try_for_each(|(workload, _)| workload.committed(&commit, cluster))?;
         }
         if self.leadership.takeovers.len() > takeovers {

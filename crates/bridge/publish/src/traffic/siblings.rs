@@ -19,7 +19,7 @@ use super::portions::split;
 use crate::directories::Directories;
 use crate::keep::KeepReason;
 use crate::leaves::{Desired, Provider};
-use crate::ledger::{Draft, Ledger};
+use crate::ledger::{Draft, Ledger, may_still_be_ready};
 use crate::refusal::{Difference, ExportProblem, Refusal};
 use crate::request::Percent;
 
@@ -44,7 +44,7 @@ pub(crate) struct Neighbors {
 /// One Service in one directory.
 #[derive(Debug, Default)]
 pub(super) struct Sibling {
-    /// The leaves of its last plan.
+    /// The leaves of its last plan, and the instances of earlier ones that it keeps.
     planned: BTreeMap<ZnodePath, Provider>,
     /// The leaves that it is about to delete. They no longer count.
     deleting: BTreeSet<ZnodePath>,
@@ -163,7 +163,14 @@ impl Traffic {
                 continue;
             }
             let mut sibling = before.remove(directory).unwrap_or_default();
-            sibling.planned.clear();
+            // A plan that waits has no instances, although they stay. If they counted differently then, each write of
+            // another Service would make this one wait, and so cause the next write.
+            sibling.planned.retain(|path, _| {
+                self.roots.is_instance(path)
+                    && ledger.holder(path).and_then(Owner::service) == Some(key)
+                    && may_still_be_ready(desired, &self.roots, path)
+                    && !failpoints::is_active("forgets-waiting-sibling")
+            });
             for (path, leaf) in desired.leaves_in(directory) {
                 let Some(mut provider) = leaf.provider(path, &self.roots) else { continue };
                 // Ready pods must not make way for one that terminates.
@@ -275,19 +282,22 @@ impl Traffic {
             let paths: Vec<_> = ledger.leaves_in(directory).filter(is_its).collect();
             let mut marks = percent.into_iter().flat_map(|percent| split(percent.marks(), paths.len()));
             let read = |path: &ZnodePath| {
+                let portion = ledger.leaf(path).and_then(|owned| owned.portion);
                 let weighting = if is_split {
                     // Its groups differ, and the stable pods may have no mark.
-                    let portion = ledger.leaf(path).and_then(|owned| owned.portion);
                     portion
                         .zip(seniority)
                         .map(|(portion, seniority)| portion.weighting(seniority))
                         .unwrap_or_default()
                 } else {
-                    Weighting { mark: marks.next(), seniority, ..Weighting::default() }
+                    let known =
+                        percent.and(portion).filter(|_| !failpoints::is_active("forgets-waiting-sibling"));
+                    let weight = known.map(|portion| portion.weight);
+                    Weighting { weight, mark: marks.next(), seniority, ..Weighting::default() }
                 };
                 let known =
                     sibling.planned.get(path).cloned().or_else(|| Provider::read(&self.roots, path, &[]));
-                // A plan that waits has no instances. The other Services must still warm up along with them.
+                // No plan of a new leader may have had the instances yet. The others must still warm up along with them.
                 let ramp = ledger.leaf(path).and_then(|owned| Ramp::new(owned.first_ready_ms, None));
                 known.or_else(|| {
                     Some(Provider { ramp, ..Provider::of_instance(&self.roots, path, weighting)? })
