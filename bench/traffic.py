@@ -149,7 +149,7 @@ def cpu_of_shares(site: LargeInstallation, applications: list[int], percent: int
 
 
 def is_at_zero(site: LargeInstallation, application: int, before: dict[int, int]) -> bool:
-    """Release 0.7 renames pods at 0 %, and later ones delete them."""
+    """The program that is compared may rename pods at 0 % instead of deleting them."""
     reads = {interface: site.client.exists_async(directory(application, interface)) for interface in before}
     stats = {interface: read.get() for interface, read in reads.items()}
     return all(stat.numChildren == VMS or stat.cversion >= before[interface] + 2 * PODS for interface, stat in stats.items())

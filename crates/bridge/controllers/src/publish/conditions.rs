@@ -98,6 +98,10 @@ impl Conditions {
             keys.extend(self.replacements.follow_siblings(planner, store, now));
         }
         self.compare_later(keys, planner);
+        // Its reads would compete with the deletions that take the calls from broken pods.
+        if planner.has_due_decrease() {
+            return None;
+        }
         self.replacements.take_search(now)
     }
 

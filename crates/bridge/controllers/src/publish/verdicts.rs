@@ -9,7 +9,6 @@ use std::time::Duration;
 use kube::Client;
 use zoobridge_io::kubernetes::Store;
 use zoobridge_io::zookeeper::{Pool, Records};
-use zoobridge_model::format::Format;
 use zoobridge_model::owner::Owner;
 use zoobridge_model::problem::reference;
 use zoobridge_model::verdict::{
@@ -70,7 +69,7 @@ const BATCH: usize = 512;
 /// What a plan costs beyond its endpoints, in the same unit.
 const PLAN: usize = 16;
 /// The names of this many leaves are compared in the time in which one endpoint is planned.
-const LEAVES_PER_ENDPOINT: usize = 8;
+const LEAVES_PER_ENDPOINT: usize = 4;
 /// The staged addresses that are looked up for one name, besides those without a running pod.
 const ADDRESSES_PER_NAME: usize = 3;
 
@@ -117,8 +116,7 @@ impl Verdicts {
 
     /// Records the Dubbo offers of a Service. Returns what that has cost.
     fn observe_offers(&mut self, key: &ServiceKey, planner: &Planner, now: Duration) -> usize {
-        let is_dubbo = |path: &ZnodePath| planner.roots().format_of(path) == Some(Format::Dubbo);
-        let leaves = Vec::from_iter(planner.leaves_of(key).filter(is_dubbo));
+        let leaves = planner.urls_of(key);
         self.offers.observe(key, &leaves);
         self.replaced.invalidate(key, now);
         leaves.len() / LEAVES_PER_ENDPOINT

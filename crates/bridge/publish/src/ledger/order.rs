@@ -112,6 +112,11 @@ impl Ledger {
         self.order.decreasing.as_ref() == Some(owner)
     }
 
+    /// Whether an owner is queued for a decrease.
+    pub(crate) fn has_due_decrease(&self) -> bool {
+        self.order.reweightings.first_key_value().is_some_and(|((kind, _), _)| *kind == Reweighting::Decrease)
+    }
+
     /// Whether consumers cannot see all ready endpoints that the last plan of an owner has listed.
     pub(crate) fn lacks_leaves(&self, owner: &Owner) -> bool {
         self.owners.get(owner).is_none_or(|state| !state.missing.is_empty()) || self.has_lost(owner)

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zoobridge_model::compact_path::CompactPath;
+use zoobridge_model::format::Format;
 use zoobridge_model::format::dubbo::weight_rule::is_rule_directory;
 use zoobridge_model::owner::Owner;
 use zoobridge_model::{ServiceKey, SharedZnode, ZnodePath};
@@ -84,6 +85,16 @@ impl Ledger {
     pub(crate) fn leaves_held_by(&self, owner: &Owner) -> impl Iterator<Item = ZnodePath> + use<'_> {
         let leaves = self.owners.get(owner).into_iter().flat_map(|state| &state.leaves);
         leaves.filter(|path| self.owned(*path).is_some()).map(CompactPath::expand)
+    }
+
+    /// The leaves that a Service has in the directories of one format. The others cost no lookup.
+    pub(crate) fn leaves_in_format(&self, key: &ServiceKey, format: Format) -> Vec<ZnodePath> {
+        let leaves =
+            self.owners.get(&Owner::Service(key.clone())).into_iter().flat_map(|state| &state.leaves);
+        let leaves = Vec::from_iter(leaves);
+        let by_directory = leaves.chunk_by(|one, other| one.directory() == other.directory());
+        let of_format = by_directory.filter(|all| self.roots.format_of(&all[0].expand()) == Some(format));
+        of_format.flatten().filter(|path| self.owned(**path).is_some()).map(|path| path.expand()).collect()
     }
 
     /// The bridge's leaves in a directory that no other Service holds, sorted.

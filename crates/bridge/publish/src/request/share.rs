@@ -81,9 +81,10 @@ pub(super) fn value_of<'s>(annotation: &str, service: &'s Service, rules: &Rules
 /// Whether a Service has an unknown annotation with a name like this one.
 pub(super) fn is_misspelled(annotation: &str, service: &Service, rules: &Rules) -> bool {
     service.annotations.keys().any(|name| {
-        let is_similar = name.to_lowercase().contains(annotation)
-            || name.split(['-', '.']).chain([&**name]).any(|word| nearest(word, [annotation]).is_some());
-        is_similar && !is_known(name, rules)
+        let mut words = name.split(['-', '.']).chain([&**name]);
+        !is_known(name, rules)
+            && (name.to_lowercase().contains(annotation)
+                || words.any(|word| nearest(word, [annotation]).is_some()))
     })
 }
 

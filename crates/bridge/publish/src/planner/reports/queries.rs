@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use zoobridge_model::format::Format;
 use zoobridge_model::guard::Hold;
 use zoobridge_model::owner::Owner;
 use zoobridge_model::rules::Rules;
@@ -99,6 +100,16 @@ impl Planner {
     /// The leaves that a Service has in ZooKeeper.
     pub fn leaves_of(&self, key: &ServiceKey) -> impl Iterator<Item = ZnodePath> {
         self.ledger.leaves_of(key)
+    }
+
+    /// Those of them that are Dubbo's URLs.
+    pub fn urls_of(&self, key: &ServiceKey) -> Vec<ZnodePath> {
+        self.ledger.leaves_in_format(key, Format::Dubbo)
+    }
+
+    /// Whether a Service waits for the plan that lowers its share.
+    pub fn has_due_decrease(&self) -> bool {
+        self.ledger.has_due_decrease()
     }
 
     /// All Services that are published or refused, sorted by key.
