@@ -158,6 +158,7 @@ def test_a_manifest_is_copied_only_when_it_can_be_applied(shop: Shop) -> None:
         ({"namespace": "Shop"}, "Enter the namespace"),
         ({"image": 'a"b: c'}, "Enter the image"),
         ({"address": "nacos://zk1"}, "Its address cannot be extended"),
+        ({"address": "zookeeper://zk1:2181?group=d"}, "/d"),
         ({"address": "zookeeper://shop:SECRET@zk1:2181"}, "is not sent"),
     ]:
         fill(**mistake)

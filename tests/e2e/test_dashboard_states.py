@@ -2,6 +2,7 @@
 
 import json
 import re
+import time
 from urllib.parse import quote_plus
 
 import pytest
@@ -296,7 +297,15 @@ def test_a_share_is_shown_and_is_no_problem(zoobridge, processes, api, server, r
         assert "default/orders: 1 pod gets 20 % beside 1 other provider" in run(
             zoobridge, "explain", name, "--server", server.address
         )
+        assert "Raise the share to 100% first" in run(zoobridge, "explain", "orders", "--server", server.address, "--registered")
+        cold = registry.provide("orders", "10.0.0.2", name, f"&timestamp={int(1_000 * time.time())}")
+        registry.client.delete(machine)
+        machine = cold
+        share_is(0, "awaitWarmUp")
     registry.client.delete(machine)
+    if form == "spring":
+        step = lambda: dashboard.get("details", kind="application", name="orders")["nextStep"]  # noqa: E731
+        eventually("the pod waits", lambda: step() == "awaitTakeover")
     share_is(100, "removeShare")
 
 

@@ -14,9 +14,10 @@ function facts(ensemble) {
   if (sessions) {
     const connected = sessions.filter((session) => session.connected).length;
     const took = lag.p99Ms === null ? "" : `; 99% of ${some(lag.changes, "change")} took up to ${time(lag.p99Ms)}`;
+    const isUnknown = apiUnavailable || connected < sessions.length;
     all.push(
       fact("Published", `${some(services, "Service")}, ${some(znodes, "znode")}`),
-      fact("Missing in ZooKeeper", apiUnavailable ? "unknown" : some(missing, "endpoint"), apiUnavailable || missing > 0),
+      fact("Missing in ZooKeeper", isUnknown ? "unknown" : some(missing, "endpoint"), isUnknown || missing > 0),
       fact("Lag", (lag.waitingMs === null ? "nothing pending" : `a change pending for ${time(lag.waitingMs)}`) + took),
       fact("ZooKeeper sessions", `${connected} of ${sessions.length} connected`, connected < sessions.length),
     );

@@ -22,6 +22,8 @@ pub(crate) struct Cluster {
     pub(crate) services: Objects<Service>,
     pub(crate) slices: Objects<Slice>,
     pub(crate) warnings: Objects<Warning>,
+    /// Whether Kubernetes is too old for the usual `preStop` hook of a manifest.
+    pub(crate) lacks_sleep_action: bool,
 }
 
 /// The objects of one kind, by `namespace/name`.

@@ -10,6 +10,7 @@ use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt};
 use zoobridge_io::kubernetes::api_error::said;
+use zoobridge_io::kubernetes::version::has_sleep_action;
 use zoobridge_io::kubernetes::watch::WATCH_SECONDS;
 
 use crate::cluster::{Cluster, Objects, Pod, Service, Slice, Warning};
@@ -48,11 +49,25 @@ pub(crate) async fn read(dashboard: &Dashboard, mode: Mode) {
     let warnings =
         Kind { group: "", name: EVENT, decode: Warning::decode, objects: |cluster| &mut cluster.warnings };
     tokio::join!(
+        read_version(dashboard, client, mode),
         warnings.read(dashboard, client, mode),
         pods.read(dashboard, client, mode),
         services.read(dashboard, client, mode),
         slices.read(dashboard, client, mode)
     );
+}
+
+/// Only the pages need it, since `manifest` has an option.
+async fn read_version(dashboard: &Dashboard, client: &Client, mode: Mode) {
+    if mode == Mode::Once {
+        return;
+    }
+    loop {
+        if let Ok(has_sleep_action) = has_sleep_action(client).await {
+            dashboard.model_mut().cluster.lacks_sleep_action = !has_sleep_action;
+        }
+        tokio::time::sleep(MAX_DELAY).await;
+    }
 }
 
 impl<T> Kind<T> {

@@ -280,12 +280,9 @@ pub(crate) enum Message {
     NoServices(String),
 
     // Calls that cannot be seen.
-    #[error("What the published pods of {0} call is unknown, because they do not register as consumers.")]
+    #[error("What the published pods of {0} call is unknown, because they are not registered as consumers.")]
     UnknownCallees(Text),
-    #[error(
-        "The published pods of {0} may also call it. Pods that use a staging root or annotations do not register as \
-         consumers."
-    )]
+    #[error("The published pods of {0} may also call it. Those pods are not registered as consumers.")]
     UnknownCallers(Text),
     #[error("Only consumers of Dubbo interfaces register, so callers that use another format are unknown.")]
     CallersOfOtherFormats,

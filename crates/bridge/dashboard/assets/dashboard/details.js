@@ -88,7 +88,7 @@ function canStop({ canStop: replacement, counts, nextStep }) {
     cell(Object.entries({ version, group, "dubbo.tag": tag, protocol }).filter(([, value]) => value).map((pair) => pair.join("=")).join(" ")),
   ];
   const sentences = [translated(reason), ...imports.map((name) => t("The import {0} lacks pods.", name))];
-  if (answer === "yes" && nextStep === "raiseShare") sentences.push(t("Raise the share to 100% first, or the pods get all calls at once."));
+  if (answer === "yes" && ["raiseShare", "awaitWarmUp"].includes(nextStep)) sentences.push(t("Raise the share to 100% first, or the pods get all calls at once."));
   return card("can-stop", t("Can I stop the VMs?"), badge(ANSWERS[answer][0], t(ANSWERS[answer][1])), counts.published && missing.length && table("can-stop", [], missing, 8, cells), notes(sentences));
 }
 

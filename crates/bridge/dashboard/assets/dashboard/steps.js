@@ -1,6 +1,7 @@
 // The sentence for each next step. `next_step.rs` decides which applies.
 export const STEPS = {
   unknown: "Unknown, because some registrations or locations cannot be read.",
+  awaitTakeover: "Its other providers have left, and its pods at 0 % take over within 30 s. To end the wait, raise `zoobridge.io/traffic`. If it lasts longer, read the Warnings below.",
   fixPods: "Some pods are not published. Unless they are still starting, fix the cause that the Warnings and the providers below name.",
   fixProblems: "Solve the problems below before you move anything.",
   fixShare: "Its `zoobridge.io/traffic` is invalid, so the share stays as it was. Set a whole percentage, such as `5%`.",
@@ -12,6 +13,7 @@ export const STEPS = {
   checkPersistent: "The providers that register themselves have persistent znodes. Check whether they still run, and delete the znodes of those that do not.",
   completePods: "Keep the other providers running: some callers would find nobody without them. Give the pods what is listed below.",
   raiseToStep: "Its share is too small for one pod, so none is listed. Raise `zoobridge.io/traffic` to the smallest step, which the Warning below names.",
+  awaitWarmUp: "Its pods have weight 0 while the other providers warm up. Wait until they get calls before you raise the share.",
   raiseShare: "Check that its pods handle their share of the calls, and then raise `zoobridge.io/traffic` in its manifest. Keep the other providers running.",
   comparePods: "Keep the other providers running. The registry does not show whether the pods offer all that they do, so compare that yourself before you stop them.",
   stopOldPods: "The published pods offer all that the old ones do. Check that they get calls for each name, and then scale the old pods, which register themselves, to zero.",

@@ -153,6 +153,7 @@ impl<'m> View<'m> {
                 .filter(|name| is_label(name)),
             image: entered(&fields.image).filter(|image| is_image(image)),
             address: entered(&fields.address),
+            is_old_kubernetes: self.cluster.lacks_sleep_action,
             kept_split: self
                 .releases(services)
                 .iter()
@@ -175,7 +176,7 @@ impl<'m> View<'m> {
         let Manifest { notes, objects, values } = match self.manifest_of(&to_move, &options) {
             Ok(manifest) => manifest,
             // The user may still be typing it.
-            Err(obstacle @ Obstacle::Address(_)) if options.address.is_some() => {
+            Err(obstacle @ (Obstacle::Address(_) | Obstacle::OtherRoot(..))) if options.address.is_some() => {
                 return Some(ManifestCard { gaps: vec![obstacle.text()], ..card });
             }
             Err(obstacle) => return Some(ManifestCard { obstacle: Some(obstacle.text()), ..card }),
@@ -278,6 +279,7 @@ fn command(application: &str, options: &ManifestOptions) -> String {
     if options.is_outside {
         words.push("--outside".to_owned());
     }
+    words.extend(options.is_old_kubernetes.then(|| "--old-kubernetes".to_owned()));
     words.extend(options.is_rollout.then(|| "--rollout".to_owned()));
     words.extend(application.starts_with('-').then(|| "--".to_owned()));
     words.push(application.to_owned());

@@ -3,6 +3,7 @@
 //! | State | Step |
 //! |---|---|
 //! | The registry is not current | `Unknown` |
+//! | It has no provider, and ready pods at 0 % | `AwaitTakeover` |
 //! | A pod that asks to be published is not | `FixPods` |
 //! | One of its names has a problem | `FixProblems` |
 //! | Providers or their locations are unknown | `Unknown` |
@@ -16,6 +17,7 @@
 //! | their znodes are all persistent, and the share is not below 100 % | `CheckPersistent` |
 //! | they offer something that the pods do not | `CompletePods` |
 //! | the share is too small for one pod | `RaiseToStep` |
+//! | its pods wait at weight 0 | `AwaitWarmUp` |
 //! | the share is below 100 % | `RaiseShare` |
 //! | it is unknown whether they offer more than the pods | `ComparePods` |
 //! | some of them are pods | `StopOldPods` |
@@ -38,6 +40,8 @@ use super::{Answer, Counts};
 pub enum NextStep {
     /// The facts that would decide it are missing.
     Unknown,
+    /// Wait for its pods to take over, or raise the share.
+    AwaitTakeover,
     /// Find out why some of its pods are not published.
     FixPods,
     /// Solve the problems of the names that it provides.
@@ -60,6 +64,8 @@ pub enum NextStep {
     CompletePods,
     /// Raise the share to the smallest one that lists a pod.
     RaiseToStep,
+    /// Wait until the other providers are warm enough for its pods to get calls.
+    AwaitWarmUp,
     /// Give its pods a larger share of the calls.
     RaiseShare,
     /// Check by other means that the pods offer all that the other providers do.
@@ -82,6 +88,8 @@ pub enum NextStep {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Standing {
     pub(super) is_stale: bool,
+    /// Whether one of its Services is at 0 % and has ready pods.
+    pub(super) has_standby_pods: bool,
     pub(super) has_unpublished_pods: bool,
     pub(super) has_problems: bool,
     /// Whether it may have names that cannot be read.
@@ -110,6 +118,8 @@ pub(super) enum ShareState {
     Alone,
     /// It is above 0 %, and lists no pod.
     TooSmall,
+    /// It is above 0 %, and its pods have weight 0.
+    Waiting,
     Partial,
     Full,
     Invalid,
@@ -127,6 +137,8 @@ pub(super) fn next_step(standing: &Standing) -> NextStep {
     let Standing { providers, .. } = standing;
     if standing.is_stale {
         NextStep::Unknown
+    } else if standing.has_standby_pods && providers.total() == 0 && !standing.hides_names {
+        NextStep::AwaitTakeover
     } else if standing.has_unpublished_pods {
         NextStep::FixPods
     } else if standing.has_problems {
@@ -165,6 +177,7 @@ fn during_the_move(standing: &Standing) -> NextStep {
         }
         (_, Some(Answer::No)) => NextStep::CompletePods,
         (ShareState::TooSmall, _) => NextStep::RaiseToStep,
+        (ShareState::Waiting, _) => NextStep::AwaitWarmUp,
         (ShareState::Partial, _) => NextStep::RaiseShare,
         (_, Some(Answer::Unknown)) => NextStep::ComparePods,
         _ if standing.providers.self_registered > 0 => NextStep::StopOldPods,
@@ -177,6 +190,7 @@ fn after_the_move(standing: &Standing) -> NextStep {
     let is_unregistered = providers.total() + consumers.total() == 0;
     match standing.share {
         _ if standing.hides_providers => NextStep::Unknown,
+        ShareState::Waiting => NextStep::AwaitWarmUp,
         ShareState::TooSmall | ShareState::Partial | ShareState::Full => NextStep::JudgeCanary,
         ShareState::Alone => NextStep::RemoveShare,
         _ if consumers.outside > 0 => NextStep::MoveConsumers,
@@ -206,6 +220,13 @@ mod tests {
         let somewhere = Counts { unknown: 1, ..Counts::default() };
         for (standing, step) in [
             (Standing { is_stale: true, has_unpublished_pods: true, ..vms }, NextStep::Unknown),
+            (
+                Standing { has_standby_pods: true, has_unpublished_pods: true, ..hosts(0, 0, 0) },
+                NextStep::AwaitTakeover,
+            ),
+            (Standing { has_standby_pods: true, has_unpublished_pods: true, ..vms }, NextStep::FixPods),
+            (Standing { share: ShareState::Waiting, ..beside_vms }, NextStep::AwaitWarmUp),
+            (Standing { share: ShareState::Waiting, ..moved }, NextStep::AwaitWarmUp),
             (Standing { has_unpublished_pods: true, has_problems: true, ..vms }, NextStep::FixPods),
             (Standing { has_problems: true, hides_names: true, ..vms }, NextStep::FixProblems),
             (Standing { hides_names: true, ..vms }, NextStep::Unknown),

@@ -151,6 +151,12 @@ impl<'m> View<'m> {
         self.cluster.services.all.get(service).is_some_and(|service| service.has_invalid_share)
     }
 
+    /// Whether a Service is at 0 %, and has ready pods that could take over.
+    pub(super) fn has_standby_pods(&self, key: &str) -> bool {
+        self.cluster.services.all.get(key).is_some_and(|one| one.share == Some(0) && one.refusal.is_none())
+            && self.endpoints(key, false).into_values().any(|is_ready| is_ready)
+    }
+
     /// Whether ready pods of a Service may have no znode on purpose, beside these processes: at 0 %, in a revision
     /// without a weight, or at a step of Spring Cloud, which lists only some pods.
     pub(super) fn omits_pods(&self, service: &str, others: &[&Process]) -> bool {

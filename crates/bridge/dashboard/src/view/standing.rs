@@ -95,6 +95,7 @@ impl<'m> View<'m> {
         };
         Standing {
             is_stale: !self.is_current() || self.cluster.is_stale(),
+            has_standby_pods: services.iter().any(|service| self.has_standby_pods(service)),
             has_unpublished_pods: unregistered.any(|row| !row.pod.as_ref().is_some_and(is_terminating))
                 || details.problems.iter().any(|problem| problem.kind == Kind::Service),
             has_problems: details
@@ -135,6 +136,8 @@ fn share_state(Share { listed, standby, .. }: &Share) -> ShareState {
         ShareState::Full
     } else if *standby && listed.requested > 0.0 {
         ShareState::TooSmall
+    } else if listed.percent == 0.0 && listed.requested > 0.0 {
+        ShareState::Waiting
     } else {
         ShareState::Partial
     }

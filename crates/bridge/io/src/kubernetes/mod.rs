@@ -25,6 +25,7 @@ pub mod service_conditions;
 mod sources;
 pub mod store;
 mod store_view;
+pub mod version;
 pub mod watch;
 
 pub use metrics::{WatchMetrics, Watched};

@@ -35,13 +35,9 @@ pub(super) struct ClusterObjects {
     workloads: BTreeMap<&'static str, Result<BTreeMap<ServiceKey, DynamicObject>, String>>,
 }
 
-/// Whether a hook can be the `sleep` action, which is enabled from Kubernetes 1.30 on.
 pub(super) async fn has_sleep_action(client: &Client) -> anyhow::Result<bool> {
-    let version = client.apiserver_version().await.map_err(|error| refused(&error));
-    let version = version.context("cannot read the version of Kubernetes")?;
-    // Providers append to it, as in `29+`.
-    let minor = version.minor.trim_end_matches('+').parse::<u32>();
-    Ok(minor.is_ok_and(|minor| minor >= 30))
+    let answer = zoobridge_io::kubernetes::version::has_sleep_action(client).await;
+    answer.map_err(|error| refused(&error)).context("cannot read the version of Kubernetes")
 }
 
 impl ClusterObjects {

@@ -103,7 +103,7 @@ pub(crate) fn details(details: &Details) -> io::Result<()> {
         let service = share.service.as_ref().map(|service| format!("{service}: ")).unwrap_or_default();
         facts.push(("share", format!("{service}{} for {}", share.listed, join(share.names.iter()))));
     }
-    facts.extend(details.can_stop.iter().flat_map(|replacement| can_stop(replacement, details.counts)));
+    facts.extend(details.can_stop.iter().flat_map(|replacement| can_stop(replacement, details)));
     facts.extend(details.calls.hosts.iter().map(|host| ("caller", consumer(host))));
     facts.extend(details.consumers.iter().map(|host| ("consumer", consumer(host))));
     for provider in &details.providers {
@@ -129,15 +129,20 @@ pub(crate) fn details(details: &Details) -> io::Result<()> {
 }
 
 /// The lines that say whether the providers that register themselves may stop.
-fn can_stop(replacement: &Replacement, counts: Counts) -> Vec<(&'static str, String)> {
+fn can_stop(replacement: &Replacement, details: &Details) -> Vec<(&'static str, String)> {
     let answer = match replacement.answer {
         Answer::Yes => "Yes",
         Answer::No => "No",
         Answer::Unknown => "Unknown",
     };
     let mut facts = vec![("can stop VMs", format!("{answer}. {}", replacement.reason))];
+    if replacement.answer == Answer::Yes
+        && details.shares.iter().any(|share| share.listed.requested.round() < 100.0)
+    {
+        facts.push(("note", "Raise the share to 100% first, or the pods get all calls at once.".to_owned()));
+    }
     // Before the first pod is published, this would repeat all names.
-    let missing = replacement.missing.iter().filter(|_| counts.published > 0);
+    let missing = replacement.missing.iter().filter(|_| details.counts.published > 0);
     facts.extend(missing.map(|offer| ("only on VMs", format!("{offer} in {}", offer.directory))));
     facts.extend(replacement.imports.iter().map(|import| ("refused by", format!("the import {import}"))));
     facts
