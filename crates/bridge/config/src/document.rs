@@ -58,6 +58,12 @@ impl Document {
             Ok(Spanned { value: Content::Scalar(Value::Null), .. }) => Err(ValidationError::of_all(
                 "the file is empty or has only comments; it needs `zookeeper` and `rules`",
             )),
+            // UTF-16 without a byte order mark is one long value, which a type error would print.
+            Ok(Spanned { value: Content::Scalar(Value::String(all)), .. })
+                if all.contains(text::UNREADABLE) =>
+            {
+                Err(ValidationError::of_all("the file contains invalid UTF-8; save it as UTF-8"))
+            }
             Ok(root) => {
                 let mut root = Node::from(root);
                 let mut errors = Vec::new();

@@ -313,19 +313,16 @@ impl Config {
         errors.extend(self.leader_election.check());
         errors.extend(self.check_lease());
         errors.extend(self.check_patterns());
-        errors.extend(self.check_annotations(false));
+        errors.extend(self.check_annotations());
         errors
     }
 
-    /// Annotations in rules that no Service can use. `only_warns` selects those that cause only a warning, instead of
-    /// those that are errors.
-    fn check_annotations(&self, only_warns: bool) -> impl Iterator<Item = ConfigError> {
+    /// Annotations in rules that no Service can use.
+    fn check_annotations(&self) -> impl Iterator<Item = ConfigError> {
         // The annotations of an invalid format would all be reported as unknown.
         let has_formats = self.paths.custom.iter().all(|custom| custom.format().is_ok());
-        let mistakes = invalid_annotations(&self.rules)
-            .into_iter()
-            .filter(move |invalid| has_formats && invalid.only_warns == only_warns);
-        mistakes.map(|InvalidRuleAnnotation { rule, annotation, reason, .. }| {
+        let mistakes = invalid_annotations(&self.rules).into_iter().filter(move |_| has_formats);
+        mistakes.map(|InvalidRuleAnnotation { rule, annotation, reason }| {
             let key = format!("rules[{rule}].annotations.{annotation}");
             let template = self.rules.list[rule].annotations.get(&annotation);
             let value = template.map_or("", |template| template.text()).to_owned();

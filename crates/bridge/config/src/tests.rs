@@ -436,3 +436,18 @@ fn files_as_people_type_them_get_advice() {
     let names = "rules: [{formats: [curator], names: ['订单 服务', 'a[,]b', '{label:team}.*']}]";
     Config::parse_checked(&format!("zookeeper: {{connect: zk}}\n{names}")).unwrap();
 }
+
+#[test]
+fn an_annotation_that_no_service_could_use_is_an_error() {
+    let rule = "{formats: [dubbo], names: ['*'], annotations: {dubbo-parameters: weight=heavy}}";
+    let error = Config::parse(&format!("{{zookeeper: {{connect: zk}}, rules: [{rule}]}}")).unwrap_err();
+    assert!(error.to_string().contains("rules[0].annotations.dubbo-parameters"), "{error}");
+}
+
+#[test]
+fn utf_16_without_a_mark_is_refused_and_not_printed() {
+    let bytes =
+        Vec::from_iter("zookeeper: {connect: zk}\nrules: []".encode_utf16().flat_map(u16::to_le_bytes));
+    let error = Config::parse(&text::unicode(&bytes)).unwrap_err().to_string();
+    assert_eq!(error, "the file contains invalid UTF-8; save it as UTF-8");
+}

@@ -38,8 +38,8 @@ const LABEL_VALUE: Alphabet = Alphabet {
 impl Config {
     /// Finds the parts that have no effect, or not the intended one.
     pub(super) fn warnings(&self) -> Vec<ConfigError> {
-        let mut warnings: Vec<_> = self.check_annotations(true).collect();
-        warnings.extend(never_matching("trustedNamespaces", &self.trusted_namespaces, &LABEL));
+        let mut warnings =
+            Vec::from_iter(never_matching("trustedNamespaces", &self.trusted_namespaces, &LABEL));
         for (index, rule) in self.written_rules().iter().enumerate() {
             warnings.extend(patterns(rule, &format!("rules[{index}]")));
             warnings

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zoobridge_model::format::{BadValue, DubboError};
+use zoobridge_model::format::BadValue;
 use zoobridge_model::rules::{Rule, Rules};
 use zoobridge_model::{Service, Texts, ViewName};
 
@@ -18,9 +18,6 @@ pub struct InvalidRuleAnnotation {
     pub annotation: String,
     /// What is wrong with it.
     pub reason: String,
-    /// Whether a bridge starts despite it. A configuration that the previous release runs must not stop an upgrade;
-    /// `config check` rejects it.
-    pub only_warns: bool,
 }
 
 /// All annotations that are invalid even for a Service with short names.
@@ -28,28 +25,21 @@ pub struct InvalidRuleAnnotation {
 pub fn invalid_annotations(rules: &Rules) -> Vec<InvalidRuleAnnotation> {
     let of_rule = |(rule, one): (usize, &Rule)| {
         let alone = Rules::from(vec![one.for_everybody()]).with_custom_formats(rules.custom_formats());
-        let errors_with = |annotations| {
-            let service = Service { annotations, ..one.sample() };
-            validation_errors(one, publications(&service, &alone).refusals)
-        };
-        let asked_by_itself = errors_with(Texts::default());
-        let to_error = |(annotation, (reason, is_tolerated))| {
-            let only_warns = is_tolerated || !asked_by_itself.contains_key(&annotation);
-            InvalidRuleAnnotation { rule, annotation, reason, only_warns }
-        };
-        errors_with(requesting_annotations(one)).into_iter().map(to_error).collect::<Vec<_>>()
+        let service = Service { annotations: requesting_annotations(one), ..one.sample() };
+        let errors = validation_errors(one, publications(&service, &alone).refusals);
+        errors.into_iter().map(move |(annotation, reason)| InvalidRuleAnnotation { rule, annotation, reason })
     };
     rules.list.iter().enumerate().flat_map(of_rule).collect()
 }
 
-/// The validation errors in a rule's own annotations, each with its reason and whether it only warns.
-fn validation_errors(rule: &Rule, refusals: Vec<Refusal>) -> BTreeMap<String, (String, bool)> {
+/// The validation errors in a rule's own annotations, each with its reason.
+fn validation_errors(rule: &Rule, refusals: Vec<Refusal>) -> BTreeMap<String, String> {
     let mut errors = BTreeMap::new();
     for refusal in refusals {
         let Some(annotation) = refusal.annotation().filter(|name| rule.annotations.contains_key(name)) else {
             continue;
         };
-        let (reason, is_tolerated) = match refusal {
+        let reason = match refusal {
             // The Service may have the format's annotation, or the label.
             Refusal::BadAnnotation {
                 reason: BadValue::Alone(_) | BadValue::EmptyView(_) | BadValue::NoLabel(_),
@@ -57,31 +47,17 @@ fn validation_errors(rule: &Rule, refusals: Vec<Refusal>) -> BTreeMap<String, (S
             } => {
                 continue;
             }
-            Refusal::BadAnnotation { reason, .. } => (reason.to_string(), is_tolerated(&reason)),
-            Refusal::UnknownAnnotation { hint, .. } => (format!("is not a known annotation; {hint}"), false),
-            refusal @ Refusal::TooManyViews { .. } => (refusal.to_string(), false),
+            Refusal::BadAnnotation { reason, .. } => reason.to_string(),
+            Refusal::UnknownAnnotation { hint, .. } => format!("is not a known annotation; {hint}"),
+            refusal @ Refusal::TooManyViews { .. } => refusal.to_string(),
             Refusal::NotGranted { viewed, .. } if !rule.formats.contains(&viewed.format) => {
-                (format!("is for {}, which is not in the rule's formats", viewed.format), false)
+                format!("is for {}, which is not in the rule's formats", viewed.format)
             }
             _ => continue,
         };
-        errors.entry(annotation).or_insert((reason, is_tolerated));
+        errors.entry(annotation).or_insert(reason);
     }
     errors
-}
-
-/// Whether this invalid value causes only a warning.
-fn is_tolerated(reason: &BadValue) -> bool {
-    matches!(
-        reason,
-        BadValue::Flag(_)
-            | BadValue::List(_)
-            | BadValue::Dot(_)
-            | BadValue::NoPort
-            | BadValue::Unparsable(_)
-            | BadValue::Interfaces(_)
-            | BadValue::Dubbo(DubboError::Number { .. } | DubboError::Entry { .. })
-    )
 }
 
 /// Annotations with which a Service asks for every format of the rule. With them the options are checked too, even if
