@@ -50,13 +50,13 @@ ONE: dict[float, str] = {1: "green", 2: "red"}
 
 
 def not_served() -> str:
-    """2 for each outage, 1 for each warning, or else one series with 0. A bridge of release 0.6 only has the count."""
+    """2 for each outage, 1 for each warning, or else one series with 0."""
 
     def with_impact(impact: str) -> str:
         series = f'zoobridge_service_not_served{{{INSTALLATION}, impact="{impact}"}}'
         return f"group by (service_namespace, service_name, cause) ({series} > 0)"
 
-    failing = f"2 * {with_impact('outage')} or {with_impact('warning')} or on () 2 * group(zoobridge_unserved_services{{}} > 0)"
+    failing = f"2 * {with_impact('outage')} or {with_impact('warning')}"
     named = f'label_join({failing}, "service", "/", "service_namespace", "service_name")'
     none = 'label_replace(sum(zoobridge_unserved_services{}), "service", "None", "service", "")'
     return f'label_replace({named}, "service", "Unnamed Services", "service", "/") or on () {none}'
