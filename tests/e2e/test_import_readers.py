@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import os
 import re
 import shlex
 import shutil
@@ -163,6 +164,9 @@ def test_service_survives_a_move_of_the_bridge_and_a_takeover(cluster, processes
     role = json.loads(kubectl("get", "clusterrole/zoobridge", "--output=json"))
     assert role["rules"].pop()["resources"] == ["leases"]
     kubectl("replace", "-f", "-", stdin=json.dumps(role))
+    doctor = (zoobridge(), "doctor", "--config", billing.config)
+    environment = {**os.environ, "KUBECONFIG": str(billing.kubeconfig)}
+    eventually("doctor warns", lambda: re.search("^warning .*cannot adopt", attempt(*doctor, env=environment).stdout, re.MULTILINE))
     installed = (billing.config.read_text(), billing.kubeconfig)
     terminal = (
         installed[0].replace("leaderElection: {namespace: test}", "leaderElection: {namespace: default}"),

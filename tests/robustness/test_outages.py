@@ -191,6 +191,24 @@ def test_keeper_renews_although_it_may_not_record_the_outage(processes, api, ser
 
 
 @LONG
+def test_keeper_clears_an_outage_that_a_leader_has_outlasted(processes, api, server):
+    published = Published(processes, api, server)
+    published.start_keeper()
+    processes.end("bridge")
+    outage = eventually("the keeper renews", published.outage)
+    published.start_bridge()
+    published.publish(3)
+    eventually("the leader clears the outage", lambda: not published.outage())
+    processes.end("keeper")
+    published.client.add_auth("digest", "bridge:secret")
+    published.client.set(FENCE, outage)
+    published.start_keeper(f"--hold-for={2 * SESSION_SECONDS}s")
+    eventually("the keeper clears the outage", lambda: not published.outage())
+    published.crash()
+    published.outlasts_the_session_timeout()
+
+
+@LONG
 def test_uninstall_beside_a_keeper_that_renews(processes, api, server):
     published = Published(processes, api, server)
     published.start_keeper()

@@ -1,6 +1,7 @@
 //! PEM: sections of base64 between lines that name them (RFC 7468), with arbitrary text around them.
 //!
 //! A section that cannot be parsed is always an error. Skipping it would silently drop a CA or another certificate.
+//! The parser of `rustls-pki-types` skips the kinds that it does not know, such as encrypted keys, and names no line.
 
 use base64::Engine;
 use base64::alphabet::STANDARD;

@@ -1,4 +1,6 @@
 //! Finds the proxy for an address in the environment, by the rules of Go, which kubectl follows.
+//!
+//! kube reads NO_PROXY only for a kubeconfig, not in a pod, and fails on entries that kubectl accepts, such as an empty one.
 
 use std::net::IpAddr;
 

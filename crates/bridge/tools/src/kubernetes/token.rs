@@ -1,4 +1,6 @@
 //! A bearer token in a file that is renewed before the token expires.
+//!
+//! kube's own reader keeps the line break at the end of the file, and then fails to build the header.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
