@@ -288,6 +288,8 @@ def test_a_share_is_shown_and_is_no_problem(zoobridge, processes, api, server, r
     dashboard = start_bridge(zoobridge, processes, server, rules=[{"formats": [form], "names": ["*"], "shared": True}])
     dashboard.has_problems({})
     share_is(0, "raiseShare")
+    # Pods wait only for a provider that the bridge has seen.
+    eventually("the share is applied", lambda: "Applied0" in str(api.request("GET", "api/v1/namespaces/default/services/orders")))
     assert [row["pod"] for row in dashboard.name(name)["providers"] if row["standby"]] == ["default/orders-1"]
     if form == "dubbo":
         api.service(request | {"traffic": "20%"})
