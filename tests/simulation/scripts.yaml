@@ -638,7 +638,7 @@
 
 # Without a provider that has no share, all shares grow until they add up to 100 %.
 - name: scales-shares-up
-  violation: the shares have not converged
+  violation: above its share
   scenario: {controllers: [shares], is-scripted: true, script: [[10, {user: {set-share: 0}}, 0]]}
 
 # A canary keeps its weights when the stable Service is scaled.

@@ -57,6 +57,11 @@ pub(super) trait Workload {
     /// Checks that no change is overdue. It is called periodically while the bridge must be healthy.
     fn converged(&self, cluster: &Cluster) -> Checked;
 
+    /// Whether the passing of time alone may still cause a write.
+    fn may_await_write(&self) -> bool {
+        false
+    }
+
     /// The providers that callers miss even after convergence.
     fn missing(&self, _cluster: &Cluster) -> Vec<Missing> {
         Vec::new()

@@ -392,8 +392,9 @@ impl Shares {
             }
             let own = Vec::from_iter(listed.iter().filter(|one| pods.contains(&one.address)));
             if let Some(percent) = percent.filter(|_| !own.is_empty()) {
-                check_marks_and_warm_up(percent, &own, &listed, now_ms(cluster))
-                    .map_err(|error| format!("{service} in {directory}: {error}"))?;
+                check_marks_and_warm_up(percent, &own, &listed, now_ms(cluster)).map_err(|error| {
+                    format!("the shares have not converged: {service} in {directory}: {error}")
+                })?;
             }
         }
         Ok(())
@@ -525,6 +526,10 @@ impl Workload for Shares {
             self.check_ceilings(directory, &listed, cluster)?;
         }
         Ok(())
+    }
+
+    fn may_await_write(&self) -> bool {
+        self.has_waiting_pod
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {
