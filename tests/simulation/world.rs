@@ -70,7 +70,7 @@ const RANDOM_FAULTS: Duration = Duration::from_secs(110);
 const CHANGES: Duration = Duration::from_secs(20);
 /// The time in which all grace periods end, apart from that of a verdict. No writes may follow them.
 const REST: Duration = Duration::from_secs(45);
-/// By then Dubbo's default warm-up has ended, and the minute that an Event names for it. A pod with weight 0 keeps that.
+/// By then Dubbo's default warm-up has ended, and the minute that an Event names for it.
 const PROVIDERS_WARM: Duration = Duration::from_secs(11 * 60);
 const QUIET: Duration = Duration::from_secs(40);
 
@@ -171,12 +171,10 @@ impl World {
         }
         self.run_for(conditions.recovery() + conditions.api_delay() + CHANGES, true)?;
         let last_change = self.cluster.now;
-        while self.cluster.now < last_change + PROVIDERS_WARM
-            && self.workloads.iter().any(|(workload, _)| workload.may_await_write())
-        {
-            self.step(false)?;
-        }
         self.run_for(REST + conditions.api_delay(), false)?;
+        if self.workloads.iter().any(|(workload, _)| workload.may_await_write()) {
+            self.run_for(PROVIDERS_WARM, false)?;
+        }
         while self.verdicts.awaits_report(last_change, &self.cluster) {
             self.step(false)?;
         }

@@ -5,6 +5,7 @@
 //!
 //! | a mark | counts | the accident that this prevents |
 //! |---|---|---|
+//! | is of a pod that waits at weight 0 for cold providers | as 0 | The other shares get its calls, or two bridges drop and restore each other's marks for ever. |
 //! | is of this bridge | yes | |
 //! | is of a Service that has the weight for it | yes | Two bridges raise their weights step by step. |
 //! | is of one that has far less weight | no: its providers count with their weights | Beside a claim of 94 %, a share of 5 % gets 81 %. |
@@ -12,7 +13,7 @@
 //! The weight that a share needs at least does not depend on the other shares. So a bridge whose weights are only late
 //! counts again after its next write.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::leaves::Provider;
 use crate::request::Percent;
@@ -24,6 +25,7 @@ const SLACK: f64 = 1.2;
 
 /// Removes the marks that claim more calls than their weights give. `others` are the providers of one name.
 pub(super) fn drop_unfounded_marks(others: &mut [Provider]) {
+    clear_marks_of_waiting_pods(others);
     let mut base = 0.0;
     let mut services = BTreeMap::<_, (f64, f64)>::new();
     for Provider { weighting, is_foreign, .. } in others.iter().filter(|other| other.weighting.is_callable())
@@ -57,6 +59,19 @@ pub(super) fn drop_unfounded_marks(others: &mut [Provider]) {
         {
             other.weighting.mark = None;
             other.weighting.seniority = None;
+        }
+    }
+}
+
+/// A small share also leaves pods at weight 0, but then its other pods have weight 1.
+fn clear_marks_of_waiting_pods(others: &mut [Provider]) {
+    let weightings = others.iter().map(|other| other.weighting);
+    let with_least_weight =
+        weightings.filter(|weighting| weighting.mark.is_some() && weighting.weight == Some(1));
+    let small_shares: BTreeSet<_> = with_least_weight.map(|weighting| weighting.seniority).collect();
+    for Provider { weighting, .. } in others {
+        if weighting.weight == Some(0) && !small_shares.contains(&weighting.seniority) {
+            weighting.mark = weighting.mark.map(|_| 0);
         }
     }
 }
