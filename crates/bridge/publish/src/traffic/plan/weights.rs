@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use zoobridge_model::format::Format;
 use zoobridge_model::format::ramp::Ramp;
-use zoobridge_model::format::weighting::{Portion, Weighting};
+use zoobridge_model::format::weighting::{DEFAULT_WEIGHT, Portion, Weighting};
 
 use super::groups::{Anchor, parts};
 use super::{Planning, PodLeaf, SharedName, spring};
@@ -58,8 +58,7 @@ impl Planning<'_> {
         ready.into_iter().for_each(|leaf| groups.entry(leaf.group).or_default().push(leaf));
         let parts = Vec::from_iter(groups.values().map(parts));
         let totals = total.map(|total| total.among_groups(&parts)).unwrap_or_default();
-        let mut base =
-            Vec::from_iter(name.base().map(|other| (other.weighting.effective_weight(), other.ramp)));
+        let mut base = Vec::from_iter(name.base().map(|other| (weight_in_base(other.weighting), other.ramp)));
         let all_weights: f64 = totals.iter().map(|total| f64::from(total.weight)).sum();
         for (leaves, total) in groups.into_values().zip(totals) {
             let share = claim.percent() / 100.0 * f64::from(total.weight) / all_weights;
@@ -150,4 +149,11 @@ impl SharedName<'_> {
     pub(super) fn base(&self) -> impl Iterator<Item = &Provider> {
         self.others.iter().filter(|other| self.competitors.is_of_base(self.claim, other.weighting))
     }
+}
+
+/// A Service that gets the rest may raise its weights because of the pods beside it. If that gave them more room, the two
+/// would reweight each other for ever.
+fn weight_in_base(weighting: Weighting) -> u32 {
+    let weight = weighting.effective_weight();
+    if weighting.mark.is_some() { weight.min(DEFAULT_WEIGHT) } else { weight }
 }
