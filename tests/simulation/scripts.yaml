@@ -634,7 +634,8 @@
   scenario:
     controllers: [shares]
     is-scripted: true
-    script: [[10, {user: {set-share: 50}}, 0], [20, {user: replace-pods}, 0]]
+    # By then no pod waits for the base to warm up.
+    script: [[400, {user: {set-share: 50}}, 0], [410, {user: replace-pods}, 0]]
 
 # Without a provider that has no share, all shares grow until they add up to 100 %.
 - name: scales-shares-up
