@@ -9,6 +9,7 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt};
 use zk_client::{RequestError, Session};
+use zk_wire::acl::Acl;
 use zk_wire::codes::{CreateMode, ErrorCode};
 use zk_wire::ids::{SessionId, Zxid};
 use zk_wire::multi::WriteOp;
@@ -36,6 +37,33 @@ const LISTS: usize = 16;
 const READS: usize = 256;
 
 impl LeafRecords {
+    /// The arguments are the paths of records. A leaf that is deleted and created again gets its new record in that same
+    /// transaction. If the old one went earlier, a crash would leave the leaf without an owner for ever.
+    fn new(
+        deleted: impl Iterator<Item = ZnodePath>,
+        created: impl Iterator<Item = ZnodePath>,
+        acl: &[Acl],
+    ) -> Self {
+        let deletes =
+            deleted.map(|place| WriteOp::Delete(DeleteRequest { path: place.to_string(), version: -1 }));
+        let creates = created.map(|place| directories::create(&place, bytes::Bytes::new(), acl));
+        LeafRecords { ops: deletes.chain(creates).collect(), attempts: ATTEMPTS }
+    }
+
+    /// The records that are created without replacing another one. One that exists there describes no leaf.
+    fn new_places(&self) -> Vec<ZnodePath> {
+        let mut places = BTreeSet::new();
+        // The deletes come first.
+        for op in self.ops.iter().rev() {
+            match op {
+                WriteOp::Create(create) => drop(places.insert(&create.path)),
+                WriteOp::Delete(delete) => drop(places.remove(&delete.path)),
+                _ => {}
+            }
+        }
+        places.into_iter().filter_map(|place| ZnodePath::new(place).ok()).collect()
+    }
+
     pub(super) fn ops(&self) -> &[WriteOp] {
         &self.ops
     }
@@ -66,11 +94,7 @@ impl LeafRecords {
             return Err(WriteError::Refused(RequestError::Refused(code)));
         }
         self.attempts -= 1;
-        let creates = self.ops.iter().filter_map(|op| match op {
-            WriteOp::Create(create) => ZnodePath::new(&create.path).ok(),
-            _ => None,
-        });
-        match own.make_way_for(session, &creates.collect::<Vec<_>>()).await {
+        match own.make_way_for(session, &self.new_places()).await {
             // The next attempt reports the remaining obstacle.
             Ok(()) | Err(RequestError::Refused(_) | RequestError::Multi(_)) => Ok(()),
             Err(error) => Err(error.into()),
@@ -100,13 +124,11 @@ impl Shared {
         }
         created.iter().for_each(|path| self.reserve(SessionId::NONE, path.into()));
         let place = |path: &ZnodePath| CreationRecord::leaf(path.clone()).place(&self.own.paths.created);
-        let create = |place| directories::create(&place, bytes::Bytes::new(), &self.own.record_acl);
-        let delete =
-            |place: ZnodePath| WriteOp::Delete(DeleteRequest { path: place.to_string(), version: -1 });
-        // A leaf that was an ephemeral is deleted and created in the same transaction.
-        let deletes = deleted.difference(&created).filter_map(place).map(delete);
-        let ops = created.iter().filter_map(place).map(create).chain(deletes).collect();
-        LeafRecords { ops, attempts: ATTEMPTS }
+        LeafRecords::new(
+            deleted.iter().filter_map(place),
+            created.iter().filter_map(place),
+            &self.own.record_acl,
+        )
     }
 
     /// Whether the bridge has created this persistent znode. If `believed` has the same czxid, that needs no
@@ -171,4 +193,22 @@ async fn recorded_leaf(
         .zip(record)
         .filter(|(leaf, record)| (leaf.session, leaf.czxid) == (SessionId::NONE, record.czxid));
     Ok(leaf.map(|(leaf, _)| (path, leaf)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_record_of_a_leaf_that_is_created_again_is_replaced_only_in_its_transaction() {
+        let places = |names: [&str; 2]| names.map(|name| ZnodePath::new(name).unwrap()).into_iter();
+        let records = LeafRecords::new(places(["/again", "/gone"]), places(["/again", "/new"]), &[]);
+        let shown = records.ops().iter().map(|op| match op {
+            WriteOp::Delete(delete) => format!("-{}", delete.path),
+            WriteOp::Create(create) => format!("+{}", create.path),
+            other => format!("{other:?}"),
+        });
+        assert_eq!(Vec::from_iter(shown), ["-/again", "-/gone", "+/again", "+/new"]);
+        assert_eq!(records.new_places(), [ZnodePath::new("/new").unwrap()]);
+    }
 }
