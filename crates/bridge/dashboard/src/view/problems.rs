@@ -125,9 +125,18 @@ impl<'m> View<'m> {
     /// The problem of a consumer that asks for this version and group, whether or not it is registered.
     pub(super) fn problem_of_key(&self, name: &str, wanted: &Offer) -> Option<Problem> {
         let providers = self.providers(name);
-        let is_served =
-            providers.iter().any(|provider| provider.offer.serves(wanted) && self.is_ready(name, provider));
-        if is_served
+        let is_served = |offer: &Offer| {
+            providers.iter().any(|provider| provider.offer.serves(offer) && self.is_ready(name, provider))
+        };
+        // A registered consumer may find less than the key does: Dubbo 2 reads no instances.
+        let consumers = self.registry.directories(name).iter().flat_map(Directory::consumer_groups);
+        let unserved = consumers.filter(|group| {
+            let offer = &group[0].offer;
+            offer.version == wanted.version && offer.group == wanted.group && !is_served(offer)
+        });
+        let unserved = Vec::from_iter(unserved.flatten());
+        let wanted = unserved.first().map_or(wanted, |consumer| &consumer.offer);
+        if is_served(wanted)
             || !self.registry.was_read
             || self.registry.hides(Hidden::Names)
             || self.unreadable(name).is_some()
@@ -137,7 +146,12 @@ impl<'m> View<'m> {
         let (reason, fault) = fault(&providers, wanted);
         let since_ms = self.last_providers_for(name, wanted).iter().map(|departure| departure.time_ms).max();
         let harm = if since_ms.is_some() { Harm::Loss } else { Harm::NeverProvided };
-        Some(Problem { since_ms, ..self.new_problem(reason, name, Message::ForKey(fault).text(), harm) })
+        let applications = unserved.iter().map(|consumer| consumer.process.application.clone()).collect();
+        Some(Problem {
+            since_ms,
+            applications,
+            ..self.new_problem(reason, name, Message::ForKey(fault).text(), harm)
+        })
     }
 
     pub(super) fn new_problem(&self, reason: &'static str, name: &str, message: Text, harm: Harm) -> Problem {
