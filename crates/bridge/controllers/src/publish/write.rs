@@ -46,6 +46,7 @@ pub(super) async fn write(sessions: impl Sessions, change: OwnerChange, notes: O
         blocked: BTreeSet::new(),
         is_complete: true,
         awaits_session: false,
+        lacking_leaf: BTreeSet::new(),
         outcome: Outcome::default(),
     };
     if let Err(stop) = writer.run(steps_with_server_sets(changes, &server_sets)).await {
@@ -74,6 +75,8 @@ struct Writer<S> {
     /// Whether a create was left out because its session is still being opened. That is no refusal, so the deletes that
     /// would empty a directory wait for the retry too.
     awaits_session: bool,
+    /// The directories from which another client has deleted a leaf that was to stay.
+    lacking_leaf: BTreeSet<ZnodePath>,
     outcome: Outcome,
 }
 
@@ -240,6 +243,7 @@ impl<S: Sessions> Writer<S> {
                 let op = match stat.filter(is_expected) {
                     Some(stat) => Some(Placed { op, version: stat.version }),
                     None => {
+                        self.lacking_leaf.extend(path.parent().filter(|_| matches!(op, Op::Set(..))));
                         self.settle(path, Settled::Moved);
                         op.without_needs().map(|op| Placed { op, version: -1 })
                     }
@@ -247,7 +251,25 @@ impl<S: Sessions> Writer<S> {
                 placed.entry(session).or_default().extend(op);
             }
         }
+        for directory in &self.lacking_leaf {
+            self.postpone_last_deletes(directory, &mut placed, &deleted);
+        }
         Ok(placed)
+    }
+
+    /// Omits the deletes that would empty a directory. The next plan sends them with the create of the leaf that has vanished.
+    fn postpone_last_deletes(
+        &self,
+        directory: &ZnodePath,
+        placed: &mut BTreeMap<SessionId, Vec<Placed>>,
+        deleted: &BTreeSet<ZnodePath>,
+    ) {
+        let is_there = |path: &ZnodePath| path.parent_str() == Some(directory.as_str());
+        if placed.values().flatten().filter_map(|placed| placed.op.creates()).any(is_there) {
+            return;
+        }
+        let empties = |op: &Op| matches!(op, Op::Delete(path) if is_there(path) && !self.keeps_a_neighbor(path, deleted));
+        placed.values_mut().for_each(|ops| ops.retain(|placed| !empties(&placed.op)));
     }
 
     /// Whether the directory of this leaf has an earlier one that is not `deleted`, or gets a new one.

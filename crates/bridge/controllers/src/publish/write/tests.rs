@@ -398,6 +398,23 @@ async fn a_leaf_replaced_by_another_client_is_not_deleted() {
 }
 
 #[tokio::test]
+async fn a_directory_is_not_emptied_because_another_client_has_deleted_the_leaf_that_was_to_stay() {
+    for (creates, sets, expected) in [
+        (&[][..], &["a"][..], &[][..]),
+        (&[], &["a", "b"], &["multi =/s/b v0", "multi -/s/g v0"]),
+        (&["c"], &["a"], &["multi +/s/c", "multi -/s/g v0"]),
+    ] {
+        let change = change(creates, sets, &["g"], &[]);
+        let mut script = script(&change);
+        script.stats.remove(&path("a"));
+        let (mut calls, outcome) = run_change(&script, change).await;
+        calls.retain(|call| call.starts_with("multi"));
+        assert_eq!(calls, expected);
+        assert_eq!(outcome.settled[&path("a")], Settled::Moved);
+    }
+}
+
+#[tokio::test]
 async fn a_refused_directory_blocks_only_its_own_leaves() {
     let mut change = change(&["c"], &[], &["g"], &[]);
     let other = ZnodePath::new("/other/o").unwrap();
