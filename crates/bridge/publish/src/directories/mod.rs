@@ -325,7 +325,7 @@ impl Directories {
     ) {
         if OperatorRules::is_directory(path.as_str()) {
             let (outdated, concerned) = self.operator_rules.listed(path, names);
-            outdated.into_iter().for_each(|rule| self.read_rule(rule));
+            outdated.into_iter().for_each(|rule| self.read_again(rule));
             self.queue_concerned(concerned);
         }
         self.note_consumers(path.as_str(), || names.iter().any(|name| is_of_dubbo_go(name)));
@@ -350,7 +350,7 @@ impl Directories {
         } else if OperatorRules::is_operator_rule(path)
             && let Ok(rule) = ZnodePath::new(path)
         {
-            self.read_rule(rule);
+            self.read_again(rule);
         } else if let Some((parent, _)) = path.rsplit_once('/').filter(|(_, name)| is_of_dubbo_go(name)) {
             self.note_consumers(parent, || true);
         }
@@ -360,8 +360,8 @@ impl Directories {
     pub(crate) fn deleted(&mut self, path: &str) {
         let Some(path) = self.in_a_directory(path) else { return self.noticed(path) };
         // A read that is queued or in flight will detect the deletion.
-        if self.pending_reads.contains_key(&path) || self.is_marked_instance(&path) {
-            self.mark_dirty(path);
+        if self.pending_reads.contains_key(&path) || self.may_be_created_again(&path) {
+            self.read_again(path);
         } else {
             self.settle(&path, None, None, None, None);
         }
@@ -459,11 +459,12 @@ impl Directories {
         self.roots.format_of(path) == Some(Format::Dubbo)
     }
 
-    /// Another bridge changes the share of such an instance by deleting and creating it, so only a read shows that it is gone.
-    fn is_marked_instance(&self, path: &ZnodePath) -> bool {
-        let weighting =
-            path.parent_str().and_then(|parent| self.directories.get(parent)?.weightings.get(path));
-        weighting.is_some_and(|weighting| weighting.mark.is_some()) && !self.is_url(path)
+    /// Another bridge gives an instance its first share, or another one, by deleting and creating it. So only a read shows
+    /// that it is gone.
+    fn may_be_created_again(&self, path: &ZnodePath) -> bool {
+        let directory = path.parent_str().and_then(|parent| self.directories.get(parent));
+        directory.is_some_and(|directory| directory.others.instances.contains_key(path))
+            && self.roots.is_instance(path)
     }
 
     /// Does nothing unless `path` is the directory of an interface's consumers.
@@ -476,7 +477,7 @@ impl Directories {
         }
     }
 
-    fn read_rule(&mut self, path: ZnodePath) {
+    fn read_again(&mut self, path: ZnodePath) {
         match self.pending_reads.get_mut(&path) {
             Some(state @ ReadState::InFlight) => *state = ReadState::Void,
             Some(ReadState::Queued | ReadState::Void) => {}
@@ -572,7 +573,8 @@ impl Directories {
             return;
         }
         // A part of another Service's marks would seem to be a smaller share.
-        if path.name().contains(MARK) || old_weighting.or(weighting).is_some_and(|one| one.mark.is_some()) {
+        if path.name().contains(MARK) || old_weighting.iter().chain(&weighting).any(|one| one.mark.is_some())
+        {
             self.reweighted.insert(parent.clone());
         } else {
             self.due.extend(directory.users.keys().cloned());

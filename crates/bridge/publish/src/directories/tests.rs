@@ -128,7 +128,21 @@ fn only_changes_lead_to_a_new_plan() {
     directories.noticed("/services/others/x");
     assert_eq!(directories.pending(), 0, "not in a directory of ours");
     directories.deleted(child(1).as_str());
+    answer_reads(&mut directories, &ReadResult::Absent);
     assert_eq!((directories.take_due().len(), others(&directories)), (1, Some(vec![])));
+}
+
+#[test]
+fn an_instance_that_another_bridge_deletes_and_creates_in_one_transaction_never_seems_gone() {
+    let mut directories = directories();
+    directories.listed(&directory(), &names(&[1]), |_| false);
+    answer_reads(&mut directories, &instance(80));
+    directories.take_due();
+    // One-time watches report the deletion long before the creation.
+    directories.deleted(child(1).as_str());
+    assert_eq!((directories.take_due().len(), others(&directories)), (0, Some(vec![child(1)])));
+    assert_eq!(answer_reads(&mut directories, &instance(80)), [child(1)]);
+    assert_eq!((directories.take_due().len(), others(&directories)), (0, Some(vec![child(1)])));
 }
 
 #[test]
@@ -166,6 +180,7 @@ fn the_number_of_remembered_instances_is_limited() {
     for name in many.iter().take(MAX_FOREIGN_INSTANCES) {
         assert!(!directories.directory_state(&key(), &directory(), false).others.unwrap().is_empty());
         directories.deleted(directory().child(name).unwrap().as_str());
+        answer_reads(&mut directories, &ReadResult::Absent);
     }
     assert_eq!(directories.take_unlisted(), [directory()].into());
     directories.listed(&directory(), &[], |_| false);
