@@ -72,6 +72,10 @@ listed! {
         RestoredEtcd: "crates/bridge/model/spec/deletion-guard.md#wipes-and-restores",
         /// A hold during which the clock stepped forward ends early, until the replica has caught up with the repair.
         ClockAhead: "crates/bridge/model/spec/deletion-guard.md#holds",
+        /// A pod waits for providers that are warm already, because the replica's clock is behind theirs.
+        ClockBehind: "crates/bridge/publish/spec/traffic.md#warm-up",
+        /// A name is empty for a moment, because another client has deleted the leaf that was to stay.
+        DeletedLeaf: "crates/bridge/publish/spec/traffic.md#order-of-writes",
         /// A member whose heartbeats a lagging watch has hidden is removed, within its `keepFor`.
         LaggingWatch: "crates/bridge/publish/spec/publishing.md#groups",
         /// An instance whose znode ZooKeeper has lost leaves its Service, until the bridge has recovered.

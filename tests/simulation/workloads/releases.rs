@@ -19,7 +19,7 @@ use super::publishing::apply_slice;
 use super::shares::registry::{INSTANCES, Listed, PROVIDERS, directory_of, percentage, registrations};
 use crate::cluster::{Checked, Cluster, PROMPT};
 use crate::scenario::Accident;
-use crate::tally::Check;
+use crate::tally::{Check, KnownLimit};
 use crate::tree::Commit;
 use crate::zookeeper::create;
 
@@ -42,6 +42,8 @@ pub(super) struct Releases {
     ceilings: BTreeMap<u32, f64>,
     /// Whether providers have left since then, whose calls the others get until their next weights.
     has_lost_providers: bool,
+    /// The znodes that another client has deleted since then.
+    deleted_by_others: Vec<String>,
 }
 
 const NAME: &str = "orders";
@@ -92,6 +94,7 @@ impl Releases {
             changed: cluster.now,
             ceilings: BTreeMap::new(),
             has_lost_providers: false,
+            deleted_by_others: Vec::new(),
         };
         (0..3).for_each(|_| releases.start_pod(1, cluster));
         releases.apply(cluster);
@@ -252,6 +255,7 @@ impl Workload for Releases {
         if self.is_at_rest(cluster) {
             self.ceilings.clear();
             self.has_lost_providers = false;
+            self.deleted_by_others.clear();
             self.note_targets();
         }
     }
@@ -267,13 +271,18 @@ impl Workload for Releases {
             let Some(change) = changed else { continue };
             if !is_of_bridge {
                 self.has_lost_providers |= change.after.is_none();
+                if commit.closed.is_none() && change.after.is_none() {
+                    self.deleted_by_others.push(change.path.clone());
+                }
                 continue;
             }
             if self.is_at_rest(cluster) {
                 return Err(format!("nothing has changed, and {} is written", change.path));
             }
             let listed = Listed::all_in(directory, cluster);
-            if listed.is_empty() {
+            let lacks_deleted =
+                self.deleted_by_others.iter().any(|path| directory_of(path) == Some(directory));
+            if listed.is_empty() && !cluster.excuses(KnownLimit::DeletedLeaf, lacks_deleted) {
                 return Err(format!("a release leaves {directory} without a provider"));
             }
             if !self.has_lost_providers {

@@ -24,7 +24,7 @@ use super::publishing::apply_slice;
 use crate::cluster::{Checked, Cluster, PROMPT};
 use crate::neighbour::Neighbour;
 use crate::scenario::{Accident, Action};
-use crate::tally::Check;
+use crate::tally::{Check, KnownLimit};
 use crate::tree::{Change, Commit};
 use crate::zookeeper::{EPOCH_MS, create, delete};
 use registry::{INSTANCES, Listed, PROVIDERS, RULES, directory_of, override_of, percentage, registrations};
@@ -79,6 +79,8 @@ enum Exception {
     OtherProvider,
     /// Two Services both derive their weights from a third provider, and write them one after the other.
     TwoShares,
+    /// Two Services at 0 % take over at the same time, and the newer one then makes way.
+    TwoTakeovers,
     /// A session has expired with the znodes of other providers.
     Expiry,
 }
@@ -227,6 +229,7 @@ impl Shares {
             self.except(|other| other != index, Exception::OtherProvider);
         }
         self.except_two_shares();
+        self.except_two_takeovers();
         self.teams[index].apply("orders", cluster);
         self.rule_items.change(cluster);
         self.note_change(cluster);
@@ -276,6 +279,16 @@ impl Shares {
         }
     }
 
+    fn except_two_takeovers(&mut self) {
+        let at_zero = Vec::from_iter(self.teams.iter().map(|team| team.percent == Some(0)));
+        let has_pods = |index: usize| !self.teams[index].pods.is_empty();
+        let takes_over = |index: &usize| at_zero[*index] && has_pods(*index) && self.target(*index) > 0.0;
+        let is_unlisted = |index: &usize| self.recent[*index].ceiling == 0.0;
+        if let Some(oldest) = (0..self.teams.len()).filter(takes_over).find(is_unlisted) {
+            self.except(|other| other > oldest && at_zero[other], Exception::TwoTakeovers);
+        }
+    }
+
     /// The other teams that have pods, each with its index.
     fn others(&self, index: usize) -> impl Iterator<Item = (usize, &Team)> {
         self.teams.iter().enumerate().filter(move |(other, team)| *other != index && !team.pods.is_empty())
@@ -301,6 +314,14 @@ impl Shares {
             .any(|index| self.teams[index].percent == Some(0) && self.target(index) >= 100.0);
         cluster.is_overdue(self.changed, PROMPT)
             && (!may_wait || cluster.is_overdue(self.unmarked_left, TAKEOVER_DELAY + PROMPT))
+    }
+
+    /// Whether a directory lists a provider without a mark that is no dead pod. Those go only after the takeover.
+    fn has_ready_unmarked(&self, directory: &str, cluster: &Cluster) -> bool {
+        let is_dead_pod = |address: &String| {
+            self.teams.iter().any(|team| team.addresses.contains(address) && !team.pods.contains(address))
+        };
+        Listed::all_in(directory, cluster).iter().any(|one| !one.is_marked() && !is_dead_pod(&one.address))
     }
 
     fn check_change(&self, change: &Change, cluster: &Cluster) -> Checked {
@@ -335,7 +356,7 @@ impl Shares {
         if teams
             .any(|(team, recent)| team.addresses.contains(&address) && recent.requests == [Some(0)].into())
         {
-            if !self.unserved.contains(directory) {
+            if !self.unserved.contains(directory) && self.has_ready_unmarked(directory, cluster) {
                 return Err(format!("a pod at 0 % is listed beside a provider without a share: {path}"));
             }
             if self.takeover_at.is_some_and(|time| cluster.now < time) {
@@ -392,7 +413,7 @@ impl Shares {
             }
             let own = Vec::from_iter(listed.iter().filter(|one| pods.contains(&one.address)));
             if let Some(percent) = percent.filter(|_| !own.is_empty()) {
-                check_marks_and_warm_up(percent, &own, &listed, now_ms(cluster)).map_err(|error| {
+                check_marks_and_warm_up(percent, &own, &listed, cluster).map_err(|error| {
                     format!("the shares have not converged: {service} in {directory}: {error}")
                 })?;
             }
@@ -405,7 +426,8 @@ fn now_ms(cluster: &Cluster) -> i64 {
     EPOCH_MS + cluster.now.as_millis() as i64
 }
 
-fn check_marks_and_warm_up(percent: u8, pods: &[&Listed], listed: &[Listed], now_ms: i64) -> Checked {
+fn check_marks_and_warm_up(percent: u8, pods: &[&Listed], listed: &[Listed], cluster: &Cluster) -> Checked {
+    let now_ms = now_ms(cluster);
     let marks: f64 = pods.iter().filter_map(|pod| pod.number("zoobridge.traffic")).sum();
     if marks != 10_000.0 * f64::from(percent) {
         return Err(format!("the marks for {percent} % add up to {marks}"));
@@ -416,7 +438,8 @@ fn check_marks_and_warm_up(percent: u8, pods: &[&Listed], listed: &[Listed], now
         let step_ms = now_ms - (WAITING_STEP + PROMPT).as_millis() as i64;
         let cold: f64 = base().map(|one| (one.weight() * one.warmth(step_ms).powi(2)).floor().max(1.0)).sum();
         let further = 1.0 + pods.iter().filter(|pod| pod.weight() > 0.0).count() as f64;
-        if base().count() > 0 && 100.0 * further / (cold + further) < f64::from(percent) / 2.0 {
+        let has_room = base().count() > 0 && 100.0 * further / (cold + further) < f64::from(percent) / 2.0;
+        if has_room && !cluster.excuses(KnownLimit::ClockBehind, cluster.skew_ms < 0) {
             return Err(format!("a pod waits, although {percent} % have room for it"));
         }
     }

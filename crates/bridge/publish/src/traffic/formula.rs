@@ -63,6 +63,8 @@ pub(super) struct Competitors {
     marked_weight: u64,
     /// The sum of the weights of the providers that only an operator's rule disables.
     disabled_weight: u64,
+    /// The marks of the Service's own pods that wait at weight 0.
+    waiting_marks: u64,
     oldest: Option<OldestService>,
 }
 
@@ -156,6 +158,11 @@ impl Competitors {
         Competitors { disabled_weight, ..self }
     }
 
+    /// The same, while pods of the Service with these marks wait at weight 0.
+    pub(super) fn with_waiting(self, waiting_marks: u64) -> Competitors {
+        Competitors { waiting_marks, ..self }
+    }
+
     /// Whether none of them takes calls. A draining pod has neither a share nor a seniority.
     pub(super) fn are_absent(self) -> bool {
         self.unmarked == 0 && self.marks == 0 && self.oldest.is_none()
@@ -237,8 +244,13 @@ impl Competitors {
     }
 
     fn base(self, claim: Claim) -> Base {
-        let marks = self.marks + claim.marks();
-        let Some(oldest) = self.older_than(claim).filter(|_| self.unmarked == 0) else {
+        let oldest = self.older_than(claim).filter(|_| self.unmarked == 0);
+        // Another share does not count waiting pods. If this one did, it would assume a smaller base than the other, and
+        // take calls from it.
+        let has_other_share = self.marks > oldest.map_or(0, |oldest| oldest.marks);
+        let waiting = if has_other_share { self.waiting_marks.min(claim.marks()) } else { 0 };
+        let marks = self.marks + claim.marks() - waiting;
+        let Some(oldest) = oldest else {
             return Base { weight: self.weight, part: rest(0, marks), others: marks };
         };
         let others = marks - oldest.marks;
@@ -259,8 +271,8 @@ impl Competitors {
         // Beside a Service, rounding up would make that Service raise its weights.
         let rounding = if self.unmarked > 0 { part / 2 } else { 0 };
         let weight = (u128::from(base.weight) * ours + rounding).checked_div(part).unwrap_or(cap);
-        // The cap fits into 32 bits.
-        weight.min(cap).max(1) as u32
+        // The part of waiting pods can exceed the cap, and Dubbo reads a weight as a signed integer.
+        weight.min(cap).clamp(1, i32::MAX as u128) as u32
     }
 
     /// The weight of all znodes with [`Role::Rest`]. They are ordinary providers, unless that would give the other Services

@@ -51,6 +51,17 @@ fn shares(znodes: &Znodes, machines: &[Weighting]) -> Vec<f64> {
     znodes.iter().map(|znodes| 100.0 * total(znodes) / all).collect()
 }
 
+#[test]
+fn two_services_agree_on_their_weights_while_a_pod_of_one_waits() {
+    let machines = machines(&[100, 100]);
+    let other = Weighting { weight: Some(400), mark: Some(Percent(50).marks()), ..Weighting::default() };
+    let competitors = Competitors::of(machines.iter().copied().chain([other]));
+    let mut pods = divide(claim(50, 0), competitors.with_waiting(Percent(25).marks().into()), 2);
+    pods.truncate(1);
+    let others = divide(claim(50, 1), Competitors::of(machines.iter().chain(&pods).copied()), 1);
+    assert_eq!(shares(&vec![pods, others], &machines), [25.0, 50.0]);
+}
+
 fn any_percent() -> impl Strategy<Value = u8> {
     prop_oneof![Just(0), Just(100), 0..=100_u8]
 }

@@ -10,7 +10,7 @@ use super::groups::{Anchor, parts};
 use super::{Planning, PodLeaf, SharedName, spring};
 use crate::leaves::{Leaf, Provider};
 use crate::traffic::formula::Role;
-use crate::traffic::portions::{Total, divide};
+use crate::traffic::portions::{Total, divide, split};
 use crate::traffic::warm_up::{self, Room};
 
 /// What the pods of a group follow while the providers of their base warm up.
@@ -43,9 +43,13 @@ impl Planning<'_> {
             self.desired.weighted.insert(directory.clone());
         }
 
+        let mut base = Vec::from_iter(name.base().map(|other| (weight_in_base(other.weighting), other.ramp)));
+        let room = warm_up::room_beside(&base, claim.percent() / 100.0, self.context.clock.now_ms);
+        let waiting_pods = room.map_or(0, |room| ready.len().saturating_sub(room.pods));
+        let waiting_marks = split(claim.marks, ready.len()).take(waiting_pods).map(u64::from).sum();
         let total = match name.format {
             Format::Spring => Some(spring::total(claim, ready.len())),
-            _ => competitors.total(claim, ready.len()),
+            _ => competitors.with_waiting(waiting_marks).total(claim, ready.len()),
         };
         // A new share is written exactly, even if the last one was close to it.
         let is_same_share = marks.is_eq();
@@ -58,7 +62,6 @@ impl Planning<'_> {
         ready.into_iter().for_each(|leaf| groups.entry(leaf.group).or_default().push(leaf));
         let parts = Vec::from_iter(groups.values().map(parts));
         let totals = total.map(|total| total.among_groups(&parts)).unwrap_or_default();
-        let mut base = Vec::from_iter(name.base().map(|other| (weight_in_base(other.weighting), other.ramp)));
         let all_weights: f64 = totals.iter().map(|total| f64::from(total.weight)).sum();
         for (leaves, total) in groups.into_values().zip(totals) {
             let share = claim.percent() / 100.0 * f64::from(total.weight) / all_weights;
