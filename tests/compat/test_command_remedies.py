@@ -2,6 +2,7 @@
 
 import re
 import shlex
+import signal
 import subprocess
 
 import pytest
@@ -65,7 +66,8 @@ def test_backup_is_repeated_after_a_truncation(processes, server, tmp_path):
     client = connect(server.address)
     for _ in range(20):
         client.create("/large-", bytes(500_000), sequence=True)
-    server.stop()
+    # After a clean stop, a shorter log would be damage. Only a running server truncates one.
+    server.stop(signal.SIGKILL)
     backup = tool("backup", "--dir", server.data, "--to", "-")
     # The full pipe stops the command while it copies the log.
     copying = processes.start("backup", *backup, stdout=subprocess.PIPE)
