@@ -151,12 +151,17 @@ class Bindings(Installation):
             self.apply(wins, {"shared": "0", "k": "0", "z": "0"})
             eventually(f"{wins} is agreed", lambda: self.kazoo.exists(f"/both/{wins}/z"))
         for number in range(1, ROUNDS + 1):
-            self.processes.end(self.leader(), signal.SIGKILL)
+            leader = self.leader()
+            # On a busy machine, the standby would take over between the two changes.
+            (standby,) = (self.processes.running[name] for name in self.bridges() if name != leader)
+            standby.send_signal(signal.SIGSTOP)
+            self.processes.end(leader, signal.SIGKILL)
             for wins in WINS:
                 data = {"shared": f"kubernetes {number}", "k": str(number)}
                 self.kubectl("patch", "configmap", wins, "--type=merge", "-p", json.dumps({"data": data}))
                 self.kazoo.set(f"/both/{wins}/shared", f"zookeeper {number}".encode())
                 self.kazoo.set(f"/both/{wins}/z", str(number).encode())
+            standby.send_signal(signal.SIGCONT)
             self.start_bridge()
             self.leader()
             for wins in WINS:
