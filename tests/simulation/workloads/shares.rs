@@ -482,7 +482,7 @@ impl Workload for Shares {
         if !loses_pod || cluster.one_in(4) {
             self.add_pod(index);
         }
-        if count == 0 {
+        if count == 0 || self.has_waiting_pod {
             self.except_two_shares();
         }
         self.apply_pods(index, cluster);

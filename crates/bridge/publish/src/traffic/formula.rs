@@ -16,6 +16,7 @@ use std::ops::RangeInclusive;
 use zoobridge_model::format::seniority::Seniority;
 use zoobridge_model::format::weighting::{DEFAULT_WEIGHT, Weighting};
 
+use super::marks::Waiting;
 use super::portions::Total;
 use crate::request::{MARKS_PER_PERCENT, Percent};
 use crate::split::ALL_PARTS;
@@ -57,8 +58,11 @@ pub(super) struct Competitors {
     pub(super) unmarked: usize,
     /// The sum of their weights.
     pub(super) weight: u64,
-    /// The sum of the marks of the rest.
+    /// The sum of the marks of the rest. The roles follow from it.
     marks: u64,
+    /// The same without the pods that wait at weight 0. The weights follow from it. The roles must not, because they decide
+    /// on the base, for which those pods wait.
+    active_marks: u64,
     /// The sum of the weights that those marks have given.
     marked_weight: u64,
     /// The sum of the weights of the providers that only an operator's rule disables.
@@ -73,7 +77,7 @@ struct OldestService {
     seniority: Seniority,
     znodes: u64,
     weight: u64,
-    marks: u64,
+    active_marks: u64,
 }
 
 /// The providers against which a share is computed.
@@ -124,6 +128,7 @@ impl Competitors {
         // A pod that has joined its Service may have left all marks to the others.
         let marked = callable.iter().filter(|provider| provider.mark > Some(0));
         let with_marks: BTreeSet<_> = marked.filter_map(|provider| provider.seniority).collect();
+        let waiting = Waiting::among(callable.iter().copied());
         for provider in callable {
             let weight = u64::from(provider.effective_weight());
             let Some(mark) = provider.mark.map(u64::from) else {
@@ -131,18 +136,20 @@ impl Competitors {
                 all.weight += weight;
                 continue;
             };
+            let active_mark = u64::from(waiting.active_mark(provider));
             all.marks += mark;
+            all.active_marks += active_mark;
             if mark > 0 || provider.seniority.is_some_and(|seniority| with_marks.contains(&seniority)) {
                 all.marked_weight += weight;
             }
             let Some(seniority) = provider.seniority else { continue };
             if all.oldest.is_none_or(|oldest| seniority < oldest.seniority) {
-                all.oldest = Some(OldestService { seniority, znodes: 0, weight: 0, marks: 0 });
+                all.oldest = Some(OldestService { seniority, znodes: 0, weight: 0, active_marks: 0 });
             }
             if let Some(oldest) = all.oldest.as_mut().filter(|oldest| oldest.seniority == seniority) {
                 oldest.znodes += 1;
                 oldest.weight += weight;
-                oldest.marks += mark;
+                oldest.active_marks += active_mark;
             }
         }
         all
@@ -150,7 +157,7 @@ impl Competitors {
 
     /// The same, with the marks of znodes that are about to be created.
     pub(super) fn with_marks(self, marks: u64) -> Competitors {
-        Competitors { marks: self.marks + marks, ..self }
+        Competitors { marks: self.marks + marks, active_marks: self.active_marks + marks, ..self }
     }
 
     /// The same, beside providers of this weight that only an operator's rule disables.
@@ -247,16 +254,16 @@ impl Competitors {
         let oldest = self.older_than(claim).filter(|_| self.unmarked == 0);
         // Another share does not count waiting pods. If this one did, it would assume a smaller base than the other, and
         // take calls from it.
-        let has_other_share = self.marks > oldest.map_or(0, |oldest| oldest.marks);
+        let has_other_share = self.active_marks > oldest.map_or(0, |oldest| oldest.active_marks);
         let waiting = if has_other_share { self.waiting_marks.min(claim.marks()) } else { 0 };
-        let marks = self.marks + claim.marks() - waiting;
+        let marks = self.active_marks + claim.marks() - waiting;
         let Some(oldest) = oldest else {
             return Base { weight: self.weight, part: rest(0, marks), others: marks };
         };
-        let others = marks - oldest.marks;
+        let others = marks - oldest.active_marks;
         // It may still have the weights of its own share. The lower of those and its next ones gives these pods less.
         let weight = oldest.weight.min(oldest.znodes * u64::from(DEFAULT_WEIGHT));
-        Base { weight, part: rest(oldest.marks, others), others }
+        Base { weight, part: rest(oldest.active_marks, others), others }
     }
 
     /// The weight of all znodes with [`Role::Share`].
@@ -286,8 +293,8 @@ impl Competitors {
             let at_least_one = share.unwrap_or(u64::MAX).max(znodes as u64);
             return ordinary.min(u32::try_from(at_least_one).unwrap_or(u32::MAX));
         }
-        let part = u128::from(rest(claim.marks(), self.marks));
-        let needed = (u128::from(self.marked_weight) * part).checked_div(u128::from(self.marks));
+        let part = u128::from(rest(claim.marks(), self.active_marks));
+        let needed = (u128::from(self.marked_weight) * part).checked_div(u128::from(self.active_marks));
         ordinary.max(needed.unwrap_or(0).min(MAX_TOTAL_WEIGHT) as u32)
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! | a mark | counts | the accident that this prevents |
 //! |---|---|---|
-//! | is of a pod that waits at weight 0 for cold providers | as 0 | The other shares get its calls, or two bridges drop and restore each other's marks for ever. |
+//! | is of a pod that waits at weight 0 for cold providers | for the roles, but not for the weights | The other shares get its calls, or a Service at 0 % takes over and makes way for ever. |
 //! | is of this bridge | yes | |
 //! | is of a Service that has the weight for it | yes | Two bridges raise their weights step by step. |
 //! | is of one that has far less weight | no: its providers count with their weights | Beside a claim of 94 %, a share of 5 % gets 81 %. |
@@ -14,6 +14,9 @@
 //! counts again after its next write.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use zoobridge_model::format::seniority::Seniority;
+use zoobridge_model::format::weighting::Weighting;
 
 use crate::leaves::Provider;
 use crate::request::Percent;
@@ -25,7 +28,7 @@ const SLACK: f64 = 1.2;
 
 /// Removes the marks that claim more calls than their weights give. `others` are the providers of one name.
 pub(super) fn drop_unfounded_marks(others: &mut [Provider]) {
-    clear_marks_of_waiting_pods(others);
+    let waiting = Waiting::among(others.iter().map(|other| other.weighting));
     let mut base = 0.0;
     let mut services = BTreeMap::<_, (f64, f64)>::new();
     for Provider { weighting, is_foreign, .. } in others.iter().filter(|other| other.weighting.is_callable())
@@ -33,10 +36,10 @@ pub(super) fn drop_unfounded_marks(others: &mut [Provider]) {
         let weight = f64::from(weighting.effective_weight());
         match weighting.mark {
             None => base += weight,
-            Some(mark) if *is_foreign => {
+            Some(_) if *is_foreign => {
                 let (weights, marks) = services.entry(weighting.seniority).or_default();
                 *weights += weight;
-                *marks += f64::from(mark);
+                *marks += f64::from(waiting.active_mark(*weighting));
             }
             Some(_) => {}
         }
@@ -63,15 +66,22 @@ pub(super) fn drop_unfounded_marks(others: &mut [Provider]) {
     }
 }
 
-/// A small share also leaves pods at weight 0, but then its other pods have weight 1.
-fn clear_marks_of_waiting_pods(others: &mut [Provider]) {
-    let weightings = others.iter().map(|other| other.weighting);
-    let with_least_weight =
-        weightings.filter(|weighting| weighting.mark.is_some() && weighting.weight == Some(1));
-    let small_shares: BTreeSet<_> = with_least_weight.map(|weighting| weighting.seniority).collect();
-    for Provider { weighting, .. } in others {
-        if weighting.weight == Some(0) && !small_shares.contains(&weighting.seniority) {
-            weighting.mark = weighting.mark.map(|_| 0);
-        }
+/// Tells which pods of a name wait at weight 0 for cold providers.
+pub(super) struct Waiting {
+    /// A small share also leaves pods at weight 0, but then its other pods have weight 1.
+    small_shares: BTreeSet<Option<Seniority>>,
+}
+
+impl Waiting {
+    pub(super) fn among(providers: impl Iterator<Item = Weighting>) -> Waiting {
+        let with_least_weight =
+            providers.filter(|provider| provider.mark.is_some() && provider.weight == Some(1));
+        Waiting { small_shares: with_least_weight.map(|provider| provider.seniority).collect() }
+    }
+
+    /// The mark of a provider, or 0 if it waits.
+    pub(super) fn active_mark(&self, provider: Weighting) -> u32 {
+        let waits = provider.weight == Some(0) && !self.small_shares.contains(&provider.seniority);
+        provider.mark.filter(|_| !waits).unwrap_or(0)
     }
 }

@@ -62,6 +62,18 @@ fn two_services_agree_on_their_weights_while_a_pod_of_one_waits() {
     assert_eq!(shares(&vec![pods, others], &machines), [25.0, 50.0]);
 }
 
+#[test]
+fn a_pod_that_waits_does_not_make_a_service_at_0_percent_take_over() {
+    let pod = |percent, index, weight| Weighting {
+        weight: Some(weight),
+        mark: Some(Percent(percent).marks()),
+        seniority: Some(claim(percent, index).seniority),
+        ..Weighting::default()
+    };
+    let others = Competitors::of([pod(50, 1, 100), pod(25, 2, 50), pod(25, 2, 0)]);
+    assert_eq!(others.role(claim(0, 0)), Role::Unlisted);
+}
+
 fn any_percent() -> impl Strategy<Value = u8> {
     prop_oneof![Just(0), Just(100), 0..=100_u8]
 }
