@@ -96,7 +96,8 @@ mod tests {
         for (was_watched, is_watched, stays) in
             [(true, true, true), (true, false, false), (false, false, true)]
         {
-            let (mut lookups, mut watched) = (Lookups::default(), BTreeSet::new());
+            let mut lookups = Lookups::default();
+            let mut watched = BTreeSet::new();
             let mut scan = |lookups: &mut _, has_providers, scans: u32| {
                 take_due(lookups, &mut watched, &[(key.clone(), has_providers)].into(), SCAN_INTERVAL * scans)
             };
