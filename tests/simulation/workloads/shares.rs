@@ -261,8 +261,7 @@ impl Shares {
         for index in 0..self.teams.len() {
             let percent = self.teams[index].percent;
             // The Service that gets the rest is an ordinary provider, like one without a share.
-            let is_base = self.takes_rest(index) && self.target(index) > 0.0;
-            let ceiling = percent.filter(|_| !is_base).map_or(100.0, f64::from);
+            let ceiling = percent.filter(|_| !self.is_base(index)).map_or(100.0, f64::from);
             let recent = &mut self.recent[index];
             recent.ceiling = recent.ceiling.max(ceiling);
             recent.requests.insert(percent);
@@ -298,6 +297,14 @@ impl Shares {
     fn takes_rest(&self, index: usize) -> bool {
         self.machines.is_empty()
             && self.others(index).all(|(other, team)| team.percent.is_some() && index < other)
+    }
+
+    /// Whether the others compute their weights against a team. An older one at 0 % may be unlisted.
+    fn is_base(&self, index: usize) -> bool {
+        let is_no_base = |(other, team): (usize, &Team)| {
+            team.percent.is_some() && (index < other || self.target(other) == 0.0)
+        };
+        self.machines.is_empty() && self.target(index) > 0.0 && self.others(index).all(is_no_base)
     }
 
     /// The percentage that a team with a share must get, if it has pods.
