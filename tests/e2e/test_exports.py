@@ -49,11 +49,11 @@ FIRST, SECOND = [ORDERS, STOCK], [ORDERS_2, REFUNDS, STOCK]
 class Shop(Installation):
     namespace = NAMESPACE
 
-    def __init__(self, processes, server, *components):
-        super().__init__(processes, server.address, *components)
+    def __init__(self, processes, server):
+        super().__init__(processes, server.address)
         self.client = connect(server.address)
         rule = "formats: [dubbo, dubbo3, spring, curator], names: ['*'], parameters: ['*'], shared: true"
-        self.configure(f"{{{rule}}}", more="podAnnotations: true\npaths: {staging: /staging}")
+        self.configure(f"{{{rule}}}")
 
     def service(self, annotations, name="orders", **ports):
         ports = [{"name": name, "port": port} for name, port in (ports or {"dubbo": 20880}).items()]
@@ -64,7 +64,7 @@ class Shop(Installation):
 
 @pytest.fixture
 def shop(cluster, network, processes):
-    shop = Shop(processes, start_zookeeper(network, processes), "pods")
+    shop = Shop(processes, start_zookeeper(network, processes))
     shop.start_bridge()
     shop.leader()
     return shop
