@@ -1,5 +1,5 @@
 # The zoobridge image. A published chart has a default; the chart in a clone has none. It can also be one string, such as
-# `registry.example/zoobridge:0.8.0-dev`.
+# `registry.example/zoobridge:0.8.0`.
 image:
   # The registry. `global.imageRegistry` overrides it.
   registry: ""

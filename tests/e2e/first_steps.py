@@ -21,7 +21,7 @@ NEW_ENSEMBLE = "Values for a new ensemble"
 OLD_ZOOKEEPER = "10.244.0.2"
 
 
-def prepare_stand_in(cluster, tag="0.8.0-dev"):
+def prepare_stand_in(cluster, tag="0.8.0"):
     """Gives the stand-in kubelet the chart's image, and the names of the reader's ensembles."""
     image = chart_image(cluster, zoobridge(), tag)
     link = cluster / "images/uninstall" / image

@@ -29,7 +29,7 @@ FEW = 8
 KUSTOMIZATION = """
 namespace: zoobridge
 resources: [zoobridge/deploy/kustomize/default]
-images: [{name: zoobridge, newName: registry.example/zoobridge, newTag: 0.8.0-dev}]
+images: [{name: zoobridge, newName: registry.example/zoobridge, newTag: 0.8.0}]
 components: [zoobridge/deploy/kustomize/members, zoobridge/deploy/kustomize/observers]
 """
 # The adapter runs on this machine.

@@ -56,7 +56,7 @@ def bind_claims():
 
 @pytest.mark.long(name="restore")
 def test_backup_restore_and_volume_expansion(zoobridge, cluster, page):
-    image = chart_image(cluster, zoobridge, "0.8.0-dev")
+    image = chart_image(cluster, zoobridge, "0.8.0")
     kubectl("create", "-f", "-", stdin=json.dumps(STORAGE_CLASS))
     create_restricted_namespace()
     helm("install", RELEASE, CHART, "--wait", values={"image": image})
@@ -130,7 +130,7 @@ def test_backup_restore_and_volume_expansion(zoobridge, cluster, page):
 @pytest.mark.long(name="restore")
 def test_one_server_is_installed_and_backed_up(zoobridge, cluster, page):
     """Short enough to run on the oldest Kubernetes too, where a Job does not count its ready pods."""
-    image = chart_image(cluster, zoobridge, "0.8.0-dev")
+    image = chart_image(cluster, zoobridge, "0.8.0")
     create_restricted_namespace()
     helm("install", RELEASE, CHART, "--wait", values={"image": image, "server": {"members": 1}})
     wait_for_doctor(NAMESPACE, r"ok +Kubernetes")

@@ -17,7 +17,7 @@ from framework.programs import ROOT, build, kubernetes_program
 PROMETHEUS_OPERATOR = "github.com/prometheus-operator/prometheus-operator@v0.93.0"
 
 # The values that must be set, and with them everything that needs a permission or adds objects.
-PLAIN = {"image": "zoobridge:0.8.0-dev"}
+PLAIN = {"image": "zoobridge:0.8.0"}
 EVERYTHING = {
     **PLAIN,
     "config": {

@@ -37,7 +37,7 @@ from framework.zookeeper import connect
 
 pytestmark = pytest.mark.long(name="chart")
 
-TAG = "0.8.0-dev"
+TAG = "0.8.0"
 SECURE = {"passwords": {"enabled": True}}
 UPGRADE = ("upgrade", RELEASE, CHART, "--reset-then-reuse-values")
 

@@ -12,7 +12,7 @@ from e2e.workloads import NAMESPACE
 from framework.process import attempt, run
 from framework.programs import ROOT, kubernetes_program
 
-PLAIN = {"image": "zoobridge:0.8.0-dev"}
+PLAIN = {"image": "zoobridge:0.8.0"}
 MONITORED = {key: {"enabled": True} for key in ("podMonitor", "alerts", "dashboards")}
 ALL_OBJECTS = {**PLAIN, **MONITORED, "admission": True, "server": {"observers": {"enabled": True}}}
 EXTERNAL = {"cluster": "shop", "zookeeper": {"connect": "zookeeper:2181"}}

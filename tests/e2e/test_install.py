@@ -39,7 +39,7 @@ def test_installation_guide(zoobridge, cluster, page, processes, tmp_path):
     run("umoci", "unpack", "--image", f"{ROOT}/target/image:latest", tmp_path / "bundle")
     for container in ("server", "zoobridge", "passwords"):
         shutil.copytree(
-            tmp_path / "bundle/rootfs", cluster / f"images/{container}/registry.example/zoobridge:0.8.0-dev", symlinks=True
+            tmp_path / "bundle/rootfs", cluster / f"images/{container}/registry.example/zoobridge:0.8.0", symlinks=True
         )
     guide = page(pages.INSTALL)
     guide.add_values(json.dumps(values_of_the_guide(NEW_ENSEMBLE)))
@@ -133,7 +133,7 @@ def test_gitops_values_use_the_readers_password_and_are_previewed(cluster, own_z
 
 @pytest.mark.long(name="first-steps")
 def test_release_with_one_server_grows_to_three_and_gets_observers(zoobridge, cluster, page):
-    values = {"image": chart_image(cluster, zoobridge, "0.8.0-dev"), "server": {"members": 1}}
+    values = {"image": chart_image(cluster, zoobridge, "0.8.0"), "server": {"members": 1}}
     helm("install", RELEASE, CHART, "--create-namespace", "--wait", values=values)
     writer = Writer(Service(NAMESPACE, "zookeeper", "client").address)
     writer.progresses("the installation")

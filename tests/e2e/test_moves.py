@@ -342,7 +342,7 @@ def test_team_moves_and_rolls_back(network, processes, page, monkeypatch, select
     monkeypatch.setenv("KUBECONFIG", str(nodes.kubeconfig))
     image = application_image(nodes.images, names)
     nodes.start().load(image)
-    nodes.load_zoobridge(zoobridge(), "0.8.0-dev")
+    nodes.load_zoobridge(zoobridge(), "0.8.0")
     for name, address in MACHINES.items():
         network.add_machine(name, f"{address}/24", "lan")
     for machine in ("consumer", "refunds"):

@@ -76,7 +76,7 @@ def open_gate(name):
 
 
 def upgrade(guide, *options):
-    image = "--set=image=registry.example/zoobridge:0.8.0-dev"
+    image = "--set=image=registry.example/zoobridge:0.8.0"
     helm("upgrade", RELEASE, CHART, "--wait", "--values", guide.directory / "values.yaml", image, *options)
 
 

@@ -58,7 +58,7 @@ def test_upgrade_and_scaling_lose_no_write(zoobridge, cluster, page, tmp_path):
     install(previous_zoobridge(), "previous", chart_at(PREVIOUS_COMMIT, tmp_path, "deploy").parent)
     writer = Writer(Service(NAMESPACE, "zookeeper", "client").address)
     writer.progresses("the start of the previous release")
-    install(zoobridge, "0.8.0-dev", ROOT)
+    install(zoobridge, "0.8.0", ROOT)
     writer.progresses("the upgrade")
     verify(writer, 1)
     guide.run("From one server to three")

@@ -11,7 +11,7 @@ NAMESPACE = "zoobridge"
 DRILL = "drill"
 
 
-def make_image(cluster, program, tag="0.8.0-dev", container="server"):
+def make_image(cluster, program, tag="0.8.0", container="server"):
     """Makes containers of this name and tag run the program."""
     image = cluster / f"images/{container}/registry.example/zoobridge:{tag}"
     shutil.rmtree(image, ignore_errors=True)

@@ -38,7 +38,7 @@ COMMAND = re.compile(r"(?P<retry>retry)? ?(exit (?P<code>\d+))?")
 STARTED = {"zoobridge run": "sessions attached", "zoobridge server": "serving"}
 QUIET_SECONDS = 2
 # Unless a test has a registry, a local package stands for this chart.
-PUBLISHED_CHART = "oci://registry.example/charts/zoobridge --version 0.8.0-dev"
+PUBLISHED_CHART = "oci://registry.example/charts/zoobridge --version 0.8.0"
 APPLY_VALUES = f"helm upgrade zoobridge {PUBLISHED_CHART} \\\n  --namespace zoobridge --values values.yaml --atomic\n"
 
 
@@ -62,7 +62,7 @@ class Page:
         for name in ("kubectl", "helm"):
             (self.programs / name).symlink_to(kubernetes_program(name))
         self.environment = {**os.environ, "PATH": f"{self.programs}:{os.environ['PATH']}"}
-        package = f"{ROOT}/deploy/package-chart registry.example/zoobridge:0.8.0-dev {processes.directory}"
+        package = f"{ROOT}/deploy/package-chart registry.example/zoobridge:0.8.0 {processes.directory}"
         # Applied to each script.
         self.replacements = {PUBLISHED_CHART: f'"$({package})"'}
         self.background: list[str] = []

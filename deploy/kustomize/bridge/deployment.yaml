@@ -39,7 +39,7 @@ spec:
             - {weight: 50, podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: zoobridge}}}}
       containers:
         - name: zoobridge
-          image: zoobridge:0.8.0-dev
+          image: zoobridge:0.8.0
           terminationMessagePolicy: FallbackToLogsOnError
           args: [run, --config, /etc/zoobridge/zoobridge.yaml, --log-format, json]
           env:

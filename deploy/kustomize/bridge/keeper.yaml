@@ -38,7 +38,7 @@ spec:
             - {weight: 100, podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: zoobridge-keeper}}}}
       containers:
         - name: zoobridge
-          image: zoobridge:0.8.0-dev
+          image: zoobridge:0.8.0
           terminationMessagePolicy: FallbackToLogsOnError
           args: [keeper, --config, /etc/zoobridge/zoobridge.yaml, --deployment, zoobridge, --hold-for, 1h, --log-format, json]
           ports: [{name: http, containerPort: 9464}]

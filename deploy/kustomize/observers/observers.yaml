@@ -42,7 +42,7 @@ spec:
             - {weight: 50, podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: zookeeper-observer}}}}
       containers:
         - name: server
-          image: zoobridge:0.8.0-dev
+          image: zoobridge:0.8.0
           terminationMessagePolicy: FallbackToLogsOnError
           # It joins these members. The first pod is server.101, so that no member has the id of another one.
           args:

@@ -27,7 +27,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: uninstall
-              image: zoobridge:0.8.0-dev
+              image: zoobridge:0.8.0
               terminationMessagePolicy: FallbackToLogsOnError
               args: [uninstall, --config, /etc/zoobridge/zoobridge.yaml, --yes]
               securityContext:

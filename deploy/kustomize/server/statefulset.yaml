@@ -48,7 +48,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: server
-          image: zoobridge:0.8.0-dev
+          image: zoobridge:0.8.0
           terminationMessagePolicy: FallbackToLogsOnError
           # The pod's name says which member it is. With one member, a further pod never becomes ready.
           args: [server, --config, /etc/zookeeper/zoo.cfg, --log-format, json, --set, pod=$(ZOOBRIDGE_POD)]
