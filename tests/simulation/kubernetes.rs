@@ -156,6 +156,7 @@ impl Kubernetes {
                 requests.fetch_add(1, Ordering::Relaxed);
             }
             let uri = request.uri().to_string();
+            tracing::debug!("{} {uri}", request.method());
             if is_of_all_slices(request.uri()) && uri.contains("limit=") && !uri.contains("continue=") {
                 lists.fetch_add(1, Ordering::Relaxed);
             }

@@ -39,6 +39,8 @@ pub(super) struct Registrations {
 const REPLICAS: usize = 3;
 /// A gate waits this long for further registrations.
 const QUIET: Duration = Duration::from_secs(5);
+/// A gate waits this long for a name that all ready pods have.
+const LATE_NAMES: Duration = Duration::from_secs(60);
 const GRACE: Duration = Duration::from_secs(10);
 /// A release whose rollout has stopped is rolled back after this time.
 const ROLLBACK: Duration = Duration::from_secs(15);
@@ -415,7 +417,10 @@ impl Workload for Registrations {
             {
                 let condition = cluster.kubernetes.get("Pod", address).and_then(gate);
                 let reason = condition.and_then(|condition| condition["reason"].as_str());
-                if reason != pod.obstacle().or(Some("Registered")) {
+                let awaits_names = reason == Some("LacksNames")
+                    && pod.obstacle().is_none()
+                    && !cluster.is_overdue(pod.since, QUIET + LATE_NAMES + PROMPT);
+                if reason != pod.obstacle().or(Some("Registered")) && !awaits_names {
                     return Err(format!("the gate of {address} stays closed, with {condition:?}"));
                 }
                 if pod.obstacle().is_some() {

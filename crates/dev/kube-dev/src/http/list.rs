@@ -1,5 +1,6 @@
 //! List requests and pagination.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use axum::response::Response;
@@ -34,9 +35,16 @@ pub(super) fn list(api: &Api, target: &Target, query: &Query, as_table: bool) ->
     let limit = query.limit.and_then(|limit| usize::try_from(limit).ok()).filter(|&limit| limit > 0);
     let (revision, page, token) = api.read(|store| {
         let revision = after.as_ref().map_or(store.revision(), |after| after.revision);
-        store.changes_after(revision).map(|_| ())?;
+        // As upstream, a list lacks what is created after its first page. Otherwise a slow client might never reach its end.
+        let newer: HashSet<_> = store
+            .changes_after(revision)?
+            .filter(|change| change.kind == target.kind && change.before.is_none())
+            .filter_map(|change| change.after.as_deref().map(place_of))
+            .collect();
         let place = after.as_ref().map(|after| (&*after.namespace, &*after.name));
-        let mut rest = store.list_after(target.kind, &target.namespace, &selector, place);
+        let mut rest = store
+            .list_after(target.kind, &target.namespace, &selector, place)
+            .filter(|object| !newer.contains(&place_of(object)));
         let page: Vec<_> = rest.by_ref().take(limit.unwrap_or(usize::MAX)).cloned().collect();
         let remaining = rest.count();
         let token = page.last().filter(|_| remaining > 0).map(|last| (Token::at(revision, last), remaining));
@@ -54,6 +62,10 @@ pub(super) fn list(api: &Api, target: &Target, query: &Query, as_table: bool) ->
         }
     }
     Ok(json_response(200, &list_of(target.kind, &page, metadata)))
+}
+
+fn place_of(object: &Value) -> (&str, &str) {
+    (namespace_of(object), name_of(object))
 }
 
 /// Objects as a list of their kind.

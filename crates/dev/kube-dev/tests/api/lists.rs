@@ -53,7 +53,7 @@ async fn pagination_returns_every_object_once_when_namespaces_share_a_prefix() {
 }
 
 #[tokio::test]
-async fn pages_stay_in_their_namespace_and_keep_the_revision_of_the_first() {
+async fn pages_stay_in_their_namespace_and_lack_what_is_created_after_the_first() {
     let cluster = Cluster::start(quiet()).await;
     put(&cluster, "shop", &["a", "b", "c"]).await;
     put(&cluster, "shop-a", &["a"]).await;
@@ -63,7 +63,7 @@ async fn pages_stay_in_their_namespace_and_keep_the_revision_of_the_first() {
     let token = first.metadata.continue_.unwrap();
     let second = api.list(&ListParams::default().limit(9).continue_token(&token)).await.unwrap();
     assert_eq!(second.metadata.resource_version, first.metadata.resource_version);
-    assert_eq!(second.items.iter().map(|c| c.name_any()).collect::<Vec<_>>(), ["c", "d"]);
+    assert_eq!(second.items.iter().map(|c| c.name_any()).collect::<Vec<_>>(), ["c"]);
 }
 
 #[tokio::test]
