@@ -190,10 +190,11 @@ async fn a_canary_gets_only_its_share_beside_a_forgotten_zero() {
     application(&world, "orders", &[("traffic", "0%")], &[1, 2]).await;
     until_weights(&world, &["100"; 2]).await;
     let stable = world.stats(PROVIDERS).await;
-    application(&world, "orders-canary", &[("traffic", "5%")], &[9]).await;
-    until_weights(&world, &["100", "100", "10"]).await;
-    world.event_about("orders-canary", "TrafficShare", "1 pod gets 4.8 % beside 2 other providers").await;
-    world.event_about("orders", "TrafficShare", "2 pods get 95.2 % beside 1 other provider").await;
+    // With a smaller share, the canary would wait for its weight while the stable pods warm up.
+    application(&world, "orders-canary", &[("traffic", "30%")], &[9]).await;
+    until_weights(&world, &["100", "100", "85"]).await;
+    world.event_about("orders-canary", "TrafficShare", "1 pod gets 29.8 % beside 2 other providers").await;
+    world.event_about("orders", "TrafficShare", "2 pods get 70.2 % beside 1 other provider").await;
     world.event("orders", "TrafficTakenOver").await;
     let world = restart(world).await;
     let all = world.stats(PROVIDERS).await;
@@ -469,7 +470,8 @@ async fn each_version_has_its_own_weights_and_rule_and_all_change_in_one_transac
 #[tokio::test]
 async fn a_canary_follows_the_stable_service_and_a_common_pod_is_listed_once() {
     let world = start(KEYS).await;
-    application(&world, "orders", &[], &[1]).await;
+    // Beside a stable pod that warms up, the canary would wait for its weight.
+    application(&world, "orders", &[("dubbo-parameters", "warmup=0")], &[1]).await;
     application(&world, "canary", &[("traffic", "20")], &[9]).await;
     until_weights(&world, &["-", "25"]).await;
     world.slice("orders", &[1, 2]).await;
