@@ -74,7 +74,14 @@ class Dashboard:
 
 class Page(Browser):
     def shows(self, selector, *texts):
-        eventually(f"{selector} shows {texts}", lambda: all(text in " ".join(self.text(selector).split()) for text in texts))
+        def shown():
+            return " ".join(self.text(selector).split())
+
+        try:
+            eventually(f"{selector} shows {texts}", lambda: all(text in shown() for text in texts))
+        except AssertionError as error:
+            error.add_note(f"The page shows: {self.text('body')}")
+            raise
 
     def click(self, selector, text):
         script = """const found = [...document.querySelectorAll(arguments[0])].find((one) => one.textContent.startsWith(arguments[1]));

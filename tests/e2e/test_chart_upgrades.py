@@ -171,7 +171,10 @@ class Alerts:
         """None has fired so far, and none stays pending for the current pods."""
         # The rules are evaluated as often as the targets are scraped.
         self.prometheus.wait_for_data(*(f'sum_over_time(up{{instance="{target}"}}[1m]) > 3' for target in self.addresses()))
-        self.prometheus.wait_for_data("zoobridge_leading == 1", "absent(ALERTS)")
+        # With a history of minutes, one scrape during a write makes this warning pending for half of the hour that it waits.
+        slow_burn = 'ALERTS{alertname="ZoobridgeEndpointsMissing", severity="warning"}'
+        self.prometheus.wait_for_data("zoobridge_leading == 1", "sum(zoobridge_missing_znodes) == 0")
+        self.prometheus.wait_for_data(f"absent(ALERTS unless {slow_burn})")
         assert not self.prometheus.get("query", query='last_over_time(ALERTS{alertstate="firing"}[1h])')["result"]
 
 
@@ -360,7 +363,8 @@ def test_doctor_names_a_full_volume_and_the_empty_member_that_waits_for_it(zoobr
     finally:
         run("umount", "--lazy", full)
     eventually("all members serve", lambda: len(members()) == 3)
-    assert not doctor_says("pod zookeeper")
+    # Only the names of checks count: the remedy for voters on one node names a pod too.
+    assert not doctor_says(r"(?m)^\w+ +pod zookeeper")
 
 
 def test_hook_finds_an_added_voter_that_is_down_although_clients_need_sasl(zoobridge, cluster):
