@@ -107,7 +107,7 @@ class Server:
                 return int(line.split()[1]) * 1024
         raise RuntimeError("no VmRSS")
 
-    def bench(self, *arguments: object, of: "list[Server] | None" = None, port: int | None = None) -> Figures:
+    def bench(self, *arguments: object, of: list[Server] | None = None, port: int | None = None) -> Figures:
         """One run of the generator; its figures, with the CPU time of this server or of others."""
         pids = ",".join(str(server.process.pid) for server in of or [self])
         target = ["--server", f"127.0.0.1:{port or self.port}", "--pid", pids, "--output=json"]

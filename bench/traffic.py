@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import parse_qsl, unquote_plus
 
 from handover import APPLICATIONS, CHANGES_AT_REST, INTERVAL_SECONDS, provider_counts, until_idle
@@ -27,8 +26,6 @@ from framework.aged_registry import dubbo_url
 from framework.large_installation import INTERFACES, LONG_TIMEOUT, PODS, LargeInstallation, directory
 from framework.network import Network
 from framework.process import Processes, cleanup, eventually
-
-T = TypeVar("T")
 
 VMS = 2
 DEFAULT_WEIGHT = 100
@@ -295,7 +292,7 @@ def measure_traffic(site: LargeInstallation, applications: list[int]) -> list[li
     return rows
 
 
-def measured(measure: Callable[[LargeInstallation, list[int]], T], count: int, program: Path) -> T:
+def measured[T](measure: Callable[[LargeInstallation, list[int]], T], count: int, program: Path) -> T:
     with tempfile.TemporaryDirectory() as scratch, cleanup:
         Network(Path(scratch))
         return measure(*install(Processes(Path(scratch)), count, program))

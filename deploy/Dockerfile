@@ -1,7 +1,7 @@
 # A static binary and little else. Build from the repository's root: docker build -f deploy/Dockerfile .
-FROM rust:1.95.0-alpine AS build
+FROM rust:1.100.1-alpine AS build
 # The image's own toolchain: rust-toolchain.toml also asks for components that a build does not need.
-ENV RUSTUP_TOOLCHAIN=1.95.0
+ENV RUSTUP_TOOLCHAIN=1.100.1
 RUN apk add --no-cache musl-dev ca-certificates
 # What `zoobridge --version` shows, since .git is not copied: --build-arg ZOOBRIDGE_REVISION="$(git rev-parse --short=12 HEAD)"
 ARG ZOOBRIDGE_REVISION

@@ -11,7 +11,7 @@ jobs:
     timeout-minutes: 120
     # The tests need Debian, and root with network and mount namespaces. Their containerd keeps its layers in /tmp, and
     # cannot mount them from the container's own overlay file system.
-    container: {image: "rust:1.95.0-bookworm", options: --privileged --init, volumes: ["tmp:/tmp"]}
+    container: {image: "rust:1.100.1-bookworm", options: --privileged --init, volumes: ["tmp:/tmp"]}
     steps:
       - uses: actions/checkout@v7
         # Tests render the charts of the previous release.

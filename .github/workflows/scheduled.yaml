@@ -31,7 +31,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     # As in ci.yaml.
-    container: {image: "rust:1.95.0-bookworm", options: --privileged --init, volumes: ["tmp:/tmp"]}
+    container: {image: "rust:1.100.1-bookworm", options: --privileged --init, volumes: ["tmp:/tmp"]}
     steps:
       - uses: actions/checkout@v7
         # The upgrade tests build the previous release.

@@ -265,7 +265,6 @@ impl Cli {
     /// - 1: failure
     /// - 2: an invalid command line, or a configuration to check that cannot be read
     /// - 3: differences, for commands that look for them
-    #[must_use]
     pub fn run(self) -> ExitCode {
         let mut candidate = None;
         if let Command::Config(config::Args { command: config::ConfigCommand::OfFile(command) }) =

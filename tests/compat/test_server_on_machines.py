@@ -15,7 +15,7 @@ from e2e import pages
 from framework.certificates import issue
 from framework.network import host_network, ip, listens
 from framework.process import TIMEOUT, attempt, eventually, run
-from framework.programs import ROOT, need, need_java, zoobridge
+from framework.programs import ROOT, need, zoobridge
 from framework.zookeeper import Server, Writer, connect, disconnect
 
 
@@ -224,7 +224,6 @@ esac
 
 def install_debians_package(directory):
     """Only the mount namespace of the test sees its files and its user."""
-    need_java()
     need("/usr/share/java/zookeeper.jar", "libzookeeper-java")
     need("systemd-analyze", "systemd")
     with host_network():

@@ -18,7 +18,7 @@ from e2e.applications import NAMESPACE, NO_DNS, ZOOKEEPER, Calls
 from framework.kubernetes import items, kubectl
 from framework.network import ip
 from framework.process import TIMEOUT, cleanup
-from framework.programs import JAVA, TESTS, build, need_java
+from framework.programs import JAVA, TESTS, build
 
 DUBBO_2 = "2.7.23"
 DUBBO_3 = "3.3.6"
@@ -50,7 +50,6 @@ class Application:
         return f"{self.group}/com.acme.api.{interface}"
 
     def command(self, directory, calls):
-        need_java()
         file = directory / f"{self.name}.properties"
         file.write_text("\n".join(self.properties))
         settings = {

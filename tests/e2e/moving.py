@@ -10,7 +10,7 @@ from pathlib import Path
 from e2e.applications import NO_DNS, NODE, ZOOKEEPER, has_failed
 from framework.kubernetes import items, kubectl
 from framework.process import TIMEOUT, eventually
-from framework.programs import JAVA, TESTS, build, need_java
+from framework.programs import JAVA, TESTS, build
 
 # Several JVMs start at a time.
 START_TIMEOUT = 4 * TIMEOUT
@@ -35,7 +35,6 @@ exec "$1" "-Duser.home=$0/$address" ${JAVA_OPTS//'$(ZK)'/$ZK} "${@:2}" > "$0/$ad
 
 
 def command(module, name, *options):
-    need_java()
     main, framework, settings = SPRING_MODULES.get(module, ("DubboNode", "dubbo", DUBBO))
     classpath = build(TESTS / "compat/moving/run", module, main)
     jvm = (*JAVA, NO_DNS, "-Xms64m", "-Xmx128m", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")

@@ -15,7 +15,6 @@ from framework.images import Image
 from framework.kubernetes import items, kubectl, ready_set
 from framework.nodes import GATEWAY
 from framework.process import TIMEOUT, eventually
-from framework.programs import need_java
 from framework.zookeeper import Server, children, connect, disconnect
 
 # For the chart's `config.rules`.
@@ -38,7 +37,6 @@ def use_bundled_servers(nodes):
 
 def provider_pod(image):
     """The container mounts this machine's JDK and the cached jars."""
-    need_java()
     java = Path(shutil.which("java")).resolve()
     _, *arguments = dubbo(MODULE, "orders", "-Ddubbo.registry.address=N/A", provide=[ORDERS], address="$(POD_IP)")
     jars = Path(arguments[arguments.index("-cp") + 1]).parent

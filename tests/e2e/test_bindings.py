@@ -203,7 +203,7 @@ class Bindings(Installation):
             try:
                 found[at] = self.kazoo.get(at)[1].mzxid
                 paths += [f"{at}/{name}" for name in self.kazoo.get_children(at)]
-            except (NoAuthError, NoNodeError):
+            except NoAuthError, NoNodeError:
                 pass
         # This container is empty, so the server deletes it at its next periodic check.
         found.pop("/dubbo/config/dubbo", None)

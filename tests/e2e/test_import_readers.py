@@ -19,7 +19,7 @@ from framework.installation import Installation
 from framework.kubernetes import kubectl, ready_set
 from framework.network import ip
 from framework.process import attempt, eventually, run
-from framework.programs import JAVA, TESTS, build, kubernetes_program, need, need_java, zoobridge
+from framework.programs import JAVA, TESTS, build, kubernetes_program, need, zoobridge
 from framework.zookeeper import connect
 
 pytestmark = pytest.mark.long(name="imports")
@@ -260,7 +260,6 @@ def answers_as_dubbo(host, port):
 
 
 def test_an_application_with_spring_cloud_and_dubbo_loses_no_call(cluster, processes, server):
-    need_java()
     billing = Billing(processes, server, starts=False)
     billing.deregister(VM)
     billing.start_bridge()

@@ -38,9 +38,7 @@ def test_installation_guide(zoobridge, cluster, page, processes, tmp_path):
     run(ROOT / "deploy/image/build", zoobridge)
     run("umoci", "unpack", "--image", f"{ROOT}/target/image:latest", tmp_path / "bundle")
     for container in ("server", "zoobridge", "passwords"):
-        shutil.copytree(
-            tmp_path / "bundle/rootfs", cluster / f"images/{container}/registry.example/zoobridge:0.8.0", symlinks=True
-        )
+        shutil.copytree(tmp_path / "bundle/rootfs", cluster / f"images/{container}/registry.example/zoobridge:0.8.0", symlinks=True)
     guide = page(pages.INSTALL)
     guide.add_values(json.dumps(values_of_the_guide(NEW_ENSEMBLE)))
     guide.add_values("dashboards: {enabled: true}")

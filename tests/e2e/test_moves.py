@@ -31,7 +31,7 @@ from framework.kubernetes import items, kubectl
 from framework.network import free_port, ip
 from framework.nodes import GATEWAY, Nodes
 from framework.process import run
-from framework.programs import need, need_java, zoobridge
+from framework.programs import need, zoobridge
 from framework.zookeeper import Server, children, connect
 
 pytestmark = pytest.mark.long(name="rollbacks")
@@ -88,7 +88,6 @@ def application_image(directory, names):
     """
     image = Image(directory, "applications")
     image.aliases = [f"registry.example/{name}:{release}" for name in names for release in (1, 2)]
-    need_java()
     java = Path(shutil.which("java")).resolve()
     directories = {java.parents[1]}
     for name in names:

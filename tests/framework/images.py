@@ -37,7 +37,7 @@ class Image:
         self.root = self.directory / "root"
         self.root.mkdir(parents=True)
 
-    def of_zoobridge(self, program: Path | str) -> "Image":
+    def of_zoobridge(self, program: Path | str) -> Image:
         """The shipped image. Its build refuses the program of an earlier release, which gets the same files and settings."""
         version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
         if run(program, "--version").split()[1] != version:
@@ -53,19 +53,19 @@ class Image:
         run("tar", "-cf", self.archive, "blobs", "index.json", "oci-layout", cwd=self.root)
         return self
 
-    def of_program(self, program: str, *arguments: str) -> "Image":
+    def of_program(self, program: str, *arguments: str) -> Image:
         shutil.copy(program, self.root)
         copy_libraries(program, self.root)
         return self.of_root(Entrypoint=[f"/{Path(program).name}", *arguments])
 
-    def of_host(self) -> "Image":
+    def of_host(self) -> Image:
         """For a container that mounts this machine's /usr."""
         (self.root / "tmp").mkdir()
         for name in ("bin", "lib", "lib64"):
             (self.root / name).symlink_to(f"usr/{name}")
         return self.of_root(Env=["PATH=/usr/bin"])
 
-    def of_root(self, **config: object) -> "Image":
+    def of_root(self, **config: object) -> Image:
         layer = self.directory / "layer.tar"
         run("tar", "-cf", layer, ".", cwd=self.root)
         rootfs = {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer.read_bytes()).hexdigest()}"]}

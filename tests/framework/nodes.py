@@ -28,7 +28,7 @@ PACKAGES = {
 class Node:
     """A machine whose /var/lib and /var/log outlast a power cut."""
 
-    def __init__(self, cluster: "Nodes", number: int) -> None:
+    def __init__(self, cluster: Nodes, number: int) -> None:
         self.cluster = cluster
         self.processes = cluster.processes
         self.name = f"node-{number}"
@@ -117,7 +117,7 @@ class Nodes:
     def __getitem__(self, name: str) -> Node:
         return next(node for node in self.all if node.name == name)
 
-    def start(self, proxy_config: Path = FILES / "kube-proxy.yaml") -> "Nodes":
+    def start(self, proxy_config: Path = FILES / "kube-proxy.yaml") -> Nodes:
         """`proxy_config` is for the kube-proxy of the test, not for those of the nodes."""
         coredns = install_coredns()
         for command, package in PACKAGES.items():

@@ -70,7 +70,7 @@ class Page:
         self.output = ""
         self.repeatable: tuple[str, int] | None = None
 
-    def open(self, path: str) -> "Page":
+    def open(self, path: str) -> Page:
         """Continues on another page, with the same files."""
         self.path = ROOT / path
         return self

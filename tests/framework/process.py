@@ -6,16 +6,15 @@ import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 # Deadlines only end a test that has already failed, so they allow for a machine that is overloaded.
 TIMEOUT = 120
 # Its callbacks run after each test, in reverse order.
 cleanup = contextlib.ExitStack()
 
 
-def eventually(what: str, condition: Callable[[], T | None], seconds: float = TIMEOUT) -> T:
+def eventually[T](what: str, condition: Callable[[], T | None], seconds: float = TIMEOUT) -> T:
     """Waits until the condition returns a true value, and returns that."""
     deadline = time.monotonic() + seconds
     while not (result := condition()):
@@ -63,7 +62,7 @@ class Processes:
     def log(self, name: str) -> str:
         return (self.directory / f"{name}.log").read_text(errors="replace")
 
-    def wait(self, name: str, what: str, condition: Callable[[], T | None]) -> T:
+    def wait[T](self, name: str, what: str, condition: Callable[[], T | None]) -> T:
         """Like `eventually`, but fails as soon as the process exits."""
 
         def check() -> T | None:

@@ -51,13 +51,7 @@ def need(command: str, package: str = "") -> None:
     build(ROOT / ".ci/need", command, package or command)
 
 
-def need_java() -> None:
-    need("javac", "default-jdk-headless")
-    need("mvn", "maven")
-
-
 def apache_classpath(version: str = "3.9.3") -> str:
-    need_java()
     return build("env", f"ZOOKEEPER_VERSION={version}", TESTS / "framework/apache/run", "classpath")
 
 
@@ -76,7 +70,6 @@ def helm_program(major: int) -> str:
 
 def java(module: str, *words: object, home: object, memory: str = "128m", level: str = "warn") -> list[str]:
     """The command of a program in compat/consumers/java. Dubbo caches the registry in `home`."""
-    need_java()
     return [
         *(*JAVA, f"-Xmx{memory}", f"-Dorg.slf4j.simpleLogger.defaultLogLevel={level}", f"-Duser.home={home}"),
         # Dubbo 2 predates Java modules.
@@ -86,7 +79,6 @@ def java(module: str, *words: object, home: object, memory: str = "128m", level:
 
 
 def node_consumer() -> list[str]:
-    need("npm")
     return ["node", f"{build(TESTS / 'compat/consumers/node/run')}/consumer.js"]
 
 

@@ -97,7 +97,7 @@ class Server:
             command += ["org.apache.zookeeper.server.quorum.QuorumPeerMain", self.config]
         self.processes.start(self.name, *prefix, *command)
 
-    def start(self, *prefix: str) -> "Server":
+    def start(self, *prefix: str) -> Server:
         self.launch(*prefix)
         if self.kind == "apache" and not self.version.startswith(("3.4.", "3.5.")):
             # Until then, a four-letter word causes a NullPointerException, and its connection stays open.
@@ -171,7 +171,7 @@ class Ensemble:
     def running(self) -> list[Server]:
         return [member for member in self.members if member.is_running()]
 
-    def start(self, *members: Server) -> "Ensemble":
+    def start(self, *members: Server) -> Ensemble:
         """Starts these members, by default all, and waits until all running members serve."""
         for member in members or self.members:
             member.launch()

@@ -27,7 +27,7 @@ impl WorkloadChanger {
 
     /// Changes the workloads forever. Ignores errors, since the user may have deleted a workload.
     pub(super) async fn run(self) {
-        for round in 0u32.. {
+        for round in 0..=u32::MAX {
             tokio::time::sleep(STEP).await;
             self.scale("orders", 8).await;
             tokio::time::sleep(STEP).await;

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from framework.process import run
-from framework.programs import apache_classpath, need, need_java, zoobridge
+from framework.programs import apache_classpath, need, zoobridge
 
 HERE = pathlib.Path(__file__).parent
 # These need Kerberos, another library, or kazoo's source tree, or change the servers of a client.
@@ -19,13 +19,11 @@ LONG = pytest.mark.long(name="suites")
 
 @pytest.mark.long(name="clients")
 def test_java_client(server, restart):
-    need_java()
     run(HERE / "java/check", "client", server.address, restart)
 
 
 @pytest.mark.long(name="clients")
 def test_curator_recipes(server, restart):
-    need_java()
     run(HERE / "java/check", "recipes", server.address, restart)
 
 
@@ -38,7 +36,6 @@ def test_c_client(server, restart):
 
 @pytest.mark.long(name="clients")
 def test_node_client(server, restart):
-    need("npm")
     run(HERE / "node/check", server.address, restart)
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from framework.network import free_port
 from framework.process import run
-from framework.programs import JAVA, TESTS, build, need_java
+from framework.programs import JAVA, TESTS, build
 from framework.zookeeper import connect
 
 KAFKA = pathlib.Path(__file__).parent / "kafka"
@@ -27,7 +27,6 @@ group.initial.rebalance.delay.ms=0
 
 @pytest.mark.long(name="clients")
 def test_kafka(server, restart, processes, tmp_path):
-    need_java()
     built = build(TESTS / "framework/cached", "kafka", KAFKA / "pom.xml", KAFKA / "Traffic.java", "--", "sh", "-ec", BUILD)
     java = (*JAVA, "-Xmx400m", "-cp", f"{built}/jars/*:{built}")
     brokers = {id: f"127.0.0.1:{free_port()}" for id in "12"}

@@ -24,7 +24,7 @@ from framework.network import free_port
 from framework.process import cleanup, eventually, run
 from framework.programs import need
 
-PACKAGES = ("patroni[zookeeper]==4.1.5", "psycopg[binary]==3.2.9")
+PACKAGES = ("patroni[zookeeper]==4.1.5", "psycopg[binary]==3.3.11")
 # PostgreSQL does not run as root.
 USER = "postgres"
 
@@ -100,14 +100,14 @@ class Node:
             postmaster = int((self.directory / "data/postmaster.pid").read_text().split()[0])
             os.kill(postmaster, signal.SIGQUIT)
             eventually("PostgreSQL ends", lambda: not os.path.exists(f"/proc/{postmaster}"))
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             pass
 
     def ask(self, path):
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{self.api}/{path}", timeout=5) as answer:
                 return json.load(answer)
-        except (urllib.error.URLError, OSError):
+        except urllib.error.URLError, OSError:
             return None
 
     def is_primary(self):

@@ -4,13 +4,12 @@ import subprocess
 
 import pytest
 
-from framework.programs import TESTS, need, need_java
+from framework.programs import TESTS, need
 
 
 @pytest.mark.long(name="suites")
 @pytest.mark.parametrize("mode", ["standalone", "follower"])
 def test_upstream_suites(mode):
-    need_java()
     need("unzip")
     need("ip", "iproute2")
     subprocess.run([TESTS / "compat/suites/run", mode], check=True)

@@ -1,6 +1,6 @@
 module zoobridge/tests/robustness/faults
 
-go 1.26
+go 1.27
 
 require (
 	// Judges whether a history is linearizable.

@@ -129,7 +129,7 @@ impl Observed<'_> {
 
     /// The keys that are not synced. A restricted znode can be written without being read.
     fn skipped(&self) -> Option<&BTreeSet<String>> {
-        Some(self.restricted).filter(|_| !self.is_source())
+        (!self.is_source()).then_some(self.restricted)
     }
 
     /// Whether the source was edited, or has a successor. The keys that it lacks are then meant to go.

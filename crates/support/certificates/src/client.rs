@@ -5,12 +5,13 @@
 
 use std::sync::Arc;
 
-use rustls::crypto::{CryptoProvider, KeyProvider, ring};
+use rustls::crypto::{CryptoProvider, KeyProvider};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{Signer, SigningKey};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
+use crate::p521_keys::ring_provider;
 use crate::{certified_key, provider};
 
 /// Lets clients with the process's default provider present a certificate of any version. They verify servers as
@@ -18,7 +19,7 @@ use crate::{certified_key, provider};
 /// configured.
 pub fn accept_own_certificates() {
     let _already_installed =
-        CryptoProvider { key_provider: &OpaqueKeys, ..ring::default_provider() }.install_default();
+        CryptoProvider { key_provider: &OpaqueKeys, ..ring_provider() }.install_default();
 }
 
 /// Whether a private key belongs to another certificate than the first one. Both are PEM; false if either is not.

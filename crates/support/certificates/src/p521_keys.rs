@@ -16,6 +16,12 @@ use rustls::sign::{Signer, SigningKey as TlsKey, public_key_to_spki};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 use sha2::{Digest, Sha256, Sha384, Sha512};
 
+/// ring's algorithms.
+#[expect(deprecated, reason = "it lacks post-quantum algorithms, but is the provider of the whole tree")]
+pub(crate) fn ring_provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 /// ring's algorithms, and signatures with P-521.
 #[must_use]
 pub fn provider() -> CryptoProvider {
@@ -23,7 +29,7 @@ pub fn provider() -> CryptoProvider {
     CryptoProvider {
         signature_verification_algorithms: WebPkiSupportedAlgorithms { all, mapping },
         key_provider: &Keys,
-        ..ring::default_provider()
+        ..ring_provider()
     }
 }
 
@@ -31,7 +37,7 @@ type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 type Algorithms = (Vec<Algorithm>, Vec<(SignatureScheme, &'static [Algorithm])>);
 
 static ALGORITHMS: LazyLock<Algorithms> = LazyLock::new(|| {
-    let of_ring = ring::default_provider().signature_verification_algorithms;
+    let of_ring = ring_provider().signature_verification_algorithms;
     let all = of_ring.all.iter().copied().chain([WITH_SHA256, WITH_SHA384, WITH_SHA512]);
     let scheme = (SignatureScheme::ECDSA_NISTP521_SHA512, &[WITH_SHA512] as &[_]);
     (all.collect(), of_ring.mapping.iter().copied().chain([scheme]).collect())
@@ -85,7 +91,7 @@ impl KeyProvider for Keys {
         };
         match found {
             Some(found) => Ok(Arc::new(Key(found.into()))),
-            None => ring::default_provider().key_provider.load_private_key(key),
+            None => ring_provider().key_provider.load_private_key(key),
         }
     }
 }

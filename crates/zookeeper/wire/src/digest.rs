@@ -118,11 +118,13 @@ fn stat_bytes(stat: &StatPersisted) -> [u8; 60] {
     let StatPersisted { czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeral_owner, pzxid } =
         stat;
     let mut bytes = [0; 60];
-    for (slot, value) in bytes[..40].chunks_exact_mut(8).zip([czxid.0, mzxid.0, pzxid.0, *ctime, *mtime]) {
-        slot.copy_from_slice(&value.to_be_bytes());
+    for (slot, value) in
+        bytes[..40].as_chunks_mut().0.iter_mut().zip([czxid.0, mzxid.0, pzxid.0, *ctime, *mtime])
+    {
+        *slot = value.to_be_bytes();
     }
-    for (slot, value) in bytes[40..52].chunks_exact_mut(4).zip([version, cversion, aversion]) {
-        slot.copy_from_slice(&value.to_be_bytes());
+    for (slot, value) in bytes[40..52].as_chunks_mut().0.iter_mut().zip([version, cversion, aversion]) {
+        *slot = value.to_be_bytes();
     }
     bytes[52..].copy_from_slice(&ephemeral_owner.to_be_bytes());
     bytes

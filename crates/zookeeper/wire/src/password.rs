@@ -13,9 +13,9 @@ pub fn derived_password(session: SessionId) -> [u8; 16] {
     const MASK: u64 = (1 << 48) - 1;
     let mut state = ((session.0 ^ SUPER_SECRET) as u64 ^ MULTIPLIER) & MASK;
     let mut password = [0; 16];
-    for chunk in password.chunks_exact_mut(4) {
+    for chunk in password.as_chunks_mut().0 {
         state = state.wrapping_mul(MULTIPLIER).wrapping_add(0xB) & MASK;
-        chunk.copy_from_slice(&((state >> 16) as u32).to_le_bytes());
+        *chunk = ((state >> 16) as u32).to_le_bytes();
     }
     password
 }

@@ -52,7 +52,7 @@ struct heard {
 static void watch(zhandle_t *handle, int type, int state, const char *path, void *context) {
   (void)handle;
   struct heard *heard = context;
-  if (heard == NULL) return;
+  if (heard == nullptr) return;
   pthread_mutex_lock(&mutex);
   if (type == ZOO_SESSION_EVENT) {
     heard->was_lost |= state != ZOO_CONNECTED_STATE;
@@ -85,7 +85,7 @@ static void hears(struct heard *heard, int type, const char *path) {
 
 static zhandle_t *connect_to(const char *address, int timeout_ms, const clientid_t *id, struct heard *heard) {
   zhandle_t *handle = zookeeper_init(address, watch, timeout_ms, id, heard, 0);
-  THAT(handle != NULL);
+  THAT(handle != nullptr);
   THAT(waits(&heard->state, ZOO_CONNECTED_STATE));
   return handle;
 }
@@ -120,7 +120,7 @@ static void modes(void) {
   EQUAL(ZOK, zoo_create_ttl(zh, at("ts-"), "", 0, &ZOO_OPEN_ACL_UNSAFE, ZOO_PERSISTENT_SEQUENTIAL_WITH_TTL, 3600000,
       path, 256));
   THAT(strcmp(path, at("ts-0000000006")) == 0);
-  EQUAL(ZOK, zoo_create(zh, at("null"), NULL, -1, &ZOO_OPEN_ACL_UNSAFE, ZOO_PERSISTENT, path, 256));
+  EQUAL(ZOK, zoo_create(zh, at("null"), nullptr, -1, &ZOO_OPEN_ACL_UNSAFE, ZOO_PERSISTENT, path, 256));
   int length = sizeof buffer;
   EQUAL(ZOK, zoo_get(zh, at("null"), 0, buffer, &length, &stat_));
   EQUAL(-1, length);
@@ -143,7 +143,7 @@ static void errors(void) {
   struct ACL acl = {ZOO_PERM_ALL, {"nonsense", "x"}};
   struct ACL_vector acls = {1, &acl};
   EQUAL(ZINVALIDACL, zoo_create(zh, at("acl"), "", 0, &acls, 0, path, 256));
-  struct ACL_vector none = {0, NULL};
+  struct ACL_vector none = {0, nullptr};
   EQUAL(ZINVALIDACL, zoo_create(zh, at("acl"), "", 0, &none, 0, path, 256));
   EQUAL(ZOK, zoo_set2(zh, at("p"), "xy", 2, 0, &stat_));
   EQUAL(1, stat_.version);
@@ -160,7 +160,7 @@ static void multi(void) {
   EQUAL(ZOK, zoo_multi(zh, 4, ops, results));
   THAT(strcmp(path, at("m")) == 0);
   EQUAL(2, stat_.dataLength);
-  zoo_set_op_init(&ops[0], at("m"), "3", 1, -1, NULL);
+  zoo_set_op_init(&ops[0], at("m"), "3", 1, -1, nullptr);
   zoo_check_op_init(&ops[1], at("m"), 9);
   zoo_delete_op_init(&ops[2], at("m"), -1);
   EQUAL(ZBADVERSION, zoo_multi(zh, 3, ops, results));
@@ -186,7 +186,7 @@ static void authenticate(zhandle_t *handle) {
 
 static void access_(void) {
   struct heard heard = {0};
-  zhandle_t *owner = connect_to(server, 30000, NULL, &heard);
+  zhandle_t *owner = connect_to(server, 30000, nullptr, &heard);
   authenticate(owner);
   char path[256];
   EQUAL(ZOK, zoo_create(owner, at("mine"), "x", 1, &ZOO_CREATOR_ALL_ACL, 0, path, 256));
@@ -266,7 +266,7 @@ static void unicode_and_chroot(void) {
   EQUAL(ZOK, zoo_create(zh, at("grün"), "", 0, &ZOO_OPEN_ACL_UNSAFE, 0, path, 256));
   struct heard heard = {0};
   snprintf(address, sizeof address, "%s%s", server, at("grün"));
-  zhandle_t *inner = connect_to(address, 30000, NULL, &heard);
+  zhandle_t *inner = connect_to(address, 30000, nullptr, &heard);
   struct String_vector names;
   EQUAL(ZOK, zoo_wget_children(inner, "/", watch, &heard, &names));
   deallocate_String_vector(&names);
@@ -280,7 +280,7 @@ static void unicode_and_chroot(void) {
 
 static void sessions(char **restart) {
   struct heard heard = {0}, event = {0};
-  zhandle_t *handle = connect_to(server, 30000, NULL, &heard);
+  zhandle_t *handle = connect_to(server, 30000, nullptr, &heard);
   authenticate(handle);
   char path[256];
   EQUAL(ZOK, zoo_create(handle, at("kept"), "x", 1, &ZOO_CREATOR_ALL_ACL, ZOO_EPHEMERAL, path, 256));
@@ -320,9 +320,9 @@ int main(int count, char **arguments) {
   THAT(count > 2);
   zoo_set_debug_level(0);
   snprintf(server, sizeof server, "%s", arguments[1]);
-  snprintf(root, sizeof root, "/c-%ld-%d", (long)time(NULL), getpid());
+  snprintf(root, sizeof root, "/c-%ld-%d", (long)time(nullptr), getpid());
   struct heard heard = {0};
-  zh = connect_to(server, 30000, NULL, &heard);
+  zh = connect_to(server, 30000, nullptr, &heard);
   char path[256];
   EQUAL(ZOK, zoo_create(zh, root, "", 0, &ZOO_OPEN_ACL_UNSAFE, 0, path, 256));
   step("modes", modes);

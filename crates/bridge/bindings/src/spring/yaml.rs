@@ -69,27 +69,27 @@ impl YamlReader<'_> {
             let unsupported = || (line, "the tag is unsupported or does not fit its value".to_owned());
             let fits = |tag: Option<&Tag>, name| tag.is_none_or(|tag| tag.core_suffix() == Some(name));
             let (value, height) = match &event {
-                Event::Alias(id) => {
+                Event::Alias { anchor_id, .. } => {
                     self.budget.charge_item(0, line)?;
-                    let node = self.anchors.get(id).cloned();
+                    let node = self.anchors.get(anchor_id).cloned();
                     return node.map(Some).ok_or_else(|| (line, "an alias is inside its anchor".to_owned()));
                 }
-                Event::Scalar(text, style, _, tag) => {
-                    (read_scalar(text, *style, tag.as_deref()).ok_or_else(unsupported)?, 0)
+                Event::Scalar { value, style, tag, .. } => {
+                    (read_scalar(value, *style, tag.as_deref()).ok_or_else(unsupported)?, 0)
                 }
-                Event::SequenceStart(..) | Event::MappingStart(..) if depth > MAX_DEPTH => {
+                Event::SequenceStart { .. } | Event::MappingStart { .. } if depth > MAX_DEPTH => {
                     return Err(too_deep());
                 }
-                Event::SequenceStart(..) if fits(event.tag(), "seq") => {
+                Event::SequenceStart { .. } if fits(event.tag(), "seq") => {
                     let (nodes, height) = self.children(depth)?;
                     (Value::Sequence(nodes), height)
                 }
-                Event::MappingStart(..) if fits(event.tag(), "map") => {
+                Event::MappingStart { .. } if fits(event.tag(), "map") => {
                     let (nodes, height) = self.children(depth)?;
                     (self.mapping(&nodes)?, height)
                 }
-                Event::SequenceStart(..) | Event::MappingStart(..) => return Err(unsupported()),
-                Event::SequenceEnd | Event::MappingEnd => break,
+                Event::SequenceStart { .. } | Event::MappingStart { .. } => return Err(unsupported()),
+                Event::SequenceEnd { .. } | Event::MappingEnd { .. } => break,
                 _ => continue,
             };
             if height > MAX_DEPTH + 1 {
@@ -156,7 +156,7 @@ impl YamlReader<'_> {
 
 fn read_scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Option<Value> {
     // SnakeYAML resolves a scalar with the tag `!` like a plain one.
-    let is_plain = tag.map_or(style == ScalarStyle::Plain, |tag| tag.original() == "!");
+    let is_plain = tag.map_or(matches!(style, ScalarStyle::Plain { .. }), |tag| tag.original() == "!");
     Some(match tag.filter(|_| !is_plain) {
         Some(tag) => Value::Scalar(scalar::tagged(tag.core_suffix()?, text)?, tag.core_suffix()? == "str"),
         None if is_plain && text == "<<" => Value::Merge,

@@ -203,8 +203,8 @@ impl Export {
             let is_of_method = value == "true" && (name.ends_with(".return") || name.ends_with(".sent"));
             !NOT_EXPORTED.iter().any(is_listed) && !DEFAULTS.contains(&(name, value)) && !is_of_method
         };
-        let protocol = Some(("protocol", url.protocol)).filter(|_| url.protocol != "dubbo");
-        let path = Some(("path", url.path)).filter(|_| url.path != interface && !url.path.is_empty());
+        let protocol = (url.protocol != "dubbo").then_some(("protocol", url.protocol));
+        let path = (url.path != interface && !url.path.is_empty()).then_some(("path", url.path));
         // The key has such a version only in an escaped form.
         let version = url.parameter("version").filter(|version| version.contains(':'));
         // Some consumers trim names, so a blank must not hide one from the rules.

@@ -43,7 +43,7 @@ pub(super) fn workload(
         notes.push(Note::HiddenTemplate);
         uri_spec = Some(HIDDEN_TEMPLATE);
     }
-    let actuator = Actuator::of(Some(&metadata).filter(|_| options.shows_metadata), &instances);
+    let actuator = Actuator::of(options.shows_metadata.then_some(&metadata), &instances);
     let pod = moved_pod(Framework::SpringCloud(Some(port)), !options.is_old_kubernetes)?;
     let mut workload = Workload {
         service: Service {

@@ -60,7 +60,7 @@ fn without_client_flags(script: &str) -> impl Iterator<Item = &str> {
     script.lines().filter(move |line| {
         let has_odd_count = |text: &str, quote: char| text.matches(quote).count() % 2 == 1;
         if let Some(quote) = open_quote {
-            open_quote = Some(quote).filter(|_| !has_odd_count(line, quote));
+            open_quote = (!has_odd_count(line, quote)).then_some(quote);
             return false;
         }
         let Some((before, value)) = line.split_once("CLIENT_JVMFLAGS=") else { return true };
