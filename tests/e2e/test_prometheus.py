@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from e2e.chart import CHART, helm, rendered
+from e2e.dashboard import Registry
 from e2e.prometheus import MONITORING, Prometheus, panels, queries
 from e2e.workloads import NAMESPACE
 from framework.process import eventually, run
@@ -226,6 +227,8 @@ def test_dashboards_and_rules_have_data_from_the_demo(demo, processes):
     prometheus.wait_for_data("up == 1", *(f"({query}) > 0" for query in POSITIVE))
     all_panels = panels(file.read_text() for file in BOARDS)
     assert len(all_panels) > 10
+    # The demo's own VMs may have come and gone before the first scrape, and a rate needs a later change.
+    Registry(demo.zookeeper).provide("billing", "10.0.1.13", "com.acme.BillingService")
     prometheus.wait_for_data(*queries(all_panels))
     health = lambda: {rule["health"] for group in prometheus.get("rules")["groups"] for rule in group["rules"]}  # noqa: E731
     eventually("all rules are evaluated", lambda: "unknown" not in health())
