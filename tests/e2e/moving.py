@@ -37,7 +37,7 @@ exec "$1" "-Duser.home=$0/$address" ${JAVA_OPTS//'$(ZK)'/$ZK} "${@:2}" > "$0/$ad
 def command(module, name, *options):
     main, framework, settings = SPRING_MODULES.get(module, ("DubboNode", "dubbo", DUBBO))
     classpath = build(TESTS / "compat/moving/run", module, main)
-    jvm = (*JAVA, NO_DNS, "-Xms64m", "-Xmx128m", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")
+    jvm = (*JAVA, NO_DNS, "-Xms64m", "-Xmx128m")
     return [*jvm, *settings, f"-D{framework}.application.name={name}", *options, "-cp", classpath, main]
 
 

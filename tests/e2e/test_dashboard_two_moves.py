@@ -6,7 +6,7 @@ import pytest
 
 from e2e.applications import REGISTRY, dubbo, start_zookeeper
 from e2e.dashboard_shop import Shop
-from e2e.test_traffic import FAST_START, STAGING
+from e2e.test_traffic import STAGING
 from framework.kubernetes import StandInApi
 from framework.network import Network, listens
 from framework.process import Processes
@@ -30,7 +30,7 @@ def test_each_application_has_its_own_share(zoobridge: Path, network: Network, p
         network.add_machine(address, f"{address}/16", "zb-pods")
         keys = [f"com.acme.{'Order' if name == 'orders' else 'Stock'}Service:1.0.0?warmup=0", f"{COMMON}?group={name}&warmup=0"]
         home = processes.directory / address
-        command = dubbo("dubbo3", name, *FAST_START, *properties, provide=keys, address=address, home=home)
+        command = dubbo("dubbo3", name, *properties, provide=keys, address=address, home=home)
         processes.start(address, "ip", "netns", "exec", address, *command)
     for address in providers:
         processes.wait(address, "the provider has started", lambda address=address: listens(8080, address))

@@ -65,7 +65,7 @@ class Application:
 
     def command(self, directory, ip, calls, provides="Order"):
         """The command, and its variables."""
-        options = (f"-Duser.home={directory / ip}", "-XX:-BytecodeVerificationRemote")
+        options = (f"-Duser.home={directory / ip}",)
         if self.family == "spring":
             variables = {"PROVIDES": self.name, "CALLS": " ".join(calls), "SPRING_CLOUD_ZOOKEEPER_DISCOVERY_INSTANCEHOST": ip}
             return moving.command("spring", self.name, *options, *(f"-D{line}" for line in self.properties)), variables

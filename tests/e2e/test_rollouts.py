@@ -19,7 +19,7 @@ from e2e.applications import NAMESPACE, ORDERS, Consumer, dubbo, has_failed
 from e2e.prometheus import scrape
 from e2e.rollouts import API_VERSIONS, HASH, LABEL, VMS, Json, Pods, Registry, Shares, apply, pod_template, request
 from e2e.team import yaml_blocks
-from e2e.test_traffic import CONSUMERS, FAST_START, NOTIFICATION_SECONDS, STAGING
+from e2e.test_traffic import CONSUMERS, NOTIFICATION_SECONDS, STAGING
 from framework.kubernetes import items, kubectl
 from framework.network import Network, listens
 from framework.pages import Page
@@ -162,7 +162,7 @@ def start_providers(network: Network, processes: Processes, images: list[str]) -
     for address in providers.values():
         network.add_machine(address, f"{address}/16", "zb-pods")
         key, home = f"{ORDERS}?warmup={WARM_UP_MS}", processes.directory / address
-        command = dubbo("dubbo3", "orders", *FAST_START, STAGING, provide=[key], address=address, home=home)
+        command = dubbo("dubbo3", "orders", STAGING, provide=[key], address=address, home=home)
         processes.start(address, "ip", "netns", "exec", address, *command)
     for address in providers.values():
         processes.wait(address, "the provider has started", lambda address=address: listens(8080, address))
@@ -232,7 +232,7 @@ def test_calls_follow_each_recorded_weight(
         orders.lines = [line for index, line in enumerate(orders.lines) if "image" not in line or index > orders.lines.index(first)]
         for name in ("2.7", "3.3-interface", "3.3-application"):
             module, *properties = CONSUMERS[name]
-            settings = (*FAST_START, "-Ddubbo.consumer.retries=0", "-Ddubbo.consumer.timeout=30000", *properties)
+            settings = ("-Ddubbo.consumer.retries=0", "-Ddubbo.consumer.timeout=30000", *properties)
             consumers.append(Consumer(processes, module, [ORDERS], *settings, name=name))
             consumers[-1].require(ORDERS)
         others = [Replay(name, name, own_zookeeper, pods) for name in OTHERS]

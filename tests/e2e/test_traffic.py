@@ -38,7 +38,6 @@ STAGING = (
     f"{REGISTRY}?register=false&subscribe=true"
     f"|zookeeper://{ZOOKEEPER}?group=staging/dubbo&register=true&subscribe=false&register-mode=all&registry-type=interface"
 )
-FAST_START = ("-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")
 BY_INTERFACE = "-Ddubbo.application.service-discovery.migration=FORCE_INTERFACE"
 BY_APPLICATION = "-Ddubbo.application.service-discovery.migration=FORCE_APPLICATION"
 # The module and the properties of each consumer.
@@ -135,7 +134,7 @@ class Shop:
         self.start_process(address, registry, application, provided)
 
     def start_process(self, address, registry, application="orders", provided=None):
-        properties = (*FAST_START, registry, "-Ddubbo.application.qos.enable=true")
+        properties = (registry, "-Ddubbo.application.qos.enable=true")
         keys = [f"{key.partition('?')[0]}?warmup=0" for key in (*KEYS, WITH_WEIGHT)]
         if address in VMS:
             keys[-1] += "&weight=100"
@@ -144,7 +143,7 @@ class Shop:
         self.processes.start(address, "ip", "netns", "exec", address, *command)
 
     def start_consumer(self, name, module, *properties, keys=None):
-        settings = (*FAST_START, "-Ddubbo.consumer.retries=0", "-Ddubbo.consumer.timeout=30000", *properties)
+        settings = ("-Ddubbo.consumer.retries=0", "-Ddubbo.consumer.timeout=30000", *properties)
         keys = keys or (KEYS_OF_3_2_BY_INTERFACE if name == "3.2-interface" else KEYS)
         return Consumer(self.processes, module, keys, *settings, name=name)
 

@@ -11,7 +11,7 @@ import pytest
 from kazoo.security import OPEN_ACL_UNSAFE, make_acl
 
 from e2e.applications import ZOOKEEPER, Consumer, dubbo, has_failed, start_zookeeper
-from e2e.test_traffic import BY_INTERFACE, FAST_START
+from e2e.test_traffic import BY_INTERFACE
 from framework.network import ip, listens
 from framework.process import eventually
 from framework.programs import zoobridge
@@ -49,7 +49,7 @@ def test_dubbo_3_2_follows_the_share_in_each_layout(network, api, processes, gro
     for address, addresses_of in ((VMS, vms), (PODS, pods)):
         network.add_machine(address, f"{address}/16", "zb-pods")
         ip(*(f"-n {address} address add {other}/16 dev eth0" for layout in LAYOUTS for other in addresses_of(layout)))
-        settings = (*FAST_START, "-Ddubbo.registry.address=N/A", *[f"-Ddubbo.provider.group={group}"] * bool(group))
+        settings = ("-Ddubbo.registry.address=N/A", *[f"-Ddubbo.provider.group={group}"] * bool(group))
         command = dubbo("dubbo3", "orders", *settings, provide=map(key, LAYOUTS), address=address, home=processes.directory)
         processes.start(address, "ip", "netns", "exec", address, *command)
     # The bridge cannot add its items at first. That shows that these layouts need them.
@@ -74,7 +74,7 @@ def test_dubbo_3_2_follows_the_share_in_each_layout(network, api, processes, gro
         eventually("the pods are listed", lambda directory=directory, count=count: len(children(client, directory)) == count)
     for address in (VMS, PODS):
         processes.wait(address, "the provider has started", lambda address=address: listens(8080, address))
-    settings = (*FAST_START, BY_INTERFACE, "-Ddubbo.consumer.retries=0", "-Ddubbo.consumer.timeout=30000")
+    settings = (BY_INTERFACE, "-Ddubbo.consumer.retries=0", "-Ddubbo.consumer.timeout=30000")
     consumer = Consumer(
         processes, "dubbo32", list(map(key, LAYOUTS)), *settings, *[f"-Ddubbo.consumer.group={group}"] * bool(group)
     )

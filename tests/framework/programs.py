@@ -9,8 +9,15 @@ from framework.process import run
 
 ROOT = Path(__file__).resolve().parents[2]
 TESTS = ROOT / "tests"
-# Without the optimizing compiler and the parallel collector, a JVM starts in a fraction of the CPU time.
-JAVA = ("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto", "-XX:-UsePerfData")
+JAVA = (
+    "java",
+    # Without the optimizing compiler and the parallel collector, a JVM starts in a fraction of the CPU time.
+    *("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto", "-XX:-UsePerfData"),
+    # Netty and others use these. The JVM's warnings would be mixed into the output that tests read.
+    *("--sun-misc-unsafe-memory-access=allow", "--enable-native-access=ALL-UNNAMED"),
+    # On Java 25, Dubbo 3.3.6 otherwise fails to verify the classes for JSON libraries that are not there.
+    *("-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"),
+)
 # Raises the priority of a process that measures, or whose deadlines matter.
 HIGH_PRIORITY = ("nice", "-n", "-10")
 
