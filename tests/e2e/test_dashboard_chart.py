@@ -132,7 +132,8 @@ def test_a_viewer_finds_out_why_an_application_is_not_published(zoobridge, clust
     browser.check_layout("chart-without-certificate")
 
     helm("upgrade", RELEASE, CHART, "--wait", values=merged(values, CREDENTIALS))
-    browser.shows("#applications", "billing 1 pod not published")
+    # After a while, the count of its problems stands between these.
+    browser.shows("#applications", "billing", "1 pod not published")
     browser.click("#applications a", "billing")
     browser.shows("#step", "Some pods are not published")
     browser.shows("#warnings", "ago", "NotGranted", "com.acme.Billing", "Service shop/billing-zk")

@@ -26,7 +26,7 @@ from e2e.first_steps import install_command_of_the_readme
 from e2e.moving import Caller, command, condition, poll
 from e2e.team import GATE, address_with_backup_servers, become_team, before_the_move, yaml_blocks
 from framework.aged_registry import AgedRegistry
-from framework.images import Image, copy_libraries
+from framework.images import Image
 from framework.kubernetes import items, kubectl
 from framework.network import free_port, ip
 from framework.nodes import GATEWAY, Nodes
@@ -100,8 +100,9 @@ def application_image(directory, names):
     for source in directories:
         shutil.copytree(source, image.root / source.relative_to("/"), symlinks=True, ignore=shutil.ignore_patterns("jmods"))
     run("cp", "--parents", "--recursive", "/usr/bin/bash", *Path("/etc").glob("java*"), image.root)
-    for program in ("/usr/bin/bash", java, java.parents[1] / "lib/server/libjvm.so"):
-        copy_libraries(program, image.root)
+    # The launcher loads the JVM later, so its own list of libraries is not complete.
+    listing = run("ldd", "/usr/bin/bash", java, java.parents[1] / "lib/server/libjvm.so")
+    run("cp", "--parents", "--dereference", *set(re.findall(r"[ \t](/\S+) \(", listing)), image.root)
     (image.root / "tmp").mkdir(exist_ok=True)
     # `invoices` gets the address only from its chart.
     (image.root / "invoices.properties").touch()

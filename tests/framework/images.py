@@ -3,18 +3,16 @@
 import fcntl
 import hashlib
 import json
-import re
 import shutil
 import tomllib
 from pathlib import Path
 
-from framework.process import attempt, run
+from framework.process import run
 from framework.programs import ROOT
 
 
 def copy_libraries(program: Path | str, root: Path) -> None:
-    for library in re.findall(r"\s(/\S+)", attempt("ldd", program).stdout):
-        run("cp", "--parents", "--dereference", library, root)
+    run(ROOT / "deploy/image/libraries", program, root)
 
 
 def zoobridge_root(program: Path | str, root: Path) -> None:
