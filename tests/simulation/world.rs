@@ -70,8 +70,6 @@ const RANDOM_FAULTS: Duration = Duration::from_secs(110);
 const CHANGES: Duration = Duration::from_secs(20);
 /// The time in which all grace periods end, apart from that of a verdict. No writes may follow them.
 const REST: Duration = Duration::from_secs(45);
-/// By then Dubbo's default warm-up has ended, and the minute that an Event names for it.
-const PROVIDERS_WARM: Duration = Duration::from_secs(11 * 60);
 const QUIET: Duration = Duration::from_secs(40);
 
 /// Runs a scenario, and returns its counts.
@@ -172,9 +170,8 @@ impl World {
         self.run_for(conditions.recovery() + conditions.api_delay() + CHANGES, true)?;
         let last_change = self.cluster.now;
         self.run_for(REST + conditions.api_delay(), false)?;
-        if self.workloads.iter().any(|(workload, _)| workload.may_await_write()) {
-            self.run_for(PROVIDERS_WARM, false)?;
-        }
+        let waits = self.workloads.iter().filter_map(|(workload, _)| workload.wait_for_write());
+        self.run_for(waits.max().unwrap_or_default(), false)?;
         while self.verdicts.awaits_report(last_change, &self.cluster) {
             self.step(false)?;
         }

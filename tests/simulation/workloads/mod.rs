@@ -57,9 +57,9 @@ pub(super) trait Workload {
     /// Checks that no change is overdue. It is called periodically while the bridge must be healthy.
     fn converged(&self, cluster: &Cluster) -> Checked;
 
-    /// Whether the passing of time alone may still cause a write.
-    fn may_await_write(&self) -> bool {
-        false
+    /// For how long the passing of time alone may still cause a write.
+    fn wait_for_write(&self) -> Option<Duration> {
+        None
     }
 
     /// The providers that callers miss even after convergence.

@@ -378,6 +378,13 @@ impl Workload for Registrations {
         Ok(())
     }
 
+    fn wait_for_write(&self) -> Option<Duration> {
+        self.pods
+            .values()
+            .any(|pod| pod.phase == Phase::Gated && pod.obstacle().is_none())
+            .then_some(LATE_NAMES)
+    }
+
     fn missing(&self, cluster: &Cluster) -> Vec<Missing> {
         let listed = listed(cluster);
         let running = self.pods.values().filter(|pod| pod.wants_calls());

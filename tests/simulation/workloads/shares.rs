@@ -85,6 +85,9 @@ enum Exception {
     Expiry,
 }
 
+/// By then Dubbo's default warm-up has ended, and the minute that an Event names for it.
+const PROVIDERS_WARM: Duration = Duration::from_secs(11 * 60);
+
 /// The Service in the second cluster.
 const REMOTE: &str = "remote";
 /// The Service whose renames need more than the free capacity of nearly full sessions.
@@ -558,8 +561,8 @@ impl Workload for Shares {
         Ok(())
     }
 
-    fn may_await_write(&self) -> bool {
-        self.has_waiting_pod
+    fn wait_for_write(&self) -> Option<Duration> {
+        self.has_waiting_pod.then_some(PROVIDERS_WARM)
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {
