@@ -62,6 +62,8 @@ pub(super) fn drop_unfounded_marks(others: &mut [Provider]) {
         {
             other.weighting.mark = None;
             other.weighting.seniority = None;
+            // It may warm up along with these pods. If they followed it too, both would be rewritten for ever.
+            other.ramp = None;
         }
     }
 }
@@ -83,5 +85,36 @@ impl Waiting {
     pub(super) fn active_mark(&self, provider: Weighting) -> u32 {
         let waits = provider.weight == Some(0) && !self.small_shares.contains(&provider.seniority);
         provider.mark.filter(|_| !waits).unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zoobridge_model::format::ramp::Ramp;
+    use zoobridge_model::{Host, ZnodePath};
+
+    use super::*;
+
+    fn warming(weight: u32, mark: Option<u32>) -> Provider {
+        Provider {
+            path: ZnodePath::new("/services/orders/instance").unwrap(),
+            name: "orders".to_owned(),
+            host: Host::Ip([10, 0, 0, 1].into()),
+            port: 20880,
+            weighting: Weighting { weight: Some(weight), mark, ..Weighting::default() },
+            ramp: Ramp::new(Some(1_800_000_000_000), None),
+            disabled_weight: 0,
+            is_foreign: true,
+        }
+    }
+
+    #[test]
+    fn a_service_with_an_unfounded_mark_joins_the_base_without_its_warm_up() {
+        let mut others = [warming(100, None), warming(150, Some(Percent::ALL.marks()))];
+        drop_unfounded_marks(&mut others);
+        assert_eq!(
+            others.map(|other| (other.weighting.mark, other.ramp.is_some())),
+            [(None, true), (None, false)]
+        );
     }
 }

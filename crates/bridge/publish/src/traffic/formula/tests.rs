@@ -155,7 +155,8 @@ proptest! {
         let settled = settle(&services, &machines, earlier);
         prop_assert_eq!(&settled, &settle(&services, &machines, Vec::new()));
         let marked = total(&settled.concat());
-        prop_assert!(marked <= 100_000.0 + 100.0 * services[0].1 as f64);
+        let oldest_listed = settled.iter().map(Vec::len).find(|znodes| *znodes > 0).unwrap_or(0);
+        prop_assert!(marked <= 100_000.0 + 100.0 * oldest_listed as f64);
         prop_assert!(marked > 0.0 || !machines.is_empty());
     }
 
