@@ -34,6 +34,8 @@ pub(super) struct LocalMember {
     pub(super) wall_ms: i64,
     /// Whether no ensemble has served its data, which are from a standalone server or a backup.
     pub(super) is_founder: bool,
+    /// Whether it has repeated an election to learn who has data, and has begun no epoch since.
+    pub(super) has_suspected_loss: bool,
     pub(super) history: History,
     /// Whether only a snapshot can help, because `TRUNC` failed.
     pub(super) needs_snapshot: bool,
@@ -78,6 +80,7 @@ impl LocalMember {
             min_epoch: 0,
             wall_ms: 0,
             is_founder: false,
+            has_suspected_loss: false,
             history,
             needs_snapshot: false,
             has_new_members: false,
@@ -228,6 +231,7 @@ impl LocalMember {
     /// Stores the voters and the epoch, before any data of that epoch.
     pub(super) fn begin_epoch(&mut self, epoch: u32, commands: &mut Vec<Command>) {
         self.record.epoch = self.record.epoch.max(epoch);
+        self.has_suspected_loss = false;
         self.has_new_members |= self.tally.set_contacts(Members::default());
         self.save(commands);
     }

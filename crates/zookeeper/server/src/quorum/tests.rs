@@ -4,6 +4,7 @@ mod accidents;
 mod deadlines;
 mod divergence;
 mod learners;
+mod loss;
 mod operations;
 
 use std::collections::VecDeque;
@@ -56,6 +57,8 @@ struct World {
     unreachable: Option<i64>,
     /// Whether a failed connection gets no answer, as behind a firewall that drops packets.
     drops_packets: bool,
+    /// The senders and receivers between which votes do not arrive.
+    lost_votes: Vec<(i64, i64)>,
 }
 
 const TIMING: Timing = Timing {
@@ -177,6 +180,7 @@ impl World {
                 self.events.push_back((sid, Event::Closed(link)));
             }
             PeerRequest::Greet(link, greeting) => self.send(link, |link| Event::Greeted(link, greeting)),
+            PeerRequest::Notify(link, _) if self.lost_votes.contains(&(sid, self.ends[&link].0)) => {}
             PeerRequest::Notify(link, vote) => self.send(link, |link| Event::Notified(link, vote)),
             PeerRequest::Send(link, packet) => self.send(link, |link| Event::Packet(link, packet)),
             PeerRequest::Find(link, ..) => self.events.push_back((sid, Event::Found(link, None))),

@@ -137,7 +137,9 @@ impl Leading {
             pings_at: now + member.timing.tick / 2,
             ..Leading::alone(0)
         };
-        leading.gather(member, commands);
+        if leading.is_gathered(member) {
+            leading.choose_epoch(member, commands);
+        }
         leading
     }
 
@@ -350,7 +352,11 @@ impl Leading {
         let votes = learner.votes(&member.tally);
         let is_static = learner.is_static;
         match self.phase {
-            LeaderPhase::Gathering => self.gather(member, commands),
+            LeaderPhase::Gathering if self.is_gathered(member) => {
+                self.confirm_loss(member)?;
+                self.choose_epoch(member, commands);
+            }
+            LeaderPhase::Gathering => {}
             _ if votes && info.accepted_epoch > self.epoch() => {
                 // It would reject this leader forever. The next epoch must be above the one that it has accepted.
                 commands.push(Command::Disk(DiskRequest::SetAcceptedEpoch(info.accepted_epoch)));
@@ -370,20 +376,22 @@ impl Leading {
         Ok(())
     }
 
-    /// Chooses the new epoch once a quorum has connected.
-    fn gather(&mut self, member: &mut LocalMember, commands: &mut Vec<Command>) {
-        if self.is_quorum(member, |learner| learner.stage >= JoinStage::Introduced) {
-            let voters = self.learners.values().filter(|learner| learner.votes(&member.tally));
-            let accepted = voters.map(|learner| learner.accepted);
-            let highest = accepted.chain([member.epochs.accepted, member.epochs.current]).max().unwrap_or(0);
-            let mut epoch = member.min_epoch.max(highest + 1);
-            if member.is_recovering() || self.may_lack_writes(member) {
-                epoch = epoch.max(restore_record::min_epoch(member.history.last(), member.wall_ms));
-                member.record.recovery_epoch = epoch;
-            }
-            self.phase = LeaderPhase::Promising(epoch);
-            commands.push(Command::Disk(DiskRequest::SetAcceptedEpoch(epoch)));
+    /// Whether a quorum has connected.
+    fn is_gathered(&self, member: &LocalMember) -> bool {
+        self.is_quorum(member, |learner| learner.stage >= JoinStage::Introduced)
+    }
+
+    fn choose_epoch(&mut self, member: &mut LocalMember, commands: &mut Vec<Command>) {
+        let voters = self.learners.values().filter(|learner| learner.votes(&member.tally));
+        let accepted = voters.map(|learner| learner.accepted);
+        let highest = accepted.chain([member.epochs.accepted, member.epochs.current]).max().unwrap_or(0);
+        let mut epoch = member.min_epoch.max(highest + 1);
+        if member.is_recovering() || self.may_lack_writes(member) {
+            epoch = epoch.max(restore_record::min_epoch(member.history.last(), member.wall_ms));
+            member.record.recovery_epoch = epoch;
         }
+        self.phase = LeaderPhase::Promising(epoch);
+        commands.push(Command::Disk(DiskRequest::SetAcceptedEpoch(epoch)));
     }
 
     /// `acceptedEpoch` is durable.
@@ -708,7 +716,7 @@ impl Leading {
         }
         member.check_log(now, &mut self.log)?;
         self.drop_lagging(now, member, commands);
-        if !self.is_quorum(member, |learner| learner.stage >= JoinStage::Introduced) {
+        if !self.is_gathered(member) {
             return Err("lost the quorum of followers");
         }
         if member.history.last() > Zxid::new(self.epoch(), LAST_COUNTER) {

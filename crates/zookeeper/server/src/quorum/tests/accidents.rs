@@ -3,12 +3,12 @@
 use super::*;
 use crate::quorum::identity::Identity;
 
-fn three() -> Tally {
+pub(super) fn three() -> Tally {
     Tally::fixed(members(3, 0))
 }
 
 /// An ensemble with a static list, whose leader is 3.
-fn ensemble() -> World {
+pub(super) fn ensemble() -> World {
     let mut world = World::default();
     (1..=3).for_each(|sid| world.start(sid, three(), Epochs::default()));
     world.run(3);
