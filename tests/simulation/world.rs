@@ -170,7 +170,7 @@ impl World {
         self.run_for(conditions.recovery() + conditions.api_delay() + CHANGES, true)?;
         let last_change = self.cluster.now;
         self.run_for(REST + conditions.api_delay(), false)?;
-        let waits = self.workloads.iter().filter_map(|(workload, _)| workload.wait_for_write());
+        let waits = self.workloads.iter().filter_map(|(workload, _)| workload.wait_for_write(&self.cluster));
         self.run_for(waits.max().unwrap_or_default(), false)?;
         while self.verdicts.awaits_report(last_change, &self.cluster) {
             self.step(false)?;

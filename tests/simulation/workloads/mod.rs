@@ -58,7 +58,7 @@ pub(super) trait Workload {
     fn converged(&self, cluster: &Cluster) -> Checked;
 
     /// For how long the passing of time alone may still cause a write.
-    fn wait_for_write(&self) -> Option<Duration> {
+    fn wait_for_write(&self, _cluster: &Cluster) -> Option<Duration> {
         None
     }
 

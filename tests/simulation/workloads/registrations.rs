@@ -378,7 +378,7 @@ impl Workload for Registrations {
         Ok(())
     }
 
-    fn wait_for_write(&self) -> Option<Duration> {
+    fn wait_for_write(&self, _cluster: &Cluster) -> Option<Duration> {
         self.pods
             .values()
             .any(|pod| pod.phase == Phase::Gated && pod.obstacle().is_none())

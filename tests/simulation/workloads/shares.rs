@@ -561,8 +561,16 @@ impl Workload for Shares {
         Ok(())
     }
 
-    fn wait_for_write(&self) -> Option<Duration> {
-        self.has_waiting_pod.then_some(PROVIDERS_WARM)
+    fn wait_for_write(&self, cluster: &Cluster) -> Option<Duration> {
+        let listed = [PROVIDERS, INSTANCES].map(|path| Listed::all_in(path, cluster));
+        // The Event and the condition change at the first full minute after a warm-up, by the clock of their bridge.
+        let ends_soon = |pod: &Listed| {
+            [now_ms(cluster), now_ms(cluster) + cluster.skew_ms]
+                .into_iter()
+                .any(|now_ms| pod.warmth(now_ms - 70_000) < 1.0 && pod.warmth(now_ms + 120_000) == 1.0)
+        };
+        let mut marked = listed.iter().flatten().filter(|one| one.is_marked());
+        (self.has_waiting_pod || marked.any(ends_soon)).then_some(PROVIDERS_WARM)
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {
