@@ -46,8 +46,9 @@ pub(super) struct Shares {
     unserved: BTreeSet<&'static str>,
     /// Until when the pods at 0 % must wait, if nothing has happened since the last VM left.
     takeover_at: Option<Duration>,
-    /// Whether a pod waits for the other providers to warm up, so that time alone causes a write.
-    has_waiting_pod: bool,
+    /// Whether time alone causes a write: a pod waits for the other providers to warm up, or a wrong clock has put the
+    /// start of one of them into the future.
+    depends_on_time: bool,
     rule_items: RuleItems,
 }
 
@@ -176,7 +177,7 @@ impl Shares {
             recent: Default::default(),
             unserved: [PROVIDERS, INSTANCES].into(),
             takeover_at: None,
-            has_waiting_pod: false,
+            depends_on_time: false,
             rule_items: RuleItems::default(),
         };
         shares.note_change(cluster);
@@ -492,7 +493,7 @@ impl Workload for Shares {
         if !loses_pod || cluster.one_in(4) {
             self.add_pod(index);
         }
-        if count == 0 || self.has_waiting_pod {
+        if count == 0 || self.depends_on_time {
             self.except_two_shares();
         }
         self.apply_pods(index, cluster);
@@ -535,14 +536,17 @@ impl Workload for Shares {
             self.except(|_| true, Exception::Expiry);
             self.takeover_at = None;
         }
-        if self.has_waiting_pod && self.is_at_rest(cluster) {
+        if self.depends_on_time && self.is_at_rest(cluster) {
             self.changed = cluster.now;
             self.except_two_shares();
         }
-        self.has_waiting_pod = [PROVIDERS, INSTANCES]
+        let slowest_clock_ms = (now_ms(cluster) + cluster.skew_ms.min(0)) as f64;
+        let starts_later =
+            |one: &Listed| !one.is_marked() && one.number("timestamp") > Some(slowest_clock_ms);
+        self.depends_on_time = [PROVIDERS, INSTANCES]
             .iter()
             .flat_map(|path| Listed::all_in(path, cluster))
-            .any(|one| one.is_waiting());
+            .any(|one| one.is_waiting() || starts_later(&one));
         changes().try_for_each(|change| self.check_change(change, cluster))?;
         let was_unmarked = |change: &Change| {
             let before = change.before.as_ref().filter(|_| directory_of(&change.path).is_some());
@@ -570,7 +574,7 @@ impl Workload for Shares {
                 .any(|now_ms| pod.warmth(now_ms - 70_000) < 1.0 && pod.warmth(now_ms + 120_000) == 1.0)
         };
         let mut marked = listed.iter().flatten().filter(|one| one.is_marked());
-        (self.has_waiting_pod || marked.any(ends_soon)).then_some(PROVIDERS_WARM)
+        (self.depends_on_time || marked.any(ends_soon)).then_some(PROVIDERS_WARM)
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {
