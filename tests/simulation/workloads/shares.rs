@@ -493,7 +493,7 @@ impl Workload for Shares {
         if !loses_pod || cluster.one_in(4) {
             self.add_pod(index);
         }
-        if count == 0 || self.depends_on_time {
+        if count == usize::from(loses_pod) || self.depends_on_time {
             self.except_two_shares();
         }
         self.apply_pods(index, cluster);
