@@ -10,7 +10,10 @@ use std::time::Duration;
 
 use super::members::Sid;
 
-/// How long a candidate is ignored after its second failure. It doubles up to `initLimit`.
+/// How long a candidate is ignored after its second failure. It doubles up to twice `initLimit`.
+///
+/// An attempt to join a candidate lasts `initLimit` at most. If the period were no longer, two voters could take turns
+/// in ignoring a candidate that needs both their votes, and would elect neither it nor each other.
 const FIRST_PERIOD: Duration = Duration::from_secs(2);
 
 /// The failures of each candidate since this member last served under it.
@@ -29,8 +32,8 @@ impl FailedWinners {
         let failures = self.0.entry(winner).or_default();
         failures.count = failures.count.saturating_add(1);
         let Some(doublings) = failures.count.checked_sub(2) else { return };
-        let period =
-            FIRST_PERIOD.saturating_mul(2u32.saturating_pow(doublings)).min(init_limit.max(FIRST_PERIOD));
+        let longest = init_limit.max(FIRST_PERIOD).saturating_mul(2);
+        let period = FIRST_PERIOD.saturating_mul(2u32.saturating_pow(doublings)).min(longest);
         failures.ignored_until = now.saturating_add(period);
         if failures.count.is_power_of_two() {
             tracing::warn!(
