@@ -13,6 +13,8 @@ use zab::storage::{
 use zab::tree::restore::Restoring;
 use zk_wire::ids::Zxid;
 
+use super::oracle::Violation;
+
 /// A request to the disk.
 pub enum Job {
     Disk(DiskRequest),
@@ -160,15 +162,22 @@ impl Drive {
     }
 
     /// Writes the next part of the current snapshot. Returns whether there is more to write.
-    pub fn write_snapshot(&mut self, core: &mut Core) -> bool {
-        let Some(mut sink) = self.snapshot.take() else { return false };
-        let Some(part) = core.snapshot_part(PART) else { return false };
+    pub fn write_snapshot(&mut self, core: &mut Core) -> Result<bool, Violation> {
+        let Some(mut sink) = self.snapshot.take() else { return Ok(false) };
+        let Some(part) = core.snapshot_part(PART) else {
+            self.snapshot = core.has_snapshot().then_some(sink);
+            return Ok(self.snapshot.is_some());
+        };
         if sink.encoded(&part.nodes).is_err() {
             core.abandon_snapshot();
-            return false;
+            return Ok(false);
         }
         match part.end {
             None => self.snapshot = Some(sink),
+            // A zxid with counter 0 is not a transaction.
+            Some((last, _)) if last > self.durable && last.counter() > 0 => {
+                return Err(format!("Snapshots: one has {last}, and the log ends at {}", self.durable));
+            }
             Some(end) => {
                 if sink.finish(Some(end), end.0).is_ok() {
                     // A failing disk also fails the writes of the log.
@@ -176,7 +185,7 @@ impl Drive {
                 }
             }
         }
-        self.snapshot.is_some()
+        Ok(self.snapshot.is_some())
     }
 
     /// Injects the active bug, if any: changes the disk's requests and completions.

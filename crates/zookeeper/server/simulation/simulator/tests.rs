@@ -97,6 +97,8 @@ const FAILED_ONCE: &[(u64, &str)] = &[
     (1_063_203_310, "the same with five voters"),
     (1_063_203_981, "all sessions ended because a voter with data disconnected just after its vote"),
     (1_063_204_013, "all sessions ended because an empty member knew only an old vote of a stopped one"),
+    (1_296_803_153, "a snapshot had transactions that the log lacked, and a rescue kept parts of them"),
+    (1_296_804_063, "two voters took turns in ignoring a candidate that needed both"),
     (1_349_103_985, "a follower kept an entry for each closed connection while its leader was unreachable"),
     (2_544_802_644, "a leader could not read the end of an epoch from its log, and sent the rest"),
     (2_766_600_344, "the simulator reordered requests when a pause ended early"),
@@ -167,6 +169,8 @@ fn old_bugs_of_this_server_are_found() {
         ("empty-member-votes", 132),
         // A member whose disk hangs is treated as in sync.
         ("hung-disk-serves", 164),
+        // A member finishes a snapshot before its log has all transactions in it.
+        ("snapshot-ahead-of-log", 0),
         // The directory of a member starts as a standalone server, and later drops what it has acknowledged alone.
         ("member-starts-alone", 49),
         // Each member counts by the list in its own file.

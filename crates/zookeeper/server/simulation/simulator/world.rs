@@ -323,10 +323,7 @@ impl World {
                 Ok(())
             }
             Action::Sync(member, life) if self.is_alive(member, life) => self.sync(member),
-            Action::Snapshot(member, life) if self.is_alive(member, life) => {
-                self.write_snapshot(member);
-                Ok(())
-            }
+            Action::Snapshot(member, life) if self.is_alive(member, life) => self.write_snapshot(member),
             Action::Dial { from, life, to, port } if self.is_alive(from, life) => self.dial(from, to, port),
             Action::Own(member, life, event) if self.is_alive(member, life) => {
                 self.input(member, Input::Quorum(event))

@@ -14,7 +14,7 @@ pub const PARTS_AHEAD: usize = 4;
 const SLOWER: u32 = 8;
 /// A server counts as busy for this long after requests have queued up. Clients that wait for replies send in bursts.
 const BUSY_FOR: Duration = Duration::from_millis(50);
-/// The retry delay for a part while the thread's queue is full.
+/// The retry delay for a part while the thread's queue is full, or the log is behind.
 const RETRY: Duration = Duration::from_millis(1);
 
 /// The client load on the server.

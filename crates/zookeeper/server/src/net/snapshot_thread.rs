@@ -104,12 +104,15 @@ impl SnapshotThread {
     }
 }
 
-/// Sends one part. Returns false if the thread's queue is full, or it needs no more.
+/// Sends one part. Returns false if the thread's queue is full, the last part waits for the log, or it needs no more.
 fn hand_over(sender: &mut Option<mpsc::Sender<SnapshotPart>>, core: &mut Core) -> bool {
     let Some(parts) = sender.take() else { return false };
     match parts.try_reserve_owned() {
         Ok(permit) => {
-            let Some(part) = core.snapshot_part(PART_BYTES) else { return false };
+            let Some(part) = core.snapshot_part(PART_BYTES) else {
+                *sender = core.has_snapshot().then(|| permit.release());
+                return false;
+            };
             let is_last = part.end.is_some();
             let parts = permit.send(part);
             *sender = (!is_last).then_some(parts);

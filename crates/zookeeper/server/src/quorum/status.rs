@@ -81,6 +81,11 @@ impl Quorum {
         self.member.history.last()
     }
 
+    /// The last transaction that is on disk.
+    pub(crate) fn durable(&self) -> Zxid {
+        self.member.history.durable()
+    }
+
     /// Transactions not delivered yet.
     #[must_use]
     pub fn outstanding(&self) -> usize {

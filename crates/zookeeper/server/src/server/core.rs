@@ -44,7 +44,7 @@ use super::namespaces::Namespaces;
 use super::now::Now;
 use super::quorum_stats::QuorumStats;
 use super::reaper::Reaper;
-use super::snapshot::{SnapshotHead, SnapshotPart};
+use super::snapshot::{SnapshotHead, SnapshotPart, SnapshotProgress};
 use super::stats::{Distribution, LastAnswer, Stats, millis as millis_of};
 use super::throttle::{ConnectionThrottle, Wanted};
 use crate::access::Identities;
@@ -160,8 +160,7 @@ pub struct Core {
     /// A reusable buffer for the results of a transaction.
     applied: Applied,
     snapshot_at: Zxid,
-    /// The position in the tree while a snapshot is in progress.
-    snapshot: Option<Walk>,
+    snapshot: Option<SnapshotProgress>,
     /// Whether a snapshot must start as soon as this server serves.
     is_snapshot_requested: bool,
     reaper: Reaper,
@@ -622,20 +621,38 @@ impl Core {
     pub fn begin_snapshot(&mut self) {
         if self.snapshot.is_none() && self.serving.is_some() && !self.is_read_only() {
             self.schedule_snapshot();
-            self.snapshot = Some(Walk::default());
+            self.snapshot = Some(SnapshotProgress::Walking(Walk::default()));
             self.outputs.push(Output::Snapshot(SnapshotHead::of(&self.tree)));
         }
     }
 
-    /// The next part of the current snapshot, of about this many bytes; `None` after the last part, or without a
-    /// snapshot.
+    /// The next part of the current snapshot, of about this many bytes. `None` without a snapshot, or while its last
+    /// part waits for the log; [`Core::has_snapshot`] tells which.
     pub fn snapshot_part(&mut self, bytes: usize) -> Option<SnapshotPart> {
-        let part = SnapshotPart::next(self.snapshot.as_mut()?, &self.tree, bytes);
-        if part.end.is_some() {
-            self.snapshot = None;
-            self.is_snapshot_requested = false;
+        if let SnapshotProgress::Walking(walk) = self.snapshot.as_mut()? {
+            let part = SnapshotPart::next(walk, &self.tree, bytes);
+            let Some((applied, _)) = part.end else { return Some(part) };
+            // The tree may be at the start of an epoch, which no log has.
+            let is_hasty = failpoints::is_active("snapshot-ahead-of-log");
+            let needs = if is_hasty { Zxid::ZERO } else { applied.min(self.quorum.last()) };
+            self.snapshot = Some(SnapshotProgress::Ending { last_part: part, needs });
         }
-        Some(part)
+        match self.snapshot.take()? {
+            SnapshotProgress::Ending { last_part, needs } if needs <= self.quorum.durable() => {
+                self.is_snapshot_requested = false;
+                Some(last_part)
+            }
+            waiting => {
+                self.snapshot = Some(waiting);
+                None
+            }
+        }
+    }
+
+    /// Whether a snapshot is in progress.
+    #[must_use]
+    pub fn has_snapshot(&self) -> bool {
+        self.snapshot.is_some()
     }
 
     /// Abandons the current snapshot, which cannot be written. The next one starts when it is due.

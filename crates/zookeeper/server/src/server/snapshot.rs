@@ -64,6 +64,18 @@ impl SnapshotPart {
     }
 }
 
+/// How far a snapshot for this server's own disk is.
+#[derive(Debug)]
+pub(super) enum SnapshotProgress {
+    Walking(Walk),
+    /// The last part waits until the log is durable up to `needs`. A member applies what a quorum has logged, even if
+    /// its own disk is behind. After a crash, its snapshot would then have parts of transactions that its log lacks.
+    Ending {
+        last_part: SnapshotPart,
+        needs: Zxid,
+    },
+}
+
 /// The next chunk of a snapshot for a learner, and whether it is the last one.
 #[must_use]
 pub fn snapshot_chunk(walk: &mut Walk, tree: &Tree, bytes: usize) -> (Vec<u8>, bool) {

@@ -273,10 +273,10 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn write_snapshot(&mut self, member: usize) {
+    pub(super) fn write_snapshot(&mut self, member: usize) -> Result<(), Violation> {
         let place = &mut self.members[member];
-        let Some(life) = &mut place.life else { return };
-        let has_more = life.drive.write_snapshot(&mut life.core);
+        let Some(life) = &mut place.life else { return Ok(()) };
+        let has_more = life.drive.write_snapshot(&mut life.core)?;
         let lives = place.lives;
         if place.is_faulty && place.disk.struck().is_some() {
             self.counts.add("disks that fail at runtime");
@@ -285,5 +285,6 @@ impl World {
             let time = self.chance.micros(100, 10_000);
             self.after(time, Action::Snapshot(member, lives));
         }
+        Ok(())
     }
 }
