@@ -9,8 +9,9 @@
 //! [`DiskStorage`] accesses its files through a [`Disk`]. The simulator runs the same code on a [`MemoryDisk`], which
 //! loses unsynced data in a crash. So the simulator's results apply to both.
 //!
-//! Invariants: truncation point ≤ durable ≤ appended, and snapshot ≤ last transaction. Not an invariant: snapshot ≤
-//! durable, since a member may commit what its own disk does not have yet; recovery then ends at the snapshot.
+//! Invariants: truncation point ≤ durable ≤ appended, and snapshot ≤ last transaction. A snapshot may be ahead of
+//! the log if a leader has sent it, another server has written it, or `forceSync` is off; recovery then ends at the
+//! snapshot.
 //!
 //! Recovery guarantees: it loses only a tail that no [`Storage::sync`] covered, it logs what it truncated, and it
 //! refuses to start on anything that looks like data loss. Upstream: `FileTxnSnapLog`.

@@ -33,7 +33,7 @@ impl Leading {
 
     /// The only evidence for a voter whose vote shows nothing, or for any after a reconfiguration, which needs no
     /// election. It is weak: an empty member accepts an epoch before it copies the data. So it does not count for a
-    /// zoobridge server once a voter is known to be empty, since that voter has passed on who has data.
+    /// zoobridge server once a voter is known to be empty, since an empty zoobridge server passes on who has data.
     fn has_accepted_an_epoch(&self, member: &LocalMember, voter: Sid) -> bool {
         let is_any_empty = self.census.iter().any(|(sid, has_data)| !has_data && member.tally.is_voter(*sid));
         self.learners.values().any(|learner| {
