@@ -74,6 +74,8 @@ listed! {
         ClockAhead: "crates/bridge/model/spec/deletion-guard.md#holds",
         /// A pod waits for providers that are warm already, because the replica's clock is behind theirs.
         ClockBehind: "crates/bridge/publish/spec/traffic.md#warm-up",
+        /// A pod warms up ahead of cold providers, until a start that a wrong clock has put into the future.
+        FutureStart: "crates/bridge/publish/spec/traffic.md#warm-up",
         /// A name is empty for a moment, because another client has deleted the leaf that was to stay.
         DeletedLeaf: "crates/bridge/publish/spec/traffic.md#order-of-writes",
         /// A member whose heartbeats a lagging watch has hidden is removed, within its `keepFor`.

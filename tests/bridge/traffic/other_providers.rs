@@ -35,7 +35,7 @@ async fn pods_warm_up_with_a_restarted_provider_and_keep_their_own_time() {
     world.event_about("orders", "TrafficShare", "UTC, while providers warm up").await;
     let ready = values(&world.eye, PROVIDERS, "timestamp").await;
 
-    // Its clock is ahead, so the pod begins to warm up with it.
+    // It has half of the weight, so the pod is half warm at its start.
     let started = now_ms() + 3_600_000;
     let restarted = session(world.local.zookeeper()).await;
     register_url(&restarted, 2, &format!("timestamp={started}&warmup=100000")).await;
@@ -45,8 +45,8 @@ async fn pods_warm_up_with_a_restarted_provider_and_keep_their_own_time() {
     create(&restarted, &format!("{DIRECTORY}/192.0.2.2:20880"), &instance.to_string(), CreateMode::Ephemeral)
         .await;
     for directory in [PROVIDERS, DIRECTORY] {
-        until_values(&world.eye, directory, "warmup", &["100000"]).await;
-        assert_eq!(values(&world.eye, directory, "timestamp").await, [started.to_string()]);
+        until_values(&world.eye, directory, "warmup", &["200000"]).await;
+        assert_eq!(values(&world.eye, directory, "timestamp").await, [(started - 100_000).to_string()]);
     }
     until_verified(&world, "1 pod gets 20 % beside 2 other providers").await;
 

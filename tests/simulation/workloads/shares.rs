@@ -46,9 +46,8 @@ pub(super) struct Shares {
     unserved: BTreeSet<&'static str>,
     /// Until when the pods at 0 % must wait, if nothing has happened since the last VM left.
     takeover_at: Option<Duration>,
-    /// Whether time alone causes a write: a pod waits for the other providers to warm up, or a wrong clock has put the
-    /// start of one of them into the future.
-    depends_on_time: bool,
+    /// Whether a pod waits for the other providers to warm up, so that time alone causes a write.
+    has_waiting_pod: bool,
     rule_items: RuleItems,
 }
 
@@ -177,7 +176,7 @@ impl Shares {
             recent: Default::default(),
             unserved: [PROVIDERS, INSTANCES].into(),
             takeover_at: None,
-            depends_on_time: false,
+            has_waiting_pod: false,
             rule_items: RuleItems::default(),
         };
         shares.note_change(cluster);
@@ -456,9 +455,12 @@ fn check_marks_and_warm_up(percent: u8, pods: &[&Listed], listed: &[Listed], clu
     }
     let full: f64 = base().map(Listed::weight).sum();
     let warm: f64 = base().map(|one| one.weight() * one.warmth(now_ms)).sum();
+    let has_future_start = base().any(|one| one.number("timestamp") > Some(now_ms as f64));
     match pods.iter().find(|pod| pod.weight() > 0.0 && pod.warmth(now_ms) * full > warm + 0.01 * full) {
-        Some(pod) => Err(format!("{} warms up ahead of the providers without a mark", pod.address)),
-        None => Ok(()),
+        Some(pod) if !cluster.excuses(KnownLimit::FutureStart, has_future_start) => {
+            Err(format!("{} warms up ahead of the providers without a mark", pod.address))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -493,7 +495,7 @@ impl Workload for Shares {
         if !loses_pod || cluster.one_in(4) {
             self.add_pod(index);
         }
-        if count == usize::from(loses_pod) || self.depends_on_time {
+        if count == usize::from(loses_pod) || self.has_waiting_pod {
             self.except_two_shares();
         }
         self.apply_pods(index, cluster);
@@ -536,17 +538,14 @@ impl Workload for Shares {
             self.except(|_| true, Exception::Expiry);
             self.takeover_at = None;
         }
-        if self.depends_on_time && self.is_at_rest(cluster) {
+        if self.has_waiting_pod && self.is_at_rest(cluster) {
             self.changed = cluster.now;
             self.except_two_shares();
         }
-        let slowest_clock_ms = (now_ms(cluster) + cluster.skew_ms.min(0)) as f64;
-        let starts_later =
-            |one: &Listed| !one.is_marked() && one.number("timestamp") > Some(slowest_clock_ms);
-        self.depends_on_time = [PROVIDERS, INSTANCES]
+        self.has_waiting_pod = [PROVIDERS, INSTANCES]
             .iter()
             .flat_map(|path| Listed::all_in(path, cluster))
-            .any(|one| one.is_waiting() || starts_later(&one));
+            .any(|one| one.is_waiting());
         changes().try_for_each(|change| self.check_change(change, cluster))?;
         let was_unmarked = |change: &Change| {
             let before = change.before.as_ref().filter(|_| directory_of(&change.path).is_some());
@@ -574,7 +573,7 @@ impl Workload for Shares {
                 .any(|now_ms| pod.warmth(now_ms - 70_000) < 1.0 && pod.warmth(now_ms + 120_000) == 1.0)
         };
         let mut marked = listed.iter().flatten().filter(|one| one.is_marked());
-        (self.depends_on_time || marked.any(ends_soon)).then_some(PROVIDERS_WARM)
+        (self.has_waiting_pod || marked.any(ends_soon)).then_some(PROVIDERS_WARM)
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {

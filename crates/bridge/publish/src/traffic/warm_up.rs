@@ -8,9 +8,8 @@
 //! | Its interfaces state a duration, which overrides that of its instance | keeps that duration, and begins later | The same. |
 //! | Its weight is 0 | stays | Pods that get no calls are rewritten. |
 //!
-//! While the clocks agree, none of this depends on the time, so a znode changes only when a provider comes or goes. But no
-//! consumer lowers a weight below 1, which is all that a provider has at first. So beside a cold base, only
-//! [some pods](room_beside) get a weight.
+//! None of this depends on the time, so a znode changes only when a provider comes or goes. But no consumer lowers a weight
+//! below 1, which is all that a provider has at first. So beside a cold base, only [some pods](room_beside) get a weight.
 
 use zoobridge_model::format::ramp::{MAX_DURATION_MS, Ramp};
 use zoobridge_model::format::weighting::DEFAULT_WEIGHT;
@@ -28,8 +27,6 @@ const ROOM_STEP_MS: i64 = 30_000;
 /// A consumer may exceed a share by two percentage points, or by a fifth of it if that is more.
 const EXCESS: f64 = 0.02;
 const RELATIVE_EXCESS: f64 = 0.2;
-/// A start this far in the future changes a default warm-up by less than a percent, which is not worth a second write.
-const CLOCK_TOLERANCE_MS: i64 = 5_000;
 
 /// The pods that stay within this `share` of the calls, from 0 to 1, if each has weight 1, and the base has what the slowest
 /// consumer gives it. `None` if any number does, or the base is warm.
@@ -53,9 +50,8 @@ pub(super) fn room_beside(base: &[(u32, Option<Ramp>)], share: f64, now_ms: i64)
 /// A ramp that is not ahead of these providers together, from the start of the newest on. Each has its weight.
 ///
 /// Their weight rises ever more slowly, as one after the other becomes warm. So it is above the straight line from where it
-/// is at that start to where the last one is warm. Before that start it may be below the line. So if a wrong clock has put
-/// the start into the future, the ramp begins only then.
-pub(super) fn of_base(providers: &[(u32, Option<Ramp>)], now_ms: i64) -> Option<Ramp> {
+/// is at that start to where the last one is warm.
+pub(super) fn of_base(providers: &[(u32, Option<Ramp>)]) -> Option<Ramp> {
     let ramp_of =
         |&(weight, ramp): &(u32, Option<Ramp>)| ramp.filter(|ramp| weight > 0 && ramp.duration_ms() > 0);
     let newest = providers.iter().filter_map(ramp_of).map(|ramp| ramp.begin_ms).max()?;
@@ -67,8 +63,7 @@ pub(super) fn of_base(providers: &[(u32, Option<Ramp>)], now_ms: i64) -> Option<
     let missing: f64 = providers.iter().filter_map(missing_weight).sum();
     let total: f64 = providers.iter().map(|(weight, _)| f64::from(*weight)).sum();
     let duration_ms = ((end_ms - newest) as f64 * total / missing).round() as i64;
-    let earliest_ms = if newest > now_ms.saturating_add(CLOCK_TOLERANCE_MS) { newest } else { 1 };
-    Some(Ramp { begin_ms: (end_ms - duration_ms.min(MAX_DURATION_MS)).max(earliest_ms), end_ms })
+    Some(Ramp { begin_ms: (end_ms - duration_ms.min(MAX_DURATION_MS)).max(1), end_ms })
 }
 
 /// The ramp of a pod with this weight, which would have its `own` without the share.
@@ -114,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_pod_beside_warm_providers_warms_up_as_fast_as_any_provider() {
-        let base = of_base(&[(100, started(9_000, None)), (100, None)], NOW);
+        let base = of_base(&[(100, started(9_000, None)), (100, None)]);
         let own = started(0, None).unwrap();
         for (weight, seconds) in [(16, 96), (100, 600), (50_000, 600)] {
             let ramp = behind(Some(shortened(own, weight)), base);
@@ -124,20 +119,10 @@ mod tests {
 
     #[test]
     fn warm_pods_lose_only_what_the_restarted_providers_lack() {
-        let base = of_base(&[(100, started(0, None)), (300, started(9_000, None))], NOW);
+        let base = of_base(&[(100, started(0, None)), (300, started(9_000, None))]);
         let ramp = behind(started(90_000, None), base);
         assert_eq!([0, 300, 600].map(|seconds| reached(ramp, NOW + seconds * 1_000, 1)), [0.75, 0.875, 1.0]);
-        assert_eq!(of_base(&[(100, started(0, Some(0))), (0, started(0, None))], NOW), None);
-    }
-
-    #[test]
-    fn a_pod_is_not_ahead_of_providers_whose_start_is_in_the_future() {
-        let base = [(100, started(150, None)), (100, started(150, None)), (100, started(-450, None))];
-        let ramp = behind(started(90_000, None), of_base(&base, NOW));
-        for time in (0..1_100).map(|seconds| NOW + seconds * 1_000) {
-            let average = base.iter().map(|(_, ramp)| reached(*ramp, time, 1)).sum::<f64>() / 3.0;
-            assert!(reached(ramp, time, 1) <= average, "{time}");
-        }
+        assert_eq!(of_base(&[(100, started(0, Some(0))), (0, started(0, None))]), None);
     }
 
     #[test]
@@ -179,7 +164,7 @@ mod tests {
         ) {
             let others = Vec::from_iter(others.into_iter().map(|(weight, age, warmup)| (weight, started(age, warmup))));
             let own = shortened(started(age, None).unwrap(), weight);
-            let ramp = behind(Some(own), of_base(&others, NOW)).unwrap();
+            let ramp = behind(Some(own), of_base(&others)).unwrap();
             let ends = others.iter().filter_map(|(_, ramp)| Some(ramp.as_ref()?.end_ms));
             prop_assert!(ramp.end_ms <= ends.fold(own.end_ms, i64::max));
             let ramp = duration.map_or(Some(ramp), |duration| with_duration(ramp, duration));

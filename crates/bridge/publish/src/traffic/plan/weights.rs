@@ -66,7 +66,7 @@ impl Planning<'_> {
         for (leaves, total) in groups.into_values().zip(totals) {
             let share = claim.percent() / 100.0 * f64::from(total.weight) / all_weights;
             let warm_up = (role == Role::Share && name.format != Format::Spring).then(|| BaseWarmUp {
-                ramp: warm_up::of_base(&base, self.context.clock.now_ms),
+                ramp: warm_up::of_base(&base),
                 room: warm_up::room_beside(&base, share, self.context.clock.now_ms),
             });
             let listed = self.list_group(name, &total, leaves, warm_up.as_ref(), waits);
