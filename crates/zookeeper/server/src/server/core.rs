@@ -632,8 +632,8 @@ impl Core {
         if let SnapshotProgress::Walking(walk) = self.snapshot.as_mut()? {
             let part = SnapshotPart::next(walk, &self.tree, bytes);
             let Some((applied, _)) = part.end else { return Some(part) };
-            // The tree may be at the start of an epoch, which no log has.
             let is_hasty = failpoints::is_active("snapshot-ahead-of-log");
+            // The tree may be at the start of an epoch, which no log has.
             let needs = if is_hasty { Zxid::ZERO } else { applied.min(self.quorum.last()) };
             self.snapshot = Some(SnapshotProgress::Ending { last_part: part, needs });
         }
