@@ -495,7 +495,7 @@ impl Workload for Shares {
         if !loses_pod || cluster.one_in(4) {
             self.add_pod(index);
         }
-        if count == usize::from(loses_pod) || self.has_waiting_pod {
+        if count == 0 || self.has_waiting_pod {
             self.except_two_shares();
         }
         self.apply_pods(index, cluster);

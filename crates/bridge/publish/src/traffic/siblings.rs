@@ -306,14 +306,17 @@ impl Traffic {
             let providers = paths.iter().filter_map(read).collect();
             // Only its next plan notes a lost leaf as missing.
             let is_repairing = !sibling.planned.is_empty() && ledger.has_lost(owner) && ledger.is_busy(owner);
-            let is_pending = paths.is_empty()
-                && (is_repairing || ledger.pending_creates(owner, directory).next().is_some());
-            // While its pods change, the marks of those that stay are not its share.
+            let gains_pods = ledger.pending_creates(owner, directory).next().is_some();
+            let is_pending = paths.is_empty() && (is_repairing || gains_pods);
+            // While its pods change, the marks of those that stay are not its share. None may stay.
+            let loses_pods = !sibling.deleting.is_empty();
+            let had_pods = loses_pods || !paths.is_empty();
+            let will_have_pods = gains_pods || !paths.is_empty();
             let is_redividing = percent.is_some()
-                && !paths.is_empty()
                 && ledger.is_being_written(owner)
-                && (!sibling.deleting.is_empty()
-                    || ledger.pending_creates(owner, directory).next().is_some());
+                && (loses_pods || gains_pods)
+                && had_pods
+                && will_have_pods;
             let is_unconfirmed = unconfirmed.contains(directory) || is_redividing;
             let listing = Some(SiblingListing { percent, seniority, providers, is_pending, is_unconfirmed });
             if sibling.listing != listing

@@ -200,24 +200,27 @@ fn a_canary_does_not_make_way_for_the_dead_pod_that_waits_for_its_instance() {
 }
 
 #[test]
-fn a_share_keeps_its_weights_while_a_sibling_adds_a_pod() {
-    let mut world = World::with_machine();
-    world.create("canary", "40%");
-    world.create("stable", "40%");
-    world.set("stable", &[STABLE_POD]);
-    world.converge();
-    assert_eq!(world.instances().len(), 2);
+fn a_share_keeps_its_weights_while_a_sibling_adds_a_pod_or_replaces_its_only_one() {
+    for pods in [&[STABLE_POD, "10.0.0.2"][..], &["10.0.0.2"]] {
+        let mut world = World::with_machine();
+        world.create("canary", "40%");
+        world.create("stable", "40%");
+        world.set("stable", &[STABLE_POD]);
+        world.converge();
+        assert_eq!(world.instances().len(), 2);
 
-    // Until the new pod is acknowledged, the old one has only half of the marks. The canary must not take them for 20 %.
-    world.set("stable", &[STABLE_POD, "10.0.0.2"]);
-    let mut writes = world.plan();
-    let writers = Vec::from_iter(writes.iter().map(|(owner, _)| owner.to_string()));
-    assert_eq!(writers, ["shop/stable"]);
+        // Until the new pod is acknowledged, the pods that stay have half of the marks, or none. The canary must not take
+        // that for a lower share.
+        world.set("stable", pods);
+        let mut writes = world.plan();
+        let writers = Vec::from_iter(writes.iter().map(|(owner, _)| owner.to_string()));
+        assert_eq!(writers, ["shop/stable"], "{pods:?}");
 
-    let (stable, outcome) = writes.remove(0);
-    world.planner.written(&stable, outcome, world.now, |_| true);
-    assert!(world.plan().is_empty());
-    assert_eq!(world.instances().len(), 3);
+        let (stable, outcome) = writes.remove(0);
+        world.planner.written(&stable, outcome, world.now, |_| true);
+        assert!(world.plan().is_empty());
+        assert_eq!(world.instances().len(), pods.len() + 1);
+    }
 }
 
 #[test]
