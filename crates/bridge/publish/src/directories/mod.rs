@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use litemap::LiteMap;
-use zoobridge_model::format::dubbo::consumers::{is_of_dubbo_go, providers_beside};
+use zoobridge_model::format::dubbo::consumers::{Consumers, providers_beside};
 use zoobridge_model::format::ramp::Ramp;
 use zoobridge_model::format::weighting::{MARK, Weighting};
 use zoobridge_model::format::{Format, Registered, providers_directory, without_query};
@@ -76,8 +76,8 @@ struct WantedDirectory {
     is_known: bool,
     /// Znodes from the list that have not been read. `None` before the initial list, and once everything is known.
     unseen: Option<BTreeSet<ZnodePath>>,
-    /// Whether dubbo-go has been among the consumers of this interface since they were listed. Only shares watch those.
-    has_go_consumer: bool,
+    /// The consumers that this interface has had since they were listed. Only shares watch those.
+    consumers: Consumers,
     others: Others,
     /// What callers need of those of the `others` that are Dubbo, Curator or Spring Cloud providers.
     profiles: BTreeMap<ZnodePath, Profile>,
@@ -216,8 +216,8 @@ impl Directories {
         Some(directory.others.instances.iter().chain(&directory.renamed).filter_map(provider).collect())
     }
 
-    pub(crate) fn has_go_consumer(&self, path: &ZnodePath) -> bool {
-        self.directories.get(path).is_some_and(|directory| directory.has_go_consumer)
+    pub(crate) fn consumers(&self, path: &ZnodePath) -> Consumers {
+        self.directories.get(path).map(|directory| directory.consumers).unwrap_or_default()
     }
 
     /// ZooKeeper has refused a request for this znode.
@@ -328,7 +328,9 @@ impl Directories {
             outdated.into_iter().for_each(|rule| self.read_again(rule));
             self.queue_concerned(concerned);
         }
-        self.note_consumers(path.as_str(), || names.iter().any(|name| is_of_dubbo_go(name)));
+        self.note_consumers(path.as_str(), |_| {
+            names.iter().fold(Consumers::default(), |all, url| all.with(url))
+        });
         let Some(directory) = self.directories.get_mut(path) else { return };
         directory.others.and_more = names.len() > MAX_FOREIGN_INSTANCES;
         // ZooKeeper sends only valid names.
@@ -351,8 +353,8 @@ impl Directories {
             && let Ok(rule) = ZnodePath::new(path)
         {
             self.read_again(rule);
-        } else if let Some((parent, _)) = path.rsplit_once('/').filter(|(_, name)| is_of_dubbo_go(name)) {
-            self.note_consumers(parent, || true);
+        } else if let Some((parent, url)) = path.rsplit_once('/') {
+            self.note_consumers(parent, |known| known.with(url));
         }
     }
 
@@ -468,11 +470,14 @@ impl Directories {
     }
 
     /// Does nothing unless `path` is the directory of an interface's consumers.
-    fn note_consumers(&mut self, path: &str, has_go_consumer: impl FnOnce() -> bool) {
-        if let Some(directory) = providers_beside(path).and_then(|path| self.directories.get_mut(&*path))
-            && directory.has_go_consumer != has_go_consumer()
-        {
-            directory.has_go_consumer = !directory.has_go_consumer;
+    fn note_consumers(&mut self, path: &str, update: impl FnOnce(Consumers) -> Consumers) {
+        let Some(directory) = providers_beside(path).and_then(|path| self.directories.get_mut(&*path)) else {
+            return;
+        };
+        let before = directory.consumers;
+        directory.consumers = update(before);
+        // Only dubbo-go changes the znodes that are listed already.
+        if directory.consumers.include_dubbo_go() != before.include_dubbo_go() {
             self.due.extend(directory.users.keys().cloned());
         }
     }

@@ -99,6 +99,8 @@ struct ServiceShare {
     is_interdependent: bool,
     /// When its new weights are written, if they [wait](TrafficPlan::postpones_renames).
     renames_at: Option<Duration>,
+    /// When its pods at 0 % lose their znodes, if they [have weight 0 first](TrafficPlan::drains).
+    drained_at: Option<Duration>,
     handover: Handover,
     /// The message of its last Event.
     reported: Option<String>,

@@ -44,7 +44,7 @@ use crate::refusal::TrafficProblem;
 use crate::request::{Percent, Standby};
 use crate::roots::Roots;
 use crate::split::SplitProblem;
-pub(super) use dubbo_go::{RENAME_DELAY, RenameDelay};
+pub(super) use dubbo_go::{DRAIN_DELAY, Delay, RENAME_DELAY};
 use groups::Anchor;
 
 /// The inputs of [`plan_names`] other than the leaves.
@@ -68,7 +68,10 @@ pub(crate) struct TrafficContext<'a> {
     pub(crate) directories: &'a Directories,
     /// The last [`TrafficPlan::arrivals`].
     pub(crate) arrivals: &'a HashMap<Host, u64>,
-    pub(crate) rename_delay: RenameDelay,
+    /// How far the Service is in its [`RENAME_DELAY`].
+    pub(crate) rename_delay: Delay,
+    /// How far it is in its [`DRAIN_DELAY`].
+    pub(crate) drain_delay: Delay,
 }
 
 /// What a share has done to a plan.
@@ -103,6 +106,8 @@ pub(crate) struct TrafficPlan {
     pub(crate) has_marked_neighbors: bool,
     /// Whether new weights wait for the [`RENAME_DELAY`].
     pub(crate) postpones_renames: bool,
+    /// Whether pods that are to be unlisted have weight 0 for the [`DRAIN_DELAY`].
+    pub(crate) drains: bool,
     /// Whether the pods under one of them belong to several groups.
     pub(crate) has_several_groups: bool,
     /// The instances that are the only providers to stay while those of other groups change.
@@ -357,7 +362,7 @@ impl Planning<'_> {
             ShareOutcome::Withheld => self.unlist(directory, leaves, Capacity::Reserved),
             ShareOutcome::Unlisted => {
                 self.note_unlisted(&leaves);
-                self.unlist(directory, leaves, Capacity::Reserved);
+                self.drain_or_unlist(name, leaves);
             }
             ShareOutcome::Weighted | ShareOutcome::GetsRest => self.list_weighted(name, leaves),
             ShareOutcome::Step(pods) => {

@@ -14,6 +14,8 @@
 //! | are those of a lower share | are written | Broken pods keep their calls. |
 //! | are those of a higher share, and none are waiting | are written | |
 //! | follow a provider that has come or gone | wait | Java consumers miss the changes of other names for 10 s. |
+//!
+//! A pod that is unlisted would lose its calls in flight too, so it has weight 0 first; see [`Planning::drain_or_unlist`].
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -22,35 +24,65 @@ use zoobridge_model::ZnodePath;
 use zoobridge_model::format::ramp::Ramp;
 use zoobridge_model::format::weighting::Weighting;
 
-use super::{PodLeaf, SharedName};
+use super::{Capacity, Planning, PodLeaf, SharedName};
 use crate::leaves::Leaf;
 
 /// Longer than the pause of Dubbo 3.
 pub(in crate::traffic) const RENAME_DELAY: Duration = Duration::from_secs(6);
 
+/// The default timeout of a call in dubbo-go.
+pub(in crate::traffic) const DRAIN_DELAY: Duration = Duration::from_secs(3);
+
 /// What a moved timestamp adds to a URL at most.
 pub(super) const SHIFT_BYTES: usize = 120;
 
-/// How far a Service is in its [`RENAME_DELAY`].
+/// How far a Service is in one of these delays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RenameDelay {
+pub(crate) enum Delay {
     NotBegun,
     Running,
     Over,
 }
 
-impl RenameDelay {
+impl Delay {
     /// Whether the pods keep their znodes for now. `marks` compares those that they have with the requested ones.
     pub(super) fn postpones(self, name: &SharedName<'_>, marks: Ordering, leaves: &[PodLeaf]) -> bool {
         let is_due = match self {
-            RenameDelay::NotBegun => marks.is_ne(),
-            RenameDelay::Running => marks.is_gt(),
-            RenameDelay::Over => true,
+            Delay::NotBegun => marks.is_ne(),
+            Delay::Running => marks.is_gt(),
+            Delay::Over => true,
         };
         !is_due
             && name.groups.len() == 1
             && leaves.iter().all(|leaf| leaf.existing.is_some() && !leaf.is_draining)
             && name.others.iter().all(|other| other.weighting.mark.is_none())
+    }
+}
+
+impl Planning<'_> {
+    /// Takes all calls from these pods. The first row that applies decides:
+    ///
+    /// | a pod | its znode | the accident that this prevents |
+    /// |---|---|---|
+    /// | has no consumer on dubbo-go, or also one that may be slow | is deleted | Dubbo 3 for Java calls broken pods 5 s longer. |
+    /// | has a tag | is deleted | It is the only provider with that tag, and gets those calls at any weight. |
+    /// | has waited for [`DRAIN_DELAY`] | is deleted | A rename that keeps failing leaves the pod its calls. |
+    /// | has weight 0, and no delay is running | is deleted | Each failover or postponed deletion begins another delay. |
+    /// | is any other | gets weight 0 | dubbo-go closes the connection, and its calls in flight never end. |
+    pub(super) fn drain_or_unlist(&mut self, name: &SharedName<'_>, mut leaves: Vec<PodLeaf>) {
+        if self.context.directories.consumers(name.directory).want_drain() && name.tag.is_none() {
+            let may_have_calls = |pod: &mut PodLeaf| match self.context.drain_delay {
+                Delay::NotBegun => {
+                    pod.existing.is_some() && self.portion_of(pod).is_none_or(|portion| portion.weight > 0)
+                }
+                Delay::Running => pod.existing.is_some(),
+                Delay::Over => false,
+            };
+            let draining = Vec::from_iter(leaves.extract_if(.., may_have_calls));
+            self.plan.drains |= !draining.is_empty();
+            self.list_at_weight_0(draining, true);
+        }
+        self.unlist(name.directory, leaves, Capacity::Reserved);
     }
 }
 

@@ -19,7 +19,7 @@ use zoobridge_model::ZnodePath;
 use zoobridge_model::format::Format;
 use zoobridge_model::format::weighting::Weighting;
 
-use super::{Capacity, Planning, PodLeaf, ShareOutcome, SharedName, standby_key};
+use super::{Planning, PodLeaf, ShareOutcome, SharedName, standby_key};
 use crate::leaves::Provider;
 use crate::request::Percent;
 use crate::split::{ALL_PARTS, SplitProblem};
@@ -121,7 +121,7 @@ impl Planning<'_> {
         if !self.noted.is_empty() {
             self.note_unlisted(&idle);
         }
-        self.unlist(directory, idle, Capacity::Reserved);
+        self.drain_or_unlist(&name, idle);
         if anchor.is_some() {
             name.others.truncate(others);
         }

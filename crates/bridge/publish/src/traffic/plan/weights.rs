@@ -73,7 +73,12 @@ impl Planning<'_> {
             // A canary must not be warm before the stable pods.
             base.extend(listed);
         }
-        for leaf in draining {
+        self.list_at_weight_0(draining, has_go_consumer);
+    }
+
+    /// Adds these leaves to the plan, without a part of the share.
+    pub(super) fn list_at_weight_0(&mut self, leaves: Vec<PodLeaf>, has_go_consumer: bool) {
+        for leaf in leaves {
             let is_disabled = leaf.provider.weighting.is_disabled;
             let weighting = Weighting { weight: Some(0), mark: Some(0), is_disabled, ..Weighting::default() };
             let weighted = leaf.weighted(weighting, None, has_go_consumer);
@@ -121,7 +126,7 @@ impl Planning<'_> {
     }
 
     /// What the znode of this pod has now.
-    fn portion_of(&self, pod: &PodLeaf) -> Option<Portion> {
+    pub(super) fn portion_of(&self, pod: &PodLeaf) -> Option<Portion> {
         (self.context.portion)(pod.existing.as_ref()?)
     }
 
