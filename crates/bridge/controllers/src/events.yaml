@@ -291,7 +291,7 @@ bindings:
   - reason: TooLong
     meaning: >-
       A value exceeds 1,000,000 bytes, the ConfigMap would exceed 1 MiB, or the binding exceeds a
-      [limit](../guides/configmaps.md).
+      [limit](limits.md#bindings).
     remedy: Shorten the value, or split the ConfigMap.
   - reason: Rejected
     meaning: Kubernetes or ZooKeeper rejected the write. The Event has the error.

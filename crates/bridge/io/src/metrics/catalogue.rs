@@ -394,7 +394,7 @@ pub const CATALOGUE: &[Row] = &[
         "Events",
         &["result"],
         "Events about Services. The log has the text of those that are `dropped`.",
-        "if `failed` grows, the bridge may lack the [RBAC permission](../operations/deployment.md#rbac-permissions) to \
+        "if `failed` grows, the bridge may lack the [RBAC permission](permissions.md#the-bridge) to \
          create Events",
     ),
     row_of(
