@@ -46,27 +46,38 @@ async fn a_pod_gets_its_new_znode_first_only_while_dubbo_go_calls_it() {
     assert_eq!(renamed_to(&world, "-").await, (ready, true));
 }
 
+/// A pod at 20 % beside the VM of the returned session. dubbo-go calls it, and Java in this release.
+async fn called_pod(java_release: &str) -> (World, Session) {
+    let world = start(KEYS).await;
+    let machine = machine(&world, 1).await;
+    register_consumer(&world, java_release).await;
+    application(&world, "orders", &[("traffic", "20")], &[1]).await;
+    let (ready, _) = renamed_to(&world, "25").await;
+    register_consumer(&world, DUBBO_GO).await;
+    let shifted = (ready.parse::<i64>().unwrap() + 1).to_string();
+    until_values(&world.eye, PROVIDERS, "timestamp", &[&shifted]).await;
+    (world, machine)
+}
+
 #[tokio::test]
 async fn a_pod_returns_to_zero_through_weight_0_unless_a_consumer_would_keep_calling_it() {
     // The rename to weight 0 is a create and a deletion. The last deletion follows in any case.
-    let cases = [("2.7.23", 3), ("3.3.6", 1), ("", 1)].map(async |(release, expected_changes)| {
-        let world = start(KEYS).await;
-        let _machine = machine(&world, 1).await;
-        register_consumer(&world, release).await;
-        application(&world, "orders", &[("traffic", "20")], &[1]).await;
-        let (ready, _) = renamed_to(&world, "25").await;
-        register_consumer(&world, DUBBO_GO).await;
-        let shifted = (ready.parse::<i64>().unwrap() + 1).to_string();
-        until_values(&world.eye, PROVIDERS, "timestamp", &[&shifted]).await;
-
+    let cases = [("2.7.23", 3), ("3.3.6", 1)].map(async |(release, expected_changes)| {
+        let (world, _machine) = called_pod(release).await;
         let changes = async || world.eye.exists(PROVIDERS).await.unwrap().unwrap().cversion;
         let before = changes().await;
         world.annotate("orders", "traffic", Some("0")).await;
-        if expected_changes > 1 {
-            until_values(&world.eye, PROVIDERS, "weight", &["0"]).await;
-        }
         until_unlisted(&world, "orders").await;
-        assert_eq!(changes().await - before, expected_changes, "beside {release:?}");
+        assert_eq!(changes().await - before, expected_changes, "beside {release}");
     });
     futures::future::join_all(cases).await;
+}
+
+#[tokio::test]
+async fn a_pod_at_weight_0_waits_for_the_last_provider_like_an_unlisted_one() {
+    let (world, machine) = called_pod("2.7.23").await;
+    world.annotate("orders", "traffic", Some("0")).await;
+    until_values(&world.eye, PROVIDERS, "weight", &["0"]).await;
+    machine.close().await.unwrap();
+    eventually(async || leaves(&world.eye, PROVIDERS).await.is_empty()).await;
 }

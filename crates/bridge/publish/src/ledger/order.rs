@@ -75,7 +75,7 @@ impl Ledger {
         self.owners.get(owner).is_some_and(|state| !state.leaves.is_empty())
     }
 
-    fn has_refused_write(&self, owner: &Owner) -> bool {
+    pub(crate) fn has_refused_write(&self, owner: &Owner) -> bool {
         self.owners.get(owner).is_some_and(OwnerState::has_refused_write)
     }
 

@@ -99,7 +99,7 @@ struct ServiceShare {
     is_interdependent: bool,
     /// When its new weights are written, if they [wait](TrafficPlan::postpones_renames).
     renames_at: Option<Duration>,
-    /// When its pods at 0 % lose their znodes, if they [have weight 0 first](TrafficPlan::drains).
+    /// The end of its last [drain](TrafficPlan::begins_drain).
     drained_at: Option<Duration>,
     handover: Handover,
     /// The message of its last Event.

@@ -44,7 +44,7 @@ use crate::refusal::TrafficProblem;
 use crate::request::{Percent, Standby};
 use crate::roots::Roots;
 use crate::split::SplitProblem;
-pub(super) use dubbo_go::{DRAIN_DELAY, Delay, RENAME_DELAY};
+pub(super) use dubbo_go::{DRAIN_DELAY, Drain, RENAME_DELAY, RenameDelay};
 use groups::Anchor;
 
 /// The inputs of [`plan_names`] other than the leaves.
@@ -68,10 +68,8 @@ pub(crate) struct TrafficContext<'a> {
     pub(crate) directories: &'a Directories,
     /// The last [`TrafficPlan::arrivals`].
     pub(crate) arrivals: &'a HashMap<Host, u64>,
-    /// How far the Service is in its [`RENAME_DELAY`].
-    pub(crate) rename_delay: Delay,
-    /// How far it is in its [`DRAIN_DELAY`].
-    pub(crate) drain_delay: Delay,
+    pub(crate) rename_delay: RenameDelay,
+    pub(crate) drain: Drain,
 }
 
 /// What a share has done to a plan.
@@ -106,8 +104,8 @@ pub(crate) struct TrafficPlan {
     pub(crate) has_marked_neighbors: bool,
     /// Whether new weights wait for the [`RENAME_DELAY`].
     pub(crate) postpones_renames: bool,
-    /// Whether pods that are to be unlisted have weight 0 for the [`DRAIN_DELAY`].
-    pub(crate) drains: bool,
+    /// Whether a pod gets weight 0, to be unlisted after the [`DRAIN_DELAY`].
+    pub(crate) begins_drain: bool,
     /// Whether the pods under one of them belong to several groups.
     pub(crate) has_several_groups: bool,
     /// The instances that are the only providers to stay while those of other groups change.
@@ -210,6 +208,10 @@ struct Planning<'a> {
 
 /// What a weight, a mark and a seniority add to a URL at most. Pods that take over keep their own warm-up.
 const WEIGHTING_BYTES: usize = 100;
+
+/// What a pod has while its calls in flight end. It is no part of the share.
+const DRAINING: Weighting =
+    Weighting { weight: Some(0), mark: Some(0), seniority: None, is_disabled: false, is_tagged: false };
 
 /// A result that is further from the request, in percentage points, gets a warning. The cap alone costs 100 % one point
 /// for every ten other providers.
@@ -362,7 +364,12 @@ impl Planning<'_> {
             ShareOutcome::Withheld => self.unlist(directory, leaves, Capacity::Reserved),
             ShareOutcome::Unlisted => {
                 self.note_unlisted(&leaves);
-                self.drain_or_unlist(name, leaves);
+                if name.competitors.are_absent() {
+                    // The only providers get all calls at any weight.
+                    self.unlist(directory, leaves, Capacity::Reserved);
+                } else {
+                    self.drain_or_unlist(name, leaves);
+                }
             }
             ShareOutcome::Weighted | ShareOutcome::GetsRest => self.list_weighted(name, leaves),
             ShareOutcome::Step(pods) => {
@@ -491,7 +498,7 @@ impl Planning<'_> {
         let foreign = name.others.iter().any(is_awaited);
         let is_listed = || {
             let existing = self.of_endpoints((self.context.existing)(name.directory), leaves);
-            existing.iter().any(|leaf| !leaf.weighting.is_disabled)
+            existing.iter().any(|leaf| !leaf.weighting.is_disabled && leaf.weighting != DRAINING)
         };
         let serving = Serving {
             foreign,

@@ -18,7 +18,7 @@ use zoobridge_model::{RequiredContent, Service, ServiceKey, SharedZnode, ZnodePa
 use super::followers::Follower;
 use super::grouping::Grouping;
 use super::handover::Handover;
-use super::plan::{DRAIN_DELAY, Delay, RENAME_DELAY, TrafficContext, TrafficPlan, plan_names};
+use super::plan::{DRAIN_DELAY, Drain, RENAME_DELAY, RenameDelay, TrafficContext, TrafficPlan, plan_names};
 use super::request::TrafficRequest;
 use super::standby::Clock;
 use super::undetermined::add_undetermined;
@@ -50,18 +50,6 @@ pub(crate) struct Moment {
     pub(crate) began_ms: i64,
     /// No time passes in a dry run, so nothing may wait there.
     pub(crate) is_dry_run: bool,
-}
-
-impl Moment {
-    /// Where this moment is in a delay with this end, which is `None` before it begins.
-    fn within(self, end: Option<Duration>) -> Delay {
-        match end {
-            _ if self.is_dry_run => Delay::Over,
-            None => Delay::NotBegun,
-            Some(end) if self.now < end => Delay::Running,
-            Some(_) => Delay::Over,
-        }
-    }
 }
 
 /// The result of [`Traffic::apply`].
@@ -172,7 +160,6 @@ impl Traffic {
                 .filter(|_| !unconfirmed.contains(directory))
         };
         let no_arrivals = HashMap::new();
-        let share = self.shares.get(key);
         let context = TrafficContext {
             request,
             grouping,
@@ -185,9 +172,9 @@ impl Traffic {
             existing: &|directory| ledger.claimable_leaves(key, directory),
             portion: &|path| Portion::of_url(path.name()).or_else(|| ledger.leaf(path)?.portion),
             directories,
-            arrivals: share.map_or(&no_arrivals, |share| &share.arrivals),
-            rename_delay: moment.within(share.and_then(|share| share.renames_at)),
-            drain_delay: moment.within(share.and_then(|share| share.drained_at)),
+            arrivals: self.shares.get(key).map_or(&no_arrivals, |share| &share.arrivals),
+            rename_delay: self.rename_delay(key, moment),
+            drain: self.drain(key, ledger, moment),
         };
         let mut plan = plan_names(desired, &context);
         if request.record.is_of_dubbo() {
@@ -195,6 +182,26 @@ impl Traffic {
             plan.rules.extend(ledger.weight_rules_of(key).filter(|rule| is_rule_of(rule.name(), &owner)));
         }
         plan
+    }
+
+    fn rename_delay(&self, key: &ServiceKey, moment: Moment) -> RenameDelay {
+        match self.shares.get(key).and_then(|share| share.renames_at) {
+            _ if moment.is_dry_run => RenameDelay::Over,
+            None => RenameDelay::NotBegun,
+            Some(at) if moment.now < at => RenameDelay::Running,
+            Some(_) => RenameDelay::Over,
+        }
+    }
+
+    fn drain(&self, key: &ServiceKey, ledger: &Ledger, moment: Moment) -> Drain {
+        let drained_at = self.shares.get(key).and_then(|share| share.drained_at);
+        if moment.is_dry_run || ledger.has_refused_write(&Owner::Service(key.clone())) {
+            Drain::Impossible
+        } else if drained_at.is_some_and(|at| moment.now < at) {
+            Drain::Running
+        } else {
+            Drain::Idle
+        }
     }
 
     /// See [`TrafficContext::overdue`].
@@ -259,10 +266,7 @@ impl Traffic {
             announced_since.entry(directory.clone()).or_insert(moment.now);
         }
         let renames_at = plan.postpones_renames.then(|| renames_at.unwrap_or(moment.now + RENAME_DELAY));
-        // A plan that waits leaves the pods at weight 0, so their delay continues.
-        let drained_at = drained_at
-            .filter(|_| plan.drains || !plan.waiting.is_empty())
-            .or(plan.drains.then_some(moment.now + DRAIN_DELAY));
+        let drained_at = if plan.begins_drain { Some(moment.now + DRAIN_DELAY) } else { drained_at };
         let deadlines = announced_since.values().map(|since| *since + ANNOUNCEMENT_TIMEOUT);
         let deadlines = deadlines.chain(renames_at).chain(drained_at);
         let takeovers = plan.standby.values().filter_map(|standby| standby.takeover_ms);

@@ -9,6 +9,7 @@
 //! |---|---|---|
 //! | have waited for [`RENAME_DELAY`] | are written | Providers that keep changing postpone them for ever. |
 //! | come with a new or a draining pod | are written | That pod waits, or gets its weight on top of the old ones. |
+//! | are those of a takeover at 0 % | are written | The name has only pods that still have weight 0. |
 //! | are beside another share | are written | That Service takes the marks that are left for a lower share. |
 //! | are of a Service with several groups | are written | A canary gets the calls of the stable pods that have left. |
 //! | are those of a lower share | are written | Broken pods keep their calls. |
@@ -36,50 +37,61 @@ pub(in crate::traffic) const DRAIN_DELAY: Duration = Duration::from_secs(3);
 /// What a moved timestamp adds to a URL at most.
 pub(super) const SHIFT_BYTES: usize = 120;
 
-/// How far a Service is in one of these delays.
+/// How far a Service is in its [`RENAME_DELAY`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Delay {
+pub(crate) enum RenameDelay {
     NotBegun,
     Running,
     Over,
 }
 
-impl Delay {
+impl RenameDelay {
     /// Whether the pods keep their znodes for now. `marks` compares those that they have with the requested ones.
     pub(super) fn postpones(self, name: &SharedName<'_>, marks: Ordering, leaves: &[PodLeaf]) -> bool {
         let is_due = match self {
-            Delay::NotBegun => marks.is_ne(),
-            Delay::Running => marks.is_gt(),
-            Delay::Over => true,
+            RenameDelay::NotBegun => marks.is_ne(),
+            RenameDelay::Running => marks.is_gt(),
+            RenameDelay::Over => true,
         };
         !is_due
+            && !name.claim.is_none()
             && name.groups.len() == 1
             && leaves.iter().all(|leaf| leaf.existing.is_some() && !leaf.is_draining)
             && name.others.iter().all(|other| other.weighting.mark.is_none())
     }
 }
 
+/// Whether the pods of a Service can have weight 0 before they are unlisted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Drain {
+    /// ZooKeeper has refused the Service's last write, or this is a dry run.
+    Impossible,
+    /// No [`DRAIN_DELAY`] is running.
+    Idle,
+    Running,
+}
+
 impl Planning<'_> {
-    /// Takes all calls from these pods. The first row that applies decides:
+    /// Takes all calls from these pods, beside other providers. The first row that applies decides:
     ///
     /// | a pod | its znode | the accident that this prevents |
     /// |---|---|---|
-    /// | has no consumer on dubbo-go, or also one that may be slow | is deleted | Dubbo 3 for Java calls broken pods 5 s longer. |
+    /// | has no consumer on dubbo-go, or also one that would keep calling it | is deleted | Dubbo 3 for Java calls broken pods 5 s longer. |
     /// | has a tag | is deleted | It is the only provider with that tag, and gets those calls at any weight. |
-    /// | has waited for [`DRAIN_DELAY`] | is deleted | A rename that keeps failing leaves the pod its calls. |
-    /// | has weight 0, and no delay is running | is deleted | Each failover or postponed deletion begins another delay. |
-    /// | is any other | gets weight 0 | dubbo-go closes the connection, and its calls in flight never end. |
+    /// | is of a Service whose last write was refused | is deleted | A rename that keeps failing leaves the pod its calls. |
+    /// | has a weight | gets weight 0, and the delay begins | dubbo-go closes the connection, and its calls in flight never end. |
+    /// | has weight 0, and the delay is running | stays | The same. |
+    /// | has weight 0 otherwise | is deleted | |
     pub(super) fn drain_or_unlist(&mut self, name: &SharedName<'_>, mut leaves: Vec<PodLeaf>) {
-        if self.context.directories.consumers(name.directory).want_drain() && name.tag.is_none() {
-            let may_have_calls = |pod: &mut PodLeaf| match self.context.drain_delay {
-                Delay::NotBegun => {
-                    pod.existing.is_some() && self.portion_of(pod).is_none_or(|portion| portion.weight > 0)
-                }
-                Delay::Running => pod.existing.is_some(),
-                Delay::Over => false,
-            };
+        let drain = self.context.drain;
+        let wants_drain = self.context.directories.consumers(name.directory).want_drain();
+        if wants_drain && name.tag.is_none() && drain != Drain::Impossible {
+            let has_weight = |pod: &PodLeaf| self.portion_of(pod).is_none_or(|portion| portion.weight > 0);
+            let may_have_calls =
+                |pod: &mut PodLeaf| pod.existing.is_some() && (drain == Drain::Running || has_weight(pod));
             let draining = Vec::from_iter(leaves.extract_if(.., may_have_calls));
-            self.plan.drains |= !draining.is_empty();
+            let begins_drain = draining.iter().any(has_weight);
+            self.plan.begins_drain |= begins_drain;
             self.list_at_weight_0(draining, true);
         }
         self.unlist(name.directory, leaves, Capacity::Reserved);

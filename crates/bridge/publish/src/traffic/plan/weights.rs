@@ -7,7 +7,7 @@ use zoobridge_model::format::ramp::Ramp;
 use zoobridge_model::format::weighting::{DEFAULT_WEIGHT, Portion, Weighting};
 
 use super::groups::{Anchor, parts};
-use super::{Planning, PodLeaf, SharedName, spring};
+use super::{DRAINING, Planning, PodLeaf, SharedName, spring};
 use crate::leaves::{Leaf, Provider};
 use crate::traffic::formula::Role;
 use crate::traffic::portions::{Total, divide, split};
@@ -79,8 +79,7 @@ impl Planning<'_> {
     /// Adds these leaves to the plan, without a part of the share.
     pub(super) fn list_at_weight_0(&mut self, leaves: Vec<PodLeaf>, has_go_consumer: bool) {
         for leaf in leaves {
-            let is_disabled = leaf.provider.weighting.is_disabled;
-            let weighting = Weighting { weight: Some(0), mark: Some(0), is_disabled, ..Weighting::default() };
+            let weighting = Weighting { is_disabled: leaf.provider.weighting.is_disabled, ..DRAINING };
             let weighted = leaf.weighted(weighting, None, has_go_consumer);
             self.insert(leaf.provider.path, weighted, leaf.is_static);
         }
