@@ -50,6 +50,10 @@ use runner::{CHILD, Run, headline, in_parallel, limit_cpu_time};
 use scenario::Scenario;
 use tally::Tally;
 
+// As in the program. The system's allocator takes a seventh of a run.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The name of the scenario with all controllers and random faults.
 const RANDOM: &str = "random";
 /// The name of the scenario without accidents.
