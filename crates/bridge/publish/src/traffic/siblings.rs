@@ -37,7 +37,7 @@ pub(crate) struct Neighbors {
     pub(crate) preceding: Vec<Provider>,
     /// Those of the Services that leave a common pod to this one.
     pub(crate) following: Vec<Provider>,
-    /// The marks of the Services whose first znodes are about to be created.
+    /// The marks that other Services are about to write: all with their first znodes, or those of pods that have left.
     pub(crate) pending_marks: u64,
 }
 
@@ -64,6 +64,8 @@ struct SiblingListing {
     is_pending: bool,
     /// Whether its pods are being written, or read back. Its old and its new leaves may both seem to exist, or neither.
     is_unconfirmed: bool,
+    /// What its leaves lack of its share while its plan waits or is being written, as after it has removed a pod.
+    missing_marks: u64,
 }
 
 /// How long the last leaves of a Service wait for its siblings at most. A dead pod must go within 2 s.
@@ -87,6 +89,7 @@ impl Traffic {
     /// | is writing its leaves, or reading them back | `None` | A part of its marks seems to be a smaller share. |
     /// | is about to create its first leaves, and comes first in [`creation_order`] | `None` | The smaller share gets all calls for a moment. |
     /// | is about to create them, and comes later | its marks count already | Pods at 0 % take over in between. |
+    /// | has removed a pod, and not yet given its marks to the others | those marks still count | The same. |
     /// | has no share, or a lower one | it lists the pods that both select | A pod is listed twice, or by neither. |
     pub(super) fn neighbors(
         &self,
@@ -116,6 +119,7 @@ impl Traffic {
                 }
                 neighbors.pending_marks += u64::from(theirs.marks());
             }
+            neighbors.pending_marks += listing.missing_marks;
             if (listing.percent, other) < (Some(percent), key) {
                 neighbors.preceding.extend(listing.providers.iter().cloned());
             } else {
@@ -303,7 +307,14 @@ impl Traffic {
                     Some(Provider { ramp, ..Provider::of_instance(&self.roots, path, weighting)? })
                 })
             };
-            let providers = paths.iter().filter_map(read).collect();
+            let providers = Vec::from_iter(paths.iter().filter_map(read));
+            let listed_marks: u64 =
+                providers.iter().filter_map(|one| one.weighting.mark).map(u64::from).sum();
+            let is_behind = self.plan_waits(&key) || ledger.is_being_written(owner);
+            // The marks of a split follow its table, and pods without any are draining or at 0 %.
+            let missing_marks = percent
+                .filter(|_| is_behind && !is_split && listed_marks > 0)
+                .map_or(0, |percent| u64::from(percent.marks()).saturating_sub(listed_marks));
             // Only its next plan notes a lost leaf as missing.
             let is_repairing = !sibling.planned.is_empty() && ledger.has_lost(owner) && ledger.is_busy(owner);
             let gains_pods = ledger.pending_creates(owner, directory).next().is_some();
@@ -318,7 +329,14 @@ impl Traffic {
                 && had_pods
                 && will_have_pods;
             let is_unconfirmed = unconfirmed.contains(directory) || is_redividing;
-            let listing = Some(SiblingListing { percent, seniority, providers, is_pending, is_unconfirmed });
+            let listing = Some(SiblingListing {
+                percent,
+                seniority,
+                providers,
+                is_pending,
+                is_unconfirmed,
+                missing_marks,
+            });
             if sibling.listing != listing
                 && !(sibling.listing.is_some() && failpoints::is_active("ignores-sibling-change"))
             {
