@@ -573,7 +573,12 @@ impl Workload for Shares {
                 .any(|now_ms| pod.warmth(now_ms - 70_000) < 1.0 && pod.warmth(now_ms + 120_000) == 1.0)
         };
         let mut marked = listed.iter().flatten().filter(|one| one.is_marked());
-        (self.has_waiting_pod || marked.any(ends_soon)).then_some(PROVIDERS_WARM)
+        // A bridge whose clock is behind sees the warm-up end later. One that is far behind does not see it begin.
+        let behind = Duration::from_millis(cluster.skew_ms.min(0).unsigned_abs());
+        let delay = if behind <= 2 * PROVIDERS_WARM { behind } else { Duration::ZERO };
+        // The last pod may have got its weight just now, and the bridge records the capacity of its sessions later.
+        let has_just_written = cluster.now < self.changed + WAITING_STEP;
+        (self.has_waiting_pod || has_just_written || marked.any(ends_soon)).then_some(PROVIDERS_WARM + delay)
     }
 
     fn converged(&self, cluster: &Cluster) -> Checked {
