@@ -224,6 +224,40 @@ fn a_share_keeps_its_weights_while_a_sibling_adds_a_pod_or_replaces_its_only_one
 }
 
 #[test]
+fn pods_at_zero_do_not_take_over_the_marks_that_a_sibling_is_about_to_restore() {
+    let mut world = World::new(Tree::default());
+    // The shortest name is the oldest Service, which gets the calls that no share asks for.
+    for (name, share, pods) in [
+        ("green", "50%", &["10.0.0.1", "10.0.0.2"][..]),
+        ("yellow", "50%", &["10.0.0.3", "10.0.0.4"]),
+        ("red", "0%", &["10.0.0.5"]),
+    ] {
+        world.create(name, share);
+        world.set(name, pods);
+        world.converge();
+    }
+    assert_eq!(world.instances(), ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "10.0.0.4:80"]);
+
+    // While yellow is being written, green only removes its pod. The one that stays has half of its marks.
+    world.set("yellow", &["10.0.0.3"]);
+    let mut writes = world.plan();
+    world.set("green", &["10.0.0.1"]);
+    writes.extend(world.plan());
+    let writers = Vec::from_iter(writes.iter().map(|(owner, _)| owner.to_string()));
+    assert_eq!(writers, ["shop/yellow", "shop/green"]);
+    let remaining = ["10.0.0.1:80", "10.0.0.3:80"];
+    assert_eq!(world.instances(), remaining);
+
+    // Red has no leaves, so it is planned before green restores those marks.
+    for (owner, outcome) in writes.into_iter().rev() {
+        world.planner.written(&owner, outcome, world.now, |_| true);
+    }
+    let writes = world.plan();
+    assert_eq!(world.instances(), remaining, "the pod at 0 % has taken over");
+    assert!(writes.iter().any(|(owner, _)| owner.to_string() == "shop/green"));
+}
+
+#[test]
 fn pods_at_zero_take_over_30_s_after_the_last_provider_even_through_a_failover() {
     let mut world = World::with_machine();
     world.stop_machine();
