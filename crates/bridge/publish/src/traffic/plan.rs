@@ -146,7 +146,7 @@ struct SharedName<'a> {
     /// The other providers that take calls.
     others: Vec<Provider>,
     competitors: Competitors,
-    /// See [`Neighbors::pending_marks`].
+    /// [`Neighbors::pending_marks`], and the [`Neighbors::missing_marks`] of those providers.
     pending_marks: u64,
     /// The marks of the Service's znodes whose pods have left.
     departing_marks: u64,
@@ -284,7 +284,7 @@ impl Planning<'_> {
         let neighbors = self.neighbors(directory, format, percent, !leaves.is_empty());
         let has_others =
             neighbors.iter().flat_map(|all| &all.foreign).any(|other| other.weighting.is_callable());
-        let Some(Neighbors { foreign, preceding, mut following, pending_marks }) =
+        let Some(Neighbors { foreign, preceding, mut following, pending_marks, missing_marks }) =
             neighbors.filter(|_| knows_groups)
         else {
             self.interfaces.extend(interface.map(|interface| (interface, None)));
@@ -338,6 +338,7 @@ impl Planning<'_> {
             }
             let competitors =
                 Competitors::of(others.iter().map(|other| other.weighting)).with_disabled(disabled_weight);
+            let missing: u64 = others.iter().filter_map(|other| missing_marks.get(&other.path)).sum();
             let name = SharedName {
                 directory,
                 name: &name,
@@ -349,7 +350,7 @@ impl Planning<'_> {
                 anchor: None,
                 others,
                 competitors,
-                pending_marks,
+                pending_marks: pending_marks + missing,
                 departing_marks: self.marks_of(&departing, &name, tag.as_deref()),
             };
             self.plan_name(name, leaves);

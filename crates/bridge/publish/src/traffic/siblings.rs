@@ -37,8 +37,10 @@ pub(crate) struct Neighbors {
     pub(crate) preceding: Vec<Provider>,
     /// Those of the Services that leave a common pod to this one.
     pub(crate) following: Vec<Provider>,
-    /// The marks that other Services are about to write: all with their first znodes, or those of pods that have left.
+    /// The marks of the Services whose first znodes are about to be created.
     pub(crate) pending_marks: u64,
+    /// The marks that other Services are about to restore; see [`missing_marks`].
+    pub(crate) missing_marks: BTreeMap<ZnodePath, u64>,
 }
 
 /// One Service in one directory.
@@ -65,7 +67,7 @@ struct SiblingListing {
     /// Whether its pods are being written, or read back. Its old and its new leaves may both seem to exist, or neither.
     is_unconfirmed: bool,
     /// What its leaves lack of its share while its plan waits or is being written, as after it has removed a pod.
-    missing_marks: u64,
+    missing_marks: BTreeMap<ZnodePath, u64>,
 }
 
 /// How long the last leaves of a Service wait for its siblings at most. A dead pod must go within 2 s.
@@ -78,6 +80,24 @@ const TAKEOVER_CHECK: Duration = Duration::from_millis(50);
 fn creation_order(percent: Percent, seniority: Seniority) -> impl Ord {
     let has_majority = 2 * percent.marks() > Percent::ALL.marks();
     (Reverse(has_majority.then_some(percent)), seniority)
+}
+
+/// What the providers of a Service lack of its share, in each name and tag. The marks are noted at the path of one
+/// provider that takes calls there, so they count only for the pods that compete with that one.
+fn missing_marks(providers: &[Provider], share: Percent) -> BTreeMap<ZnodePath, u64> {
+    let mut by_name = BTreeMap::<_, Vec<_>>::new();
+    for provider in providers {
+        by_name.entry((&provider.name, provider.tag())).or_default().push(provider);
+    }
+    let mark = |provider: &Provider| u64::from(provider.weighting.mark.unwrap_or_default());
+    let missing_in = |providers: Vec<&Provider>| {
+        // Pods without a mark are draining or at 0 %.
+        let first = providers.iter().find(|one| mark(one) > 0 && !one.weighting.is_disabled)?;
+        let listed: u64 = providers.iter().copied().map(mark).sum();
+        let missing = u64::from(share.marks()).saturating_sub(listed);
+        (missing > 0).then(|| (first.path.clone(), missing))
+    };
+    by_name.into_values().filter_map(missing_in).collect()
 }
 
 impl Traffic {
@@ -119,7 +139,7 @@ impl Traffic {
                 }
                 neighbors.pending_marks += u64::from(theirs.marks());
             }
-            neighbors.pending_marks += listing.missing_marks;
+            neighbors.missing_marks.extend(listing.missing_marks.clone());
             if (listing.percent, other) < (Some(percent), key) {
                 neighbors.preceding.extend(listing.providers.iter().cloned());
             } else {
@@ -308,13 +328,12 @@ impl Traffic {
                 })
             };
             let providers = Vec::from_iter(paths.iter().filter_map(read));
-            let listed_marks: u64 =
-                providers.iter().filter_map(|one| one.weighting.mark).map(u64::from).sum();
             let is_behind = self.plan_waits(&key) || ledger.is_being_written(owner);
-            // The marks of a split follow its table, and pods without any are draining or at 0 %.
+            // The marks of a split follow its table. Those that ZooKeeper has refused would count during each retry.
             let missing_marks = percent
-                .filter(|_| is_behind && !is_split && listed_marks > 0)
-                .map_or(0, |percent| u64::from(percent.marks()).saturating_sub(listed_marks));
+                .filter(|_| is_behind && !is_split && !ledger.has_refused_write(owner))
+                .map(|percent| missing_marks(&providers, percent))
+                .unwrap_or_default();
             // Only its next plan notes a lost leaf as missing.
             let is_repairing = !sibling.planned.is_empty() && ledger.has_lost(owner) && ledger.is_busy(owner);
             let gains_pods = ledger.pending_creates(owner, directory).next().is_some();
@@ -361,3 +380,6 @@ impl Traffic {
         directories.other_users(key, directory).filter(has_share).cloned().map(Owner::Service).collect()
     }
 }
+
+#[cfg(test)]
+mod tests;
