@@ -32,7 +32,7 @@ use crate::world::{eventually, leaves, session, until};
 #[derive(Clone, Copy)]
 struct Release(&'static str);
 
-const RELEASES: [Release; 7] = [
+const RELEASES: [Release; 8] = [
     Release("0.1"),
     Release("0.2"),
     Release("0.3"),
@@ -40,10 +40,10 @@ const RELEASES: [Release; 7] = [
     Release("0.5"),
     Release("0.6"),
     Release("0.7"),
+    Release("0.8"),
 ];
 /// The releases whose recordings have imported Services, bindings and ensembles.
-const SINCE_0_2: [Release; 6] =
-    [Release("0.2"), Release("0.3"), Release("0.4"), Release("0.5"), Release("0.6"), Release("0.7")];
+const SINCE_0_2: &[Release] = RELEASES.split_at(1).1;
 
 impl Release {
     fn path(self, name: &str) -> PathBuf {
@@ -162,7 +162,7 @@ async fn upgrade(client: &Client, yaml: &str) -> RunningBridge {
     bridge
 }
 
-/// All ephemerals except the bridge's own.
+/// All ephemerals except the bridge's own, without the age of their Service, which a test cannot restore.
 async fn published(eye: &Session) -> BTreeMap<String, (String, Stat)> {
     let mut found = BTreeMap::new();
     let mut open = vec![String::new()];
@@ -174,7 +174,7 @@ async fn published(eye: &Session) -> BTreeMap<String, (String, Stat)> {
             }
             let (data, stat) = eye.get(&path).await.unwrap().unwrap();
             if stat.ephemeral_owner != SessionId::NONE {
-                found.insert(path, (String::from_utf8(data.to_vec()).unwrap(), stat));
+                found.insert(without_age(&path), (without_age(str::from_utf8(&data).unwrap()), stat));
             } else {
                 open.push(path);
             }
@@ -212,9 +212,7 @@ async fn publications_stay(release: Release) {
         created.0.as_millisecond().to_string()
     });
     let bridge = upgrade(&client, &yaml).await;
-    let after: BTreeMap<_, _> = (published(&eye).await.into_iter())
-        .map(|(path, (data, stat))| (without_age(&path), (without_age(&data), stat)))
-        .collect();
+    let after = published(&eye).await;
     for (path, (data, stat)) in &before {
         let (data_now, now) = after.get(path).unwrap_or_else(|| panic!("{path} is gone"));
         assert_eq!(now.ephemeral_owner, stat.ephemeral_owner, "{path}");
@@ -253,7 +251,7 @@ async fn publications_stay(release: Release) {
 
 #[tokio::test]
 async fn imports_keep_their_services_ports_and_endpoints() {
-    for release in SINCE_0_2 {
+    for &release in SINCE_0_2 {
         println!("release {}", release.0);
         imports_continue(release).await;
     }
@@ -312,7 +310,7 @@ async fn imports_continue(release: Release) {
 
 #[tokio::test]
 async fn bindings_continue_with_their_history() {
-    for release in SINCE_0_2 {
+    for &release in SINCE_0_2 {
         println!("release {}", release.0);
         bindings_continue(release).await;
     }
@@ -425,8 +423,7 @@ async fn an_ensemble_starts_with_all_its_data() {
     let ports =
         std::fs::File::create(std::env::temp_dir().join("zoobridge-recorded-ensembles.lock")).unwrap();
     ports.lock().unwrap();
-    for (release, name) in
-        SINCE_0_2.into_iter().flat_map(|release| [(release, "static"), (release, "reconfig")])
+    for (release, name) in SINCE_0_2.iter().flat_map(|&release| [(release, "static"), (release, "reconfig")])
     {
         let dir = release.unpack(&format!("{name}.tar.gz"));
         let place = dir.path().join(name);
