@@ -24,6 +24,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/client-go/util/retry"
 	"k8s.io/client-go/util/workqueue"
 )
 
@@ -174,6 +175,14 @@ func (k *kubelets) heartbeat(ctx context.Context) {
 
 // beat renews a node's status and its Lease, as the node lifecycle controller expects.
 func (k *kubelets) beat(ctx context.Context, name string) error {
+	// That controller writes a new node at the same time. Without its addresses, `kubectl exec` fails.
+	if err := retry.RetryOnConflict(retry.DefaultBackoff, func() error { return k.updateStatus(ctx, name) }); err != nil {
+		return err
+	}
+	return k.renewLease(ctx, name)
+}
+
+func (k *kubelets) updateStatus(ctx context.Context, name string) error {
 	node, err := k.client.CoreV1().Nodes().Get(ctx, name, meta.GetOptions{})
 	if err != nil {
 		return err
@@ -184,10 +193,8 @@ func (k *kubelets) beat(ctx context.Context, name string) error {
 	node.Status.Addresses = []core.NodeAddress{{Type: core.NodeInternalIP, Address: nodeAddress(name)}, {Type: core.NodeHostName, Address: "localhost"}}
 	node.Status.DaemonEndpoints.KubeletEndpoint.Port = k.port
 	node.Status.Conditions = []core.NodeCondition{{Type: core.NodeReady, Status: core.ConditionTrue, Reason: "StandIn", LastHeartbeatTime: now, LastTransitionTime: node.CreationTimestamp}}
-	if _, err := k.client.CoreV1().Nodes().UpdateStatus(ctx, node, meta.UpdateOptions{}); err != nil && !errors.IsConflict(err) {
-		return err
-	}
-	return k.renewLease(ctx, name)
+	_, err = k.client.CoreV1().Nodes().UpdateStatus(ctx, node, meta.UpdateOptions{})
+	return err
 }
 
 func (k *kubelets) renewLease(ctx context.Context, name string) error {
