@@ -28,7 +28,6 @@ const SLACK: f64 = 1.2;
 
 /// Removes the marks that claim more calls than their weights give. `others` are the providers of one name.
 pub(super) fn drop_unfounded_marks(others: &mut [Provider]) {
-    let waiting = Waiting::among(others.iter().map(|other| other.weighting));
     let mut base = 0.0;
     let mut services = BTreeMap::<_, (f64, f64)>::new();
     for Provider { weighting, is_foreign, .. } in others.iter().filter(|other| other.weighting.is_callable())
@@ -36,10 +35,11 @@ pub(super) fn drop_unfounded_marks(others: &mut [Provider]) {
         let weight = f64::from(weighting.effective_weight());
         match weighting.mark {
             None => base += weight,
-            Some(_) if *is_foreign => {
+            // A pod at weight 0 may be waiting for cold providers, even beside pods with weight 1.
+            Some(mark) if *is_foreign && weight > 0.0 => {
                 let (weights, marks) = services.entry(weighting.seniority).or_default();
                 *weights += weight;
-                *marks += f64::from(waiting.active_mark(*weighting));
+                *marks += f64::from(mark);
             }
             Some(_) => {}
         }
@@ -106,6 +106,15 @@ mod tests {
             disabled_weight: 0,
             is_foreign: true,
         }
+    }
+
+    #[test]
+    fn a_pod_that_waits_beside_pods_with_weight_1_leaves_their_marks_valid() {
+        let quarter = Some(Percent(5).marks() / 4);
+        let marks = [(100, None), (1, quarter), (1, quarter), (1, quarter), (0, quarter)];
+        let mut others = marks.map(|(weight, mark)| warming(weight, mark));
+        drop_unfounded_marks(&mut others);
+        assert_eq!(others.map(|other| other.weighting.mark), marks.map(|(_, mark)| mark));
     }
 
     #[test]
