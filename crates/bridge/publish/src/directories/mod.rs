@@ -54,7 +54,8 @@ pub(crate) struct Directories {
     queued: BTreeSet<ZnodePath>,
     /// Services to plan again.
     due: BTreeSet<ServiceKey>,
-    /// The directories in which another bridge has changed a share. Their Services are due once all of that change is read.
+    /// The directories in which another bridge has changed a share, or a provider may have been replaced. Their Services are
+    /// due once all of that change is read.
     reweighted: BTreeSet<ZnodePath>,
     /// Directories to relist.
     unlisted: BTreeSet<ZnodePath>,
@@ -233,7 +234,7 @@ impl Directories {
         self.operator_rules.gap();
     }
 
-    /// Whether only a part of another bridge's change may be known. All Services of the directory are due afterwards.
+    /// Whether only a part of a change of the other providers may be known. All Services of the directory are due afterwards.
     pub(crate) fn is_being_reweighted(&self, directory: &ZnodePath) -> bool {
         self.reweighted.contains(directory)
     }
@@ -546,6 +547,7 @@ impl Directories {
         let Some(directory) = self.directories.get_mut(&parent) else { return };
         let instances = &mut directory.others.instances;
         let unread = directory.renamed.remove(path);
+        let has_left = instance.is_none();
         let is_news = match instance {
             Some(registered) => {
                 instances.insert(path.clone(), registered.clone()).is_none_or(|before| before != registered)
@@ -582,6 +584,10 @@ impl Directories {
         {
             self.reweighted.insert(parent.clone());
         } else {
+            // Its successor may be among the unread znodes. Pods at 0 % would take over beside that one.
+            if has_left && reads_in(&self.pending_reads, &parent).next().is_some() {
+                self.reweighted.insert(parent.clone());
+            }
             self.due.extend(directory.users.keys().cloned());
         }
         if directory.others.and_more && directory.others.instances.len() < MAX_FOREIGN_INSTANCES / 2 {

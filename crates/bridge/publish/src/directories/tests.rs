@@ -87,6 +87,24 @@ fn a_directory_is_known_once_all_its_znodes_were_read() {
 }
 
 #[test]
+fn shares_wait_for_an_unread_znode_once_a_provider_has_left() {
+    let mut directories = directories();
+    directories.listed(&directory(), &names(&[1]), |_| false);
+    answer_reads(&mut directories, &instance(80));
+    directories.deleted(child(1).as_str());
+    directories.noticed(child(2).as_str());
+    // The deletion of an instance is confirmed by a read, whose answer comes first.
+    for path in directories.take_pending_reads(100) {
+        assert_eq!(directories.is_being_reweighted(&directory()), path == child(2));
+        let answer = if path == child(1) { ReadResult::Absent } else { instance(81) };
+        directories.seen(path, &answer);
+        assert_eq!(directories.take_due(), [key()].into());
+    }
+    assert!(!directories.is_being_reweighted(&directory()));
+    assert_eq!(others(&directories), Some(vec![child(2)]));
+}
+
+#[test]
 fn an_empty_directory_is_known_at_once_and_only_services_that_wait_are_planned_again() {
     let mut directories = directories();
     directories.planned(&key(), &Desired { waits: true, ..wanted() }, &BTreeSet::new());
