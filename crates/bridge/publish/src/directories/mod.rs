@@ -547,7 +547,11 @@ impl Directories {
         let Some(directory) = self.directories.get_mut(&parent) else { return };
         let instances = &mut directory.others.instances;
         let unread = directory.renamed.remove(path);
-        let has_left = instance.is_none();
+        let gets_no_calls = match &instance {
+            Some(Some(registered)) => !registered.ready || weighting.is_some_and(|read| !read.is_callable()),
+            Some(None) => false,
+            None => true,
+        };
         let is_news = match instance {
             Some(registered) => {
                 instances.insert(path.clone(), registered.clone()).is_none_or(|before| before != registered)
@@ -585,7 +589,7 @@ impl Directories {
             self.reweighted.insert(parent.clone());
         } else {
             // Its successor may be among the unread znodes. Pods at 0 % would take over beside that one.
-            if has_left && reads_in(&self.pending_reads, &parent).next().is_some() {
+            if gets_no_calls && reads_in(&self.pending_reads, &parent).next().is_some() {
                 self.reweighted.insert(parent.clone());
             }
             self.due.extend(directory.users.keys().cloned());

@@ -105,6 +105,24 @@ fn shares_wait_for_an_unread_znode_once_a_provider_has_left() {
 }
 
 #[test]
+fn shares_wait_for_an_unread_znode_once_a_provider_is_disabled() {
+    let mut directories = directories();
+    directories.listed(&directory(), &names(&[1]), |_| false);
+    answer_reads(&mut directories, &instance(80));
+    directories.noticed(child(1).as_str());
+    directories.noticed(child(2).as_str());
+    directories.take_pending_reads(100);
+    let data = r#"{"name":"orders","address":"10.0.0.1","port":80,"enabled":false}"#.to_owned();
+    let disabled = ForeignZnode { is_ephemeral: true, data: data.into(), ..ForeignZnode::default() };
+    directories.seen(child(1), &ReadResult::Theirs(disabled));
+    directories.take_due();
+    assert!(directories.is_being_reweighted(&directory()));
+    directories.seen(child(2), &instance(81));
+    assert_eq!(directories.take_due(), [key()].into());
+    assert!(!directories.is_being_reweighted(&directory()));
+}
+
+#[test]
 fn an_empty_directory_is_known_at_once_and_only_services_that_wait_are_planned_again() {
     let mut directories = directories();
     directories.planned(&key(), &Desired { waits: true, ..wanted() }, &BTreeSet::new());
