@@ -226,6 +226,12 @@ impl Shares {
 
     fn set_share(&mut self, index: usize, percent: Option<u8>, cluster: &mut Cluster) {
         self.except_two_shares();
+        let has_taken_over =
+            |(other, team): (usize, &Team)| team.percent == Some(0) && self.target(other) > 0.0;
+        if percent.is_none() && self.others(index).any(has_taken_over) {
+            // That Service makes way for these pods, which may be fewer than its own.
+            self.except(|other| other != index, Exception::OtherProvider);
+        }
         let before = std::mem::replace(&mut self.teams[index].percent, percent);
         if before.is_none() && percent.is_some() && !self.takes_rest(index) {
             // Its pods no longer count as providers without a mark.
