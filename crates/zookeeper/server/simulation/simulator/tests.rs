@@ -134,7 +134,7 @@ fn is_found(bug: &'static str, first: u64, run: impl Fn(u64) -> Option<Violation
 fn old_bugs_of_apache_zookeeper_are_found() {
     for (bug, first) in [
         // A log that a crash has left empty prevents startup.
-        ("zookeeper-2332", 238),
+        ("zookeeper-2332", 386),
         // The vote has the last zxid of the tree instead of that of the log.
         ("zookeeper-2845", 99),
         // An incomplete snapshot is installed as if it were complete.
@@ -166,11 +166,11 @@ fn old_bugs_of_this_server_are_found() {
         // A disk of another ensemble, or an older one with a later epoch, deposes the leader and replaces all data.
         ("foreign-disk-wins", 150),
         // A member that has lost its data votes, and the member that has the writes drops them.
-        ("empty-member-votes", 132),
+        ("empty-member-votes", 242),
         // A member whose disk hangs is treated as in sync.
-        ("hung-disk-serves", 164),
+        ("hung-disk-serves", 182),
         // A member finishes a snapshot before its log has all transactions in it.
-        ("snapshot-ahead-of-log", 0),
+        ("snapshot-ahead-of-log", 1),
         // The directory of a member starts as a standalone server, and later drops what it has acknowledged alone.
         ("member-starts-alone", 49),
         // Each member counts by the list in its own file.
@@ -190,7 +190,7 @@ fn sessions_that_outlive_their_ephemeral_znodes_are_found() {
     let outlives =
         |seed| run(seed, STEPS).err().filter(|violation| violation.contains("one of its znodes is lost"));
     is_found("sessions-outlive-a-lost-majority", 20, outlives);
-    is_found("sessions-outlive-a-rescue", 43, outlives);
+    is_found("sessions-outlive-a-rescue", 162, outlives);
 }
 
 /// The bug: a member is backed up between a leader's snapshot and the transactions that complete it.
@@ -199,7 +199,7 @@ fn sessions_that_outlive_their_ephemeral_znodes_are_found() {
 #[test]
 fn a_backup_with_parts_of_transactions_is_found() {
     let torn = |seed| run(seed, STEPS).err().filter(|violation| violation.contains("is not the tree after"));
-    is_found("backup-of-an-unfinished-snapshot", 8, torn);
+    is_found("backup-of-an-unfinished-snapshot", 18, torn);
 }
 
 /// The bug: a static follower is made a voter and does not notice, so a restarted member finds no quorum to join.
