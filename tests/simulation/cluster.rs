@@ -126,6 +126,12 @@ impl Cluster {
             + self.neighbour.as_ref().map_or(0, |neighbour| neighbour.kubernetes.requests())
     }
 
+    /// How many of those write an Event.
+    pub(super) fn event_requests(&self) -> usize {
+        self.kubernetes.event_requests()
+            + self.neighbour.as_ref().map_or(0, |neighbour| neighbour.kubernetes.event_requests())
+    }
+
     /// When this accident last happened.
     pub(super) fn time_of(&self, accident: Accident) -> Option<Duration> {
         self.accidents.iter().rfind(|(kind, _)| *kind == accident).map(|(_, time)| *time)

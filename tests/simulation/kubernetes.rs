@@ -54,6 +54,7 @@ pub(super) struct Kubernetes {
     writes: Vec<Write>,
     routes: Arc<Mutex<BTreeMap<usize, State>>>,
     requests: Arc<AtomicUsize>,
+    event_requests: Arc<AtomicUsize>,
     lists: Arc<AtomicUsize>,
     conditions: Conditions,
 }
@@ -110,6 +111,7 @@ impl Kubernetes {
             writes: Vec::new(),
             routes: Arc::default(),
             requests: Arc::default(),
+            event_requests: Arc::default(),
             lists: Arc::default(),
             conditions,
         }
@@ -138,6 +140,11 @@ impl Kubernetes {
         self.requests.load(Ordering::Relaxed)
     }
 
+    /// How many of those write an Event.
+    pub(super) fn event_requests(&self) -> usize {
+        self.event_requests.load(Ordering::Relaxed)
+    }
+
     /// How often the replicas have begun to list all EndpointSlices.
     pub(super) fn lists(&self) -> usize {
         self.lists.load(Ordering::Relaxed)
@@ -149,11 +156,15 @@ impl Kubernetes {
         let route =
             Route { routes: Arc::clone(&self.routes), replica, router: self.router.subscribe(), conditions };
         let requests = Arc::clone(&self.requests);
+        let event_requests = Arc::clone(&self.event_requests);
         let lists = Arc::clone(&self.lists);
         let mut counts = BTreeMap::<String, usize>::new();
         let answer = move |mut request: Request<kube::client::Body>| {
             if request.method() != Method::GET && !request.uri().path().contains("/leases") {
                 requests.fetch_add(1, Ordering::Relaxed);
+                if request.uri().path().starts_with("/apis/events.k8s.io/") {
+                    event_requests.fetch_add(1, Ordering::Relaxed);
+                }
             }
             let uri = request.uri().to_string();
             tracing::debug!("{} {uri}", request.method());

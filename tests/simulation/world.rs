@@ -71,6 +71,9 @@ const CHANGES: Duration = Duration::from_secs(20);
 /// The time in which all grace periods end, apart from that of a verdict. No writes may follow them.
 const REST: Duration = Duration::from_secs(45);
 const QUIET: Duration = Duration::from_secs(40);
+/// From then on, the bridge writes the Event of a lasting problem again, so that it does not expire. A run is that long if
+/// it waits for a warm-up by a clock that is behind.
+const FIRST_EVENT_REFRESH: Duration = Duration::from_secs(22 * 60);
 
 /// Runs a scenario, and returns its counts.
 ///
@@ -175,13 +178,17 @@ impl World {
         while self.verdicts.awaits_report(last_change, &self.cluster) {
             self.step(false)?;
         }
-        let before = (self.transactions, self.cluster.requests());
+        let may_refresh_events = self.cluster.now + QUIET >= FIRST_EVENT_REFRESH;
+        let requests = |cluster: &Cluster| {
+            cluster.requests() - if may_refresh_events { cluster.event_requests() } else { 0 }
+        };
+        let before = (self.transactions, requests(&self.cluster));
         let lists = self.cluster.kubernetes.lists();
         self.run_for(QUIET, false)?;
         if self.cluster.kubernetes.lists() > lists {
             return Err("nothing changes, and all EndpointSlices are listed again".to_owned());
         }
-        match (self.transactions - before.0, self.cluster.requests() - before.1) {
+        match (self.transactions - before.0, requests(&self.cluster) - before.1) {
             (0, 0) => Ok(()),
             (one, other) => Err(format!(
                 "nothing changes, and there are {one} writes to ZooKeeper and {other} to Kubernetes"

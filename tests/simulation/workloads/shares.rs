@@ -96,6 +96,8 @@ const STABLE: &str = "stable";
 const STANDBY: &str = "10.9.0.1";
 /// In percentage points. It covers the rounding of three Services beside one VM, and the cap.
 const MAX_ERROR: f64 = 1.5;
+/// The highest total weight that a share gets.
+const WEIGHT_CAP: f64 = 100_000.0;
 const TAKEOVER_DELAY: Duration = Duration::from_secs(30);
 /// How often the bridge looks for room for a pod that waits.
 const WAITING_STEP: Duration = Duration::from_secs(30);
@@ -415,11 +417,13 @@ impl Shares {
             ));
         }
 
+        let base: f64 = listed.iter().filter(|one| !one.is_marked()).map(Listed::weight).sum();
+        let share_at_cap = 100.0 * WEIGHT_CAP / (WEIGHT_CAP + base);
         for (index, Team { service, percent, pods, .. }) in teams() {
             let share = percentage(&listed, pods);
             let is_right = match percent {
                 Some(_) if listed.iter().any(Listed::is_waiting) => true,
-                Some(_) => (share - self.target(index)).abs() < MAX_ERROR,
+                Some(_) => (share - self.target(index).min(share_at_cap)).abs() < MAX_ERROR,
                 None => listed.iter().all(|one| !pods.contains(&one.address) || one.weight() == 100.0),
             };
             if !is_right {
@@ -551,7 +555,7 @@ impl Workload for Shares {
         self.has_waiting_pod = [PROVIDERS, INSTANCES]
             .iter()
             .flat_map(|path| Listed::all_in(path, cluster))
-            .any(|one| one.is_waiting());
+            .any(|one| one.lacks_weight());
         changes().try_for_each(|change| self.check_change(change, cluster))?;
         let was_unmarked = |change: &Change| {
             let before = change.before.as_ref().filter(|_| directory_of(&change.path).is_some());

@@ -58,6 +58,11 @@ impl Listed {
         self.weight() == 0.0 && self.number("zoobridge.traffic") > Some(0.0)
     }
 
+    /// Whether it may get a weight once the base is warmer. Its mark is 0 if it has joined pods that kept theirs.
+    pub(crate) fn lacks_weight(&self) -> bool {
+        self.weight() == 0.0 && self.parameters.contains_key("zoobridge.created")
+    }
+
     pub(crate) fn weight(&self) -> f64 {
         self.number("weight").unwrap_or(100.0)
     }
