@@ -383,6 +383,19 @@
       - [15, {user: toggle-node}, 0]
       - [16, {user: toggle-node}, 0]
 
+# A node recovers during an outage that is too short for the probe. Its `keepFor` ends before the nodes are listed again.
+- name: counts-broken-watch
+  violation: is removed too early
+  is-quick: true
+  scenario:
+    controllers: [groups]
+    conditions: {latency-ms: 1000, page-size: 1, throttles-every: 2}
+    is-scripted: true
+    script:
+      - [40, {user: toggle-node}, 0]
+      - [57, {api-for-all: refused}, 4]
+      - [59, {user: toggle-node}, 0]
+
 # A node recovers while its watch restarts. The leader is then paused, and that time counts towards `keepFor`.
 - name: counts-pause
   violation: is removed too early

@@ -244,6 +244,8 @@ impl Planner {
         if *source == MemberSource::Nodes && !failpoints::is_active("ignores-short-outage") {
             self.groups.restart_changed_nodes(store, now);
         }
+        // A member's `keepFor` may have ended during the list.
+        self.observed([Owner::Group(source.clone())]);
     }
 
     /// Processes an event of the staging root.

@@ -67,6 +67,9 @@ pub trait StoreView {
     /// The members that come from this source. Unknown before its list is complete.
     fn members(&self, source: &MemberSource) -> Known<Members<'_>>;
 
+    /// Whether the watch of this source has ended, so that its members are out of date until a list is complete.
+    fn awaits_list(&self, source: &MemberSource) -> bool;
+
     /// The sources of members whose list is complete.
     fn listed_sources(&self) -> impl Iterator<Item = MemberSource>;
 }

@@ -33,6 +33,10 @@ impl LeaseStore {
         }
     }
 
+    pub(super) fn awaits_list(&self, name: &ServiceKey) -> bool {
+        self.0.get(name).is_some_and(|watched| watched.staged.is_some())
+    }
+
     /// The Leases whose first list is complete, whether they exist or not.
     pub(super) fn known(&self) -> impl Iterator<Item = &ServiceKey> {
         self.0.iter().filter(|(_, watched)| watched.complete_once).map(|(name, _)| name)

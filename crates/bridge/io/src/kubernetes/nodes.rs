@@ -61,6 +61,10 @@ impl NodeStore {
         self.nodes.silent.get(name).copied()
     }
 
+    pub(super) fn awaits_list(&self) -> bool {
+        self.staged.is_some()
+    }
+
     pub(super) fn has_changed_unseen(&self, name: &str) -> bool {
         self.changed_unseen.contains(name)
     }

@@ -273,6 +273,13 @@ impl Store {
         }
     }
 
+    pub(super) fn awaits_list(&self, source: &MemberSource) -> bool {
+        match source {
+            MemberSource::Nodes => self.nodes.as_ref().is_some_and(NodeStore::awaits_list),
+            MemberSource::Lease(name) => self.leases.awaits_list(name),
+        }
+    }
+
     /// The sources of members whose list is complete.
     pub fn listed_sources(&self) -> impl Iterator<Item = MemberSource> {
         let nodes = (self.are_nodes_members && self.nodes().is_some()).then_some(MemberSource::Nodes);

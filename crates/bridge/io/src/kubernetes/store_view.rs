@@ -73,6 +73,10 @@ impl StoreView for Store {
         Store::members(self, source)
     }
 
+    fn awaits_list(&self, source: &MemberSource) -> bool {
+        Store::awaits_list(self, source)
+    }
+
     fn listed_sources(&self) -> impl Iterator<Item = MemberSource> {
         Store::listed_sources(self)
     }

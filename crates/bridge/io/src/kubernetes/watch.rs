@@ -50,7 +50,7 @@ pub fn observations_with(
     let slices = watch(slices, config.clone(), counted(Watched::EndpointSlice)).map(Observation::Slice);
     let nodes = extra.watches_nodes().then(|| {
         let nodes = Api::<NodeObject>::all(client.clone());
-        watch_or_denial(nodes, config.clone(), counted(Watched::Node))
+        watch_members(nodes, config.clone(), counted(Watched::Node))
             .map(|event| event.map_or(Observation::Forbidden(Optional::Nodes), Observation::Node))
     });
     // An RBAC permission for individual Leases covers only requests that name them.
@@ -58,7 +58,8 @@ pub fn observations_with(
         let api = Api::<LeaseObject>::namespaced(client.clone(), &lease.namespace);
         let lease = lease.clone();
         let named = config.clone().fields(&format!("metadata.name={}", lease.name));
-        watch(api, named, counted(Watched::Lease))
+        watch_members(api, named, counted(Watched::Lease))
+            .filter_map(|event| std::future::ready(event.ok()))
             .map(move |event| Observation::Lease(lease.clone(), event))
             .boxed()
     });
@@ -90,8 +91,13 @@ pub fn observations_with(
 /// Watches the Rollouts or the HTTPRoutes of all namespaces. Never ends.
 pub fn watch_sources(client: &Client, kind: SourceKind) -> impl Stream<Item = SourceEvent> + Send + use<> {
     let api = Api::<SourceObject>::all_with(client.clone(), &kind);
-    let events = watch_or_failure(api, kind, watcher::Config::default(), None);
-    events.map(|event| event.map_or_else(|error| SourceEvent::list_failed(&error), SourceEvent::from))
+    watch_or_failure(api, kind, watcher::Config::default(), None).filter_map(|event| {
+        std::future::ready(match event {
+            Ok(event) => Some(SourceEvent::from(event)),
+            Err(watcher::Error::InitialListFailed(error)) => Some(SourceEvent::list_failed(&error)),
+            Err(_) => None,
+        })
+    })
 }
 
 /// Like [`watch`], but restarts with a relist at about this interval. After a restore of etcd, a watch that resumes
@@ -135,21 +141,46 @@ fn watch_or_denial<K>(
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
+    watch_or_failure(api, (), config, counted).filter_map(|event| std::future::ready(event_or_denial(event)))
+}
+
+/// Like [`watch_or_denial`], for the members of groups. A watch that cannot be started is followed by a backoff and a
+/// list. This reports `Init` before the backoff, so that no member times out while its recovery cannot be seen.
+fn watch_members<K>(
+    api: Api<K>,
+    config: watcher::Config,
+    counted: Option<(WatchMetrics, Watched)>,
+) -> impl Stream<Item = Result<watcher::Event<K>, ListDenied>> + Send + use<K>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+{
     watch_or_failure(api, (), config, counted).filter_map(|event| {
         std::future::ready(match event {
-            Ok(event) => Some(Ok(event)),
-            Err(error) => is_forbidden(&error).then_some(Err(ListDenied)),
+            Err(watcher::Error::WatchStartFailed(error)) if !is_throttled(&error) => {
+                Some(Ok(watcher::Event::Init))
+            }
+            event => event_or_denial(event),
         })
     })
 }
 
-/// Like [`watch`], and also reports each list that fails.
+fn event_or_denial<K>(
+    event: watcher::Result<watcher::Event<K>>,
+) -> Option<Result<watcher::Event<K>, ListDenied>> {
+    match event {
+        Ok(event) => Some(Ok(event)),
+        Err(watcher::Error::InitialListFailed(error)) if is_forbidden(&error) => Some(Err(ListDenied)),
+        Err(_) => None,
+    }
+}
+
+/// Like [`watch`], and also reports each failure.
 fn watch_or_failure<K>(
     api: Api<K>,
     kind: K::DynamicType,
     config: watcher::Config,
     counted: Option<(WatchMetrics, Watched)>,
-) -> impl Stream<Item = kube::Result<watcher::Event<K>>> + Send + use<K>
+) -> impl Stream<Item = watcher::Result<watcher::Event<K>>> + Send + use<K>
 where
     K: Resource<DynamicType: Send> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
@@ -173,7 +204,7 @@ where
                     metrics.failed(*watched);
                 }
                 tracing::warn!(kind = %K::kind(&kind), "cannot watch the API server, retrying: {}", reason(&error));
-                if let watcher::Error::InitialListFailed(error) = error { Some(Err(error)) } else { None }
+                Some(Err(error))
             }
         };
         std::future::ready(seen)

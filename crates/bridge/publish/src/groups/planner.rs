@@ -107,10 +107,13 @@ impl GroupPlanner {
     ) -> Option<(Desired, Signs)> {
         let Known::Known(members) = store.members(source) else { return None };
         let none = Signs::new();
+        // A member may have recovered unseen. The list shows that, and else its `keepFor` has been running all along.
+        let is_injected = ["counts-relist", "counts-broken-watch"].into_iter().any(failpoints::is_active);
+        let is_out_of_date = self.relisting.contains(source) || store.awaits_list(source) && !is_injected;
         let context = GroupsContext {
             signs: self.heartbeats.get(source).unwrap_or(&none),
             now,
-            answers_since: if self.relisting.contains(source) { now } else { self.available_since },
+            answers_since: if is_out_of_date { now } else { self.available_since },
             now_ms: self.now_ms(now),
             has_leaf: exists,
         };
