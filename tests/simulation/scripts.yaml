@@ -86,10 +86,10 @@
     controllers: [publishing]
     script: [[10, {api-for-all: refused}, 40], [10, stop, 1], [25, stop, 1]]
 
-# Deletes continue while the API server is unavailable.
+# Deletes continue while the API server is unavailable. The watches notice nothing, so only the probe prevents that.
 - name: deletes-blindly
   violation: while the API server is unavailable
-  scenario: {controllers: [publishing, groups], script: [[10, {api-for-all: refused}, 30]]}
+  scenario: {controllers: [publishing, groups], script: [[10, {api-for-all: timeout}, 30]]}
 
 # Only responses about the Lease show that the API server is available, so it is an outage if their requests time out.
 - name: health-from-lease
