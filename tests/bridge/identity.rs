@@ -446,9 +446,14 @@ async fn the_operators_tools_authenticate_as_the_bridge_does() {
             assert_eq!(code, 0, "{chroot} {args:?}: {text}");
             text
         };
+        let until_published = async || {
+            run(&["verify", "--within", "2m"]).await;
+            // That run may have read the bridge's sessions before the first existed, and taken the leaf for a foreign one.
+            let (code, verified) = files.json(&["verify", "--within", "2m"]).await;
+            assert_eq!((code, &verified[0]["seen"]), (0, &1.into()), "{chroot}: {verified}");
+        };
         let bridge = files.bridge();
-        let (code, verified) = files.json(&["verify", "--within", "2m"]).await;
-        assert_eq!((code, &verified[0]["seen"]), (0, &1.into()), "{chroot}: {verified}");
+        until_published().await;
         let (code, text) = files.run(&["verify", "--anonymous", "--within", "0s"]).await;
         assert_eq!(code == 0, reads_anonymously, "{chroot}: {text}");
         assert!(run(&["history", "default/orders"]).await.contains("10.0.0.1:8080"), "{chroot}");
@@ -465,8 +470,7 @@ async fn the_operators_tools_authenticate_as_the_bridge_does() {
         .await;
         assert_eq!(leaves(&eye, chroot).await, [""; 0], "{chroot}");
         let bridge = files.bridge();
-        let (code, verified) = files.json(&["verify", "--within", "2m"]).await;
-        assert_eq!((code, &verified[0]["seen"]), (0, &1.into()), "{chroot}: {verified}");
+        until_published().await;
         bridge.stop().await;
         assert!(run(&["uninstall", "--yes"]).await.contains("closed"), "{chroot}");
         assert_eq!(leaves(&eye, chroot).await, [""; 0], "{chroot}");
