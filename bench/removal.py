@@ -32,7 +32,7 @@ from framework.process import TIMEOUT, Processes, cleanup, eventually, run
 from framework.programs import TESTS, build, kubernetes_program, need
 
 SERVICES = [f"service-{index}" for index in range(4)]
-# A kubelet runs 110 pods. The chart has five, CoreDNS one, and each Service one that stays ready.
+# The kubelet runs 120 pods. The chart has seven, CoreDNS one, and each Service one that stays ready.
 MAX_SAMPLES = 100
 # The seconds for which each event is observed. A session expires within 42.
 OBSERVATION = 45

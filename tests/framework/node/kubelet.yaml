@@ -6,6 +6,8 @@ authorization: {mode: AlwaysAllow}
 clusterDNS: [10.96.0.10]
 clusterDomain: cluster.local
 resolvConf: ""
+# The benchmark of removals has 112 pods on one node.
+maxPods: 120
 # The node neither changes the machine, nor reacts to its memory and disk usage.
 cgroupsPerQOS: false
 enforceNodeAllocatable: []
