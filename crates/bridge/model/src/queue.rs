@@ -157,7 +157,7 @@ impl<K: Ord + Hash + Clone> WorkQueue<K> {
     }
 
     /// Takes the next key that is not in flight and that `may` accepts.
-    pub(crate) fn pop_if(&mut self, may: impl Fn(&K) -> bool) -> Option<K> {
+    pub fn pop_if(&mut self, may: impl Fn(&K) -> bool) -> Option<K> {
         for (queue, urgent) in [(&mut self.urgent, true), (&mut self.normal, false)] {
             let is_queued = |key: &K| self.queued.get(key) == Some(&urgent);
             while queue.front().is_some_and(|key| !is_queued(key)) {

@@ -220,6 +220,11 @@ impl Planner {
         self.ledger.push_all(changed);
     }
 
+    /// See [`Ledger::push_review`].
+    fn review(&mut self, services: impl IntoIterator<Item = ServiceKey>) {
+        services.into_iter().for_each(|key| self.ledger.push_review(Owner::Service(key)));
+    }
+
     /// Processes a change of a group's members, even while its plan waits for a write. `is_attached` is whether all
     /// sessions are.
     pub fn members_changed(&mut self, source: &MemberSource, store: &impl StoreView, is_attached: bool) {
@@ -269,14 +274,17 @@ impl Planner {
 
     /// Processes an event of the roots that consumers read.
     pub fn self_registered(&mut self, event: RegistrationEvent) {
-        let services = match event {
+        let all = match event {
             RegistrationEvent::Begin => return self.exports.comparison.begin(),
             RegistrationEvent::Unreadable(..) => return,
-            RegistrationEvent::Found(found) => self.exports.comparison.found(found),
+            RegistrationEvent::Found(found) => {
+                let changed = self.exports.comparison.found(found);
+                return self.observed(changed.into_iter().map(Owner::Service));
+            }
             RegistrationEvent::Complete => self.exports.comparison.complete(None),
             RegistrationEvent::Searched(addresses) => self.exports.comparison.complete(Some(addresses)),
         };
-        services.into_iter().for_each(|key| self.ledger.push(Owner::Service(key)));
+        self.review(all);
     }
 
     /// The roots that consumers read are no longer watched, since no Service needs them.
@@ -381,7 +389,7 @@ impl Planner {
         self.rules = rules;
         if self.is_synced {
             self.decide_rules(store, now);
-            self.observed(store.keys().map(Owner::Service));
+            self.review(store.keys());
         }
     }
 
@@ -419,7 +427,7 @@ impl Planner {
         self.observed(displaced.into_iter().map(Owner::Service));
         if self.holds.expire_rules(now) {
             self.decide_rules(store, now);
-            self.observed(store.keys().map(Owner::Service));
+            self.review(store.keys());
         }
         if let Some(review) = self.keeping().review_last_names(store, now) {
             let released = self.holds.reviewed(review, now);
@@ -735,7 +743,7 @@ impl Planner {
         while let Some(alarm) = self.alarms.pop_due(now) {
             has_run |= alarm != Alarm::Audit;
             match alarm {
-                Alarm::Replan(owner) => self.ledger.push(owner),
+                Alarm::Replan(owner) => self.ledger.push_review(owner),
                 Alarm::ReadLeaf(path) => self.ledger.discard_read(&path),
                 Alarm::ReadForeign(path) => self.directories.seen(path, &ReadResult::Failed),
                 Alarm::ReadInstance(path) => self.reports.with_others.queue_read(path),

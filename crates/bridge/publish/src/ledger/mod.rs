@@ -787,6 +787,7 @@ impl Ledger {
         let retries = self.queue.failing().filter(|owner| !self.queue.is_in_flight(owner)).count();
         // Coalesced changes do not count. Under sustained churn some always wait, although the bridge is not behind.
         let waiting = retries
+            + self.order.reviews.queued()
             + self.order.last.len()
             + self.order.places.len()
             + self.orphans.len()

@@ -5,6 +5,7 @@
 //! | queue | its plans | order |
 //! |---|---|---|
 //! | the ordinary one | remove pods, take over, add pods, repair | of arrival |
+//! | the reviews | follow a timer, a full read or new rules | of arrival |
 //! | [`Reweighting::Decrease`] | lower a share | of arrival |
 //! | [`Reweighting::Other`] | change any other weight | of arrival |
 //! | the last one | probably change nothing | by name |
@@ -12,6 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zoobridge_model::owner::Owner;
+use zoobridge_model::queue::WorkQueue;
 
 use super::{Ledger, OwnerState};
 
@@ -23,6 +25,8 @@ pub(super) struct PlanOrder {
     /// Those of them that are queued.
     first: BTreeSet<Owner>,
     was_first: bool,
+    /// See [`Ledger::push_review`].
+    pub(super) reviews: WorkQueue<Owner>,
     /// See [`Ledger::push_last`] and [`Ledger::push_retry`].
     pub(crate) last: BTreeSet<Owner>,
     /// See [`Ledger::push_reweighting`].
@@ -32,8 +36,8 @@ pub(super) struct PlanOrder {
     arrivals: u64,
     /// Those that were taken from there, while their writes may be in flight.
     started: Vec<(Reweighting, Owner)>,
-    /// The owner that was taken last, if it was queued for a decrease.
-    decreasing: Option<Owner>,
+    /// The owner that was taken last, if it was taken from there.
+    reweighted: Option<Owner>,
 }
 
 /// Why the weights of a Service change, from the more urgent to the less.
@@ -59,6 +63,16 @@ impl Ledger {
         // Consumers find nothing of an owner without leaves. But an early plan does not help one that is refused.
         let is_urgent = !self.holds_leaves(&owner) && !self.has_refused_write(&owner);
         self.queue.push(owner, is_urgent);
+    }
+
+    /// Queues an owner that no change of its own concerns, behind those with one. Thousands can be due at once, as when
+    /// their pods are warm in the same minute, and planning them takes seconds. The first plans and groups do not wait.
+    pub(crate) fn push_review(&mut self, owner: Owner) {
+        if self.all_planned() && owner.service().is_some() {
+            self.order.reviews.push(owner, false);
+        } else {
+            self.push(owner);
+        }
     }
 
     /// Queues an owner whose backoff has ended. If its write was refused, or it has no leaf to remove, it waits until no
@@ -107,9 +121,21 @@ impl Ledger {
         order.reweightings.insert(place, owner);
     }
 
-    /// Whether the plan of this owner, which has just been taken, lowers its share.
-    pub(crate) fn is_decreasing(&self, owner: &Owner) -> bool {
-        self.order.decreasing.as_ref() == Some(owner)
+    /// Whether this owner, which has just been taken, has its turn among the reweightings.
+    pub(crate) fn has_turn_to_reweight(&self, owner: &Owner) -> bool {
+        self.order.reweighted.as_ref() == Some(owner)
+    }
+
+    /// Whether an owner waits for that turn. It keeps its place while it is planned for another reason.
+    pub(crate) fn awaits_reweighting(&self, owner: &Owner) -> bool {
+        self.order.places.contains_key(owner)
+    }
+
+    /// Gives up that place, since a plan writes the weights.
+    pub(crate) fn cancel_reweighting(&mut self, owner: &Owner) {
+        if let Some(place) = self.order.places.remove(owner) {
+            self.order.reweightings.remove(&place);
+        }
     }
 
     /// Whether an owner is queued for a decrease.
@@ -129,7 +155,7 @@ impl Ledger {
 
     /// Whether an owner waits for its plan or its write.
     pub(crate) fn is_busy(&self, owner: &Owner) -> bool {
-        self.queue.is_queued(owner) || self.queue.is_in_flight(owner)
+        self.queue.is_queued(owner) || self.order.reviews.is_queued(owner) || self.queue.is_in_flight(owner)
     }
 
     /// Queues an owner, and lets its plans overtake the first plans of the others. Those keep every second turn, so
@@ -141,8 +167,9 @@ impl Ledger {
 
     pub(crate) fn is_queued(&self, owner: &Owner) -> bool {
         self.queue.is_queued(owner)
+            || self.order.reviews.is_queued(owner)
             || self.order.last.contains(owner)
-            || self.order.places.contains_key(owner)
+            || self.awaits_reweighting(owner)
     }
 
     /// The next owner to plan. Skips those that are being written.
@@ -154,18 +181,16 @@ impl Ledger {
         }
         let first = self.first_idle(&self.order.first).filter(|_| !self.order.was_first);
         self.order.was_first = first.is_some();
+        self.order.reweighted = None;
         let owner = first
             .or_else(|| self.queue.pop())
+            .or_else(|| self.order.reviews.pop_if(|owner| !self.queue.is_in_flight(owner)))
             .or_else(|| self.next_reweighting())
             .or_else(|| self.next_of_last())?;
         self.queue.remove(&owner);
         self.order.first.remove(&owner);
+        self.order.reviews.remove(&owner);
         self.order.last.remove(&owner);
-        let place = self.order.places.remove(&owner);
-        if let Some(place) = place {
-            self.order.reweightings.remove(&place);
-        }
-        self.order.decreasing = matches!(place, Some((Reweighting::Decrease, _))).then(|| owner.clone());
         Some(owner)
     }
 
@@ -176,14 +201,16 @@ impl Ledger {
         if self.order.started.iter().filter(|(started, _)| *started <= kind).count() >= MAX_REWEIGHTINGS {
             return None;
         }
+        let owner = owner.clone();
+        self.cancel_reweighting(&owner);
         self.order.started.push((kind, owner.clone()));
-        Some(owner.clone())
+        self.order.reweighted = Some(owner.clone());
+        Some(owner)
     }
 
-    /// A plan out of turn would write the new weights too.
+    /// One that awaits a reweighting is planned in its turn anyway.
     fn next_of_last(&self) -> Option<Owner> {
-        let is_due =
-            |owner: &&Owner| !self.queue.is_in_flight(owner) && !self.order.places.contains_key(*owner);
+        let is_due = |owner: &&Owner| !self.queue.is_in_flight(owner) && !self.awaits_reweighting(owner);
         self.order.last.iter().find(is_due).cloned()
     }
 

@@ -72,8 +72,6 @@ pub(crate) struct Traffic {
     followers: BTreeMap<ServiceKey, Follower>,
     /// What the other Services list in their directories.
     siblings: Siblings,
-    /// The Services whose last plan has left its new weights to the next one.
-    postponed_weights: BTreeSet<ServiceKey>,
     /// The Services whose shares and instance keys wait until all Services are planned.
     awaiting_siblings: BTreeSet<ServiceKey>,
 }
@@ -124,7 +122,6 @@ impl Traffic {
             shares: HashMap::new(),
             followers: BTreeMap::new(),
             siblings: Siblings::new(),
-            postponed_weights: BTreeSet::new(),
             awaiting_siblings: BTreeSet::new(),
         }
     }

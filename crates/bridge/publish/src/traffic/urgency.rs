@@ -52,32 +52,31 @@ impl Traffic {
         }
     }
 
-    /// Deletes the leaves of dead pods first, and leaves the new weights of the others to the next plan. `drains` is
+    /// Deletes the leaves of dead pods first, and leaves the new weights of the others to their turn. `drains` is
     /// whether any endpoint of the Service does. The first row that applies decides:
     ///
     /// | the plan | its weights | the accident that this prevents |
     /// |---|---|---|
-    /// | follows one that has postponed them | are written | A deletion that keeps failing postpones them for ever. |
-    /// | lowers the share | are written | The decrease loses its place, and waits for all increases. |
+    /// | has its turn among the reweightings | are written | A deletion that keeps failing postpones them for ever. |
     /// | is beside another share | are written | That Service takes the marks that are left for a lower share. |
     /// | has several groups | are written | A canary gets the calls of the stable pods that have left. |
     /// | has a draining pod | are written | That pod keeps its weight, since draining is a new weight too. |
     /// | renames no more leaves than it removes | are written | The marks are incomplete, to avoid a delay that is no longer than the removals. |
     /// | also adds or changes a leaf | are written | A new pod gets its weight on top of the old ones. |
-    /// | only removes pods and changes weights | wait | Thousands of renames delay the removals of other Services. |
-    pub(crate) fn remove_before_reweighting(&mut self, draft: &mut Draft, drains: bool, ledger: &mut Ledger) {
-        let Some(key) = draft.owner.service() else { return };
-        if self.postponed_weights.remove(key)
-            || ledger.is_decreasing(&draft.owner)
-            || self.shares.get(key).is_none_or(|share| share.is_interdependent)
+    /// | removes pods, or has a place among the reweightings | wait | Thousands of renames delay the removals of other Services. |
+    /// | only changes weights | are written | Weights that were queued as urgent wait for other teams. |
+    pub(crate) fn remove_before_reweighting(&self, draft: &mut Draft, drains: bool, ledger: &mut Ledger) {
+        let Draft { owner, changes, .. } = draft;
+        let share = owner.service().and_then(|key| self.shares.get(key));
+        let must_write = ledger.has_turn_to_reweight(owner)
+            || share.is_none_or(|share| share.is_interdependent)
             || drains
-            || draft.changes.swaps.len() <= draft.changes.gone.len()
-        {
-            return;
-        }
-        if draft.changes.postpone_reweighting() {
-            self.postponed_weights.insert(key.clone());
-            ledger.push_reweighting(draft.owner.clone(), Reweighting::Other);
+            || changes.swaps.len() <= changes.gone.len();
+        let may_wait = !changes.gone.is_empty() || ledger.awaits_reweighting(owner);
+        if !must_write && may_wait && changes.postpone_reweighting() {
+            ledger.push_reweighting(owner.clone(), Reweighting::Other);
+        } else {
+            ledger.cancel_reweighting(owner);
         }
     }
 }

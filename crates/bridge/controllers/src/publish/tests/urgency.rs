@@ -12,15 +12,18 @@ use zk_wire::reply::WatcherEvent;
 use zk_wire::stat::Stat;
 use zoobridge_io::kubernetes::{Observation, Store};
 use zoobridge_io::zookeeper::{Tree, Znode};
-use zoobridge_model::ZnodePath;
 use zoobridge_model::format::Format;
 use zoobridge_model::owner::Owner;
-use zoobridge_publish::{Audit, Outcome, Planned, Planner, PoolEvent, Roots};
+use zoobridge_model::record::Records;
+use zoobridge_model::{ServiceKey, ZnodePath};
+use zoobridge_publish::{Audit, Leading, Outcome, Planned, Planner, PoolEvent, Roots, StoredState};
 
 use crate::publish::in_memory_tree::InMemoryTree;
 use crate::publish::write::write;
 
 const NOW: Duration = Duration::ZERO;
+const BEGAN_MS: i64 = 1_800_000_000_000;
+const RULES: &str = "[{formats: [dubbo], names: ['*'], addresses: [pod, custom], shared: true}]";
 
 struct World {
     planner: Planner,
@@ -35,21 +38,37 @@ fn machine(service: &str, number: u8) -> String {
 }
 
 impl World {
-    /// Each Service has three pods beside two VMs.
+    /// As in a dry run, no pod warms up, and a takeover does not wait.
     fn new(services: &[(&str, Option<u8>)]) -> Self {
+        World::planned_by(services, |planner| planner)
+    }
+
+    fn leading(services: &[(&str, Option<u8>)]) -> Self {
+        World::planned_by(services, |planner| {
+            planner.leading(Leading {
+                policy: Default::default(),
+                groups: Default::default(),
+                stored: StoredState::new(Duration::ZERO, BEGAN_MS, &Records::new(), Vec::new()),
+                exports: Default::default(),
+                began_ms: BEGAN_MS,
+            })
+        })
+    }
+
+    /// Each Service has three pods beside two VMs.
+    fn planned_by(services: &[(&str, Option<u8>)], adapt: impl FnOnce(Planner) -> Planner) -> Self {
         let stat = Stat { ephemeral_owner: SessionId(7), ..Stat::default() };
         let machines = services.iter().flat_map(|(service, _)| [1, 2].map(|number| machine(service, number)));
         let znodes = machines.map(|path| (ZnodePath::new(&path).unwrap(), Znode { stat, data: None }));
         let tree = InMemoryTree::new(Tree { znodes: znodes.collect(), ..Tree::default() }, BTreeSet::new());
-        let rules = "[{formats: [dubbo], names: ['*'], addresses: [pod, custom], shared: true}]";
         let roots = Roots([(Format::Dubbo, ZnodePath::new("/dubbo").unwrap())].into());
         let planner = Planner::new(
-            serde_saphyr::from_str(rules).unwrap(),
+            serde_saphyr::from_str(RULES).unwrap(),
             roots,
             Vec::new(),
             Audit::every(Duration::MAX),
         );
-        let mut world = World { planner, store: Store::default(), tree, writes: Vec::new() };
+        let mut world = World { planner: adapt(planner), store: Store::default(), tree, writes: Vec::new() };
         for observation in [Observation::Service(Event::InitDone), Observation::Slice(Event::InitDone)] {
             world.store.observe(observation);
         }
@@ -107,6 +126,12 @@ impl World {
         started
     }
 
+    /// The Services that are due, in the order of their plans.
+    fn plans(&mut self, now: Duration) -> Vec<String> {
+        let plans = std::iter::from_fn(|| self.planner.next(&self.store, now));
+        plans.map(|planned| planned.owner.service().unwrap().name.to_string()).collect()
+    }
+
     fn finish_writes(&mut self) {
         for (owner, outcome) in std::mem::take(&mut self.writes) {
             self.planner.written(&owner, outcome, NOW, |_| true);
@@ -145,5 +170,37 @@ fn a_lower_share_overtakes_all_higher_ones_even_if_a_pod_dies_too() {
     world.set_pods("y", 2);
     assert_eq!(world.start_writes(), ["y", "z"]);
     world.finish_writes();
-    assert_eq!(world.start_writes(), ["a"]);
+    assert_eq!(world.start_writes(), ["y", "a"]);
+}
+
+#[test]
+fn lower_shares_keep_their_order_and_their_limit_when_all_services_are_planned_again() {
+    let names = ["a", "b", "c", "d"];
+    let mut world = World::new(&names.map(|service| (service, Some(50))));
+    for service in ["d", "b", "a", "c"] {
+        world.set_share(service, Some(5));
+    }
+    world.planner.observed(names.map(|name| Owner::Service(ServiceKey::new("shop", name))));
+    assert_eq!(world.start_writes(), ["d", "b"]);
+    world.finish_writes();
+    assert_eq!(world.start_writes(), ["a", "c"]);
+    world.finish_writes();
+    assert!(world.start_writes().is_empty());
+}
+
+#[test]
+fn a_dead_pod_does_not_wait_for_the_plans_of_services_that_are_warm_in_the_same_minute() {
+    let mut world = World::leading(&[("a", Some(50)), ("b", Some(50)), ("plain", None)]);
+    let later = Duration::from_secs(3600);
+    world.planner.run_due(later);
+    world.set_pods("plain", 2);
+    assert_eq!(world.plans(later), ["plain", "a", "b"]);
+}
+
+#[test]
+fn a_dead_pod_does_not_wait_for_the_plans_that_new_rules_cause() {
+    let mut world = World::new(&["a", "b", "c"].map(|service| (service, None)));
+    world.planner.set_rules(serde_saphyr::from_str(RULES).unwrap(), &world.store, NOW);
+    world.set_pods("c", 2);
+    assert_eq!(world.plans(NOW)[0], "c");
 }
