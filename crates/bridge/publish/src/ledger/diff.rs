@@ -86,14 +86,16 @@ impl Changes {
         self.creates.extract_if(.., |path, _| waits(path)).map(|(path, _)| path).collect()
     }
 
-    /// Removes the swaps that only change a weight, unless another change does more than remove an endpoint.
-    /// Returns whether it has.
+    /// Removes the swaps that only change a weight, if the other changes only remove endpoints. Returns whether it has.
     pub(crate) fn postpone_reweighting(&mut self) -> bool {
         let changes_weight =
             |(old, new): (&ZnodePath, &ZnodePath)| is_reweighting(old.as_str(), new.as_str());
-        let removes_rule = self.gone.iter().any(|path| is_rule(path.name()));
-        let only_swaps = !self.swaps.is_empty() && self.creates.len() == self.swaps.len();
-        if removes_rule || !only_swaps || !self.swaps.iter().all(changes_weight) {
+        let removes_endpoints = !self.gone.is_empty() && !self.gone.iter().any(|path| is_rule(path.name()));
+        // A leaf that is replaced without a swap belongs to a name that the Service has withdrawn.
+        let only_swaps = !self.swaps.is_empty()
+            && self.creates.len() == self.swaps.len()
+            && self.replaced.len() == self.swaps.len();
+        if !removes_endpoints || !only_swaps || !self.swaps.iter().all(changes_weight) {
             return false;
         }
         self.creates.clear();

@@ -126,7 +126,7 @@ impl Ledger {
         self.order.reweighted.as_ref() == Some(owner)
     }
 
-    /// Whether an owner waits for that turn. It keeps its place while it is planned for another reason.
+    /// Whether an owner waits for that turn. It keeps its place while its dead pods are removed.
     pub(crate) fn awaits_reweighting(&self, owner: &Owner) -> bool {
         self.order.places.contains_key(owner)
     }
@@ -153,9 +153,10 @@ impl Ledger {
         self.queue.is_in_flight(owner)
     }
 
-    /// Whether an owner waits for its plan or its write.
+    /// Whether an owner waits for its plan or its write. A turn among the reweightings can be far off, and does not count.
     pub(crate) fn is_busy(&self, owner: &Owner) -> bool {
-        self.queue.is_queued(owner) || self.order.reviews.is_queued(owner) || self.queue.is_in_flight(owner)
+        let awaits_review = self.order.reviews.is_queued(owner) && !self.awaits_reweighting(owner);
+        self.queue.is_queued(owner) || awaits_review || self.queue.is_in_flight(owner)
     }
 
     /// Queues an owner, and lets its plans overtake the first plans of the others. Those keep every second turn, so
@@ -184,7 +185,7 @@ impl Ledger {
         self.order.reweighted = None;
         let owner = first
             .or_else(|| self.queue.pop())
-            .or_else(|| self.order.reviews.pop_if(|owner| !self.queue.is_in_flight(owner)))
+            .or_else(|| self.next_review())
             .or_else(|| self.next_reweighting())
             .or_else(|| self.next_of_last())?;
         self.queue.remove(&owner);
@@ -208,7 +209,13 @@ impl Ledger {
         Some(owner)
     }
 
-    /// One that awaits a reweighting is planned in its turn anyway.
+    /// A plan out of turn would write the new weights too.
+    fn next_review(&mut self) -> Option<Owner> {
+        let PlanOrder { reviews, places, .. } = &mut self.order;
+        reviews.pop_if(|owner| !self.queue.is_in_flight(owner) && !places.contains_key(owner))
+    }
+
+    /// The same applies here.
     fn next_of_last(&self) -> Option<Owner> {
         let is_due = |owner: &&Owner| !self.queue.is_in_flight(owner) && !self.awaits_reweighting(owner);
         self.order.last.iter().find(is_due).cloned()

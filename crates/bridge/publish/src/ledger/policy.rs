@@ -47,6 +47,10 @@ mod tests {
         let mut changes = from("weight%3D1");
         assert!(changes.postpone_reweighting());
         assert!(changes.touched().eq([&path("dead")]));
+
+        let mut withdraws_a_name = from("weight%3D1");
+        withdraws_a_name.replaced.insert(path("withdrawn"));
+        assert!(!withdraws_a_name.postpone_reweighting());
     }
 
     #[test]

@@ -63,8 +63,7 @@ impl Traffic {
     /// | has a draining pod | are written | That pod keeps its weight, since draining is a new weight too. |
     /// | renames no more leaves than it removes | are written | The marks are incomplete, to avoid a delay that is no longer than the removals. |
     /// | also adds or changes a leaf | are written | A new pod gets its weight on top of the old ones. |
-    /// | removes pods, or has a place among the reweightings | wait | Thousands of renames delay the removals of other Services. |
-    /// | only changes weights | are written | Weights that were queued as urgent wait for other teams. |
+    /// | only removes pods and changes weights | wait, in the place that they have | Thousands of renames delay the removals of other Services. |
     pub(crate) fn remove_before_reweighting(&self, draft: &mut Draft, drains: bool, ledger: &mut Ledger) {
         let Draft { owner, changes, .. } = draft;
         let share = owner.service().and_then(|key| self.shares.get(key));
@@ -72,8 +71,7 @@ impl Traffic {
             || share.is_none_or(|share| share.is_interdependent)
             || drains
             || changes.swaps.len() <= changes.gone.len();
-        let may_wait = !changes.gone.is_empty() || ledger.awaits_reweighting(owner);
-        if !must_write && may_wait && changes.postpone_reweighting() {
+        if !must_write && changes.postpone_reweighting() {
             ledger.push_reweighting(owner.clone(), Reweighting::Other);
         } else {
             ledger.cancel_reweighting(owner);

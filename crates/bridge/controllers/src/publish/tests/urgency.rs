@@ -170,7 +170,12 @@ fn a_lower_share_overtakes_all_higher_ones_even_if_a_pod_dies_too() {
     world.set_pods("y", 2);
     assert_eq!(world.start_writes(), ["y", "z"]);
     world.finish_writes();
+    // Only its dead pod is gone, so no Event announces the lower share yet.
+    let y = ServiceKey::new("shop", "y");
+    assert_eq!(world.planner.take_share_report(&y), None);
     assert_eq!(world.start_writes(), ["y", "a"]);
+    world.finish_writes();
+    assert!(world.planner.take_share_report(&y).is_some());
 }
 
 #[test]
@@ -180,7 +185,7 @@ fn lower_shares_keep_their_order_and_their_limit_when_all_services_are_planned_a
     for service in ["d", "b", "a", "c"] {
         world.set_share(service, Some(5));
     }
-    world.planner.observed(names.map(|name| Owner::Service(ServiceKey::new("shop", name))));
+    world.planner.set_rules(serde_saphyr::from_str(RULES).unwrap(), &world.store, NOW);
     assert_eq!(world.start_writes(), ["d", "b"]);
     world.finish_writes();
     assert_eq!(world.start_writes(), ["a", "c"]);

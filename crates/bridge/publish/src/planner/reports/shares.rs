@@ -52,8 +52,11 @@ impl Planner {
         provider.weighting
     }
 
-    /// The message about the share of a Service, if it has changed since the last call.
+    /// The message about the share of a Service, if it has changed since the last call, and its weights do not wait.
     pub fn take_share_report(&mut self, key: &ServiceKey) -> Option<String> {
+        if self.ledger.awaits_reweighting(&Owner::Service(key.clone())) {
+            return None;
+        }
         self.traffic.take_report(key)
     }
 
