@@ -131,6 +131,8 @@ enum Alarm {
     /// Plan this owner again, since an endpoint has drained long enough, or a member has timed out. Each plan returns
     /// its next such time, so only the earliest is kept.
     Replan(Owner),
+    /// The same for weights, warnings and retries, which may wait. See [`Ledger::push_review`].
+    Review(Owner),
     /// Retry the failed read of this leaf.
     ReadLeaf(ZnodePath),
     /// Retry the failed read of this possibly foreign znode.
@@ -552,6 +554,9 @@ impl Planner {
         if let Some(wake) = desired.wake {
             self.alarms.no_later_than(Alarm::Replan(owner.clone()), wake);
         }
+        if let Some(review_at) = desired.review_at {
+            self.alarms.no_later_than(Alarm::Review(owner.clone()), review_at);
+        }
         let foreign = std::mem::take(&mut desired.theirs);
         let waits = desired.waits;
         let requested = desired.shared_znodes.iter().map(|shared_znode| shared_znode.path.clone()).collect();
@@ -608,7 +613,7 @@ impl Planner {
         let can_retry = has_deleted && refusals.iter().any(is_over_budget);
         let may_drop_keys = has_deleted && end != End::Again && self.has_instance_keys(owner);
         if refusals.iter().any(|refusal| matches!(refusal, Refusal::Traffic(_))) {
-            self.alarms.no_later_than(Alarm::Replan(owner.clone()), now + RULE_RETRY_DELAY);
+            self.alarms.no_later_than(Alarm::Review(owner.clone()), now + RULE_RETRY_DELAY);
         }
         for refusal in &refusals {
             if let Refusal::Traffic(TrafficProblem::RuleRefused(path, _)) | Refusal::Rejected { path, .. } =
@@ -743,7 +748,8 @@ impl Planner {
         while let Some(alarm) = self.alarms.pop_due(now) {
             has_run |= alarm != Alarm::Audit;
             match alarm {
-                Alarm::Replan(owner) => self.ledger.push_review(owner),
+                Alarm::Replan(owner) => self.ledger.push(owner),
+                Alarm::Review(owner) => self.ledger.push_review(owner),
                 Alarm::ReadLeaf(path) => self.ledger.discard_read(&path),
                 Alarm::ReadForeign(path) => self.directories.seen(path, &ReadResult::Failed),
                 Alarm::ReadInstance(path) => self.reports.with_others.queue_read(path),

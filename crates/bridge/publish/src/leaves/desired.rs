@@ -47,8 +47,10 @@ pub struct Desired {
     pub draining: Drains,
     /// When each published endpoint became ready, for formats whose consumers warm providers up.
     pub first_ready: FirstReady,
-    /// When the Service must be planned again even if nothing changes: the first grace period ends then.
+    /// When the Service must be planned again even if nothing changes, since an endpoint may come or go then.
     pub wake: Option<Duration>,
+    /// The same for weights, warnings and retries. That plan may wait for more urgent ones.
+    pub review_at: Option<Duration>,
     /// Leaves that are omitted because other clients registered the same endpoints, with the paths of those
     /// registrations.
     pub theirs: BTreeMap<ZnodePath, ZnodePath>,
@@ -232,7 +234,13 @@ impl Desired {
         self.theirs.extend(other.theirs);
         self.awaiting_reads.extend(other.awaiting_reads);
         self.wake = self.wake.into_iter().chain(other.wake).min();
+        self.review_by(other.review_at);
         self.waits |= other.waits;
+    }
+
+    /// Advances [`Desired::review_at`] to the earliest of these times.
+    pub(crate) fn review_by(&mut self, times: impl IntoIterator<Item = Duration>) {
+        self.review_at = times.into_iter().chain(self.review_at).min();
     }
 
     fn add<'s, 'g: 's>(

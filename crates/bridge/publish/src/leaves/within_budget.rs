@@ -66,7 +66,7 @@ impl Resolution {
         }
         let reason = allowance.exceeded_by(wanted.size);
         desired.refusals.insert(Refusal::OverBudget { path: directory.clone(), reason });
-        desired.wake = desired.wake.into_iter().chain([context.now + RETRY_INTERVAL]).min();
+        desired.review_by([context.now + RETRY_INTERVAL]);
         (desired, size)
     }
 }

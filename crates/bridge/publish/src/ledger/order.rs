@@ -4,8 +4,8 @@
 //!
 //! | queue | its plans | order |
 //! |---|---|---|
-//! | the ordinary one | remove pods, take over, add pods, repair | of arrival |
-//! | the reviews | follow a timer, a full read or new rules | of arrival |
+//! | the ordinary one | remove pods, take over, add pods, repair, also after a timer | of arrival |
+//! | the reviews | follow a full read, new rules, or the timer of a weight, warning or retry | of arrival |
 //! | [`Reweighting::Decrease`] | lower a share | of arrival |
 //! | [`Reweighting::Other`] | change any other weight | of arrival |
 //! | the last one | probably change nothing | by name |

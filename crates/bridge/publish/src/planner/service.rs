@@ -194,7 +194,7 @@ impl Planner {
     /// those of the last plan.
     fn record_size(&mut self, key: &ServiceKey, size: Size, desired: &mut Desired, now: Duration) {
         let reserved_until = self.leaves.usage.planned(key, size, &desired.refusals, now);
-        desired.wake = desired.wake.into_iter().chain(reserved_until).min();
+        desired.review_by(reserved_until);
         if self.leaves.usage.is_contending(key) {
             let due = self.leaves.usage.share_among(&self.directories.peers(key, desired));
             self.observed(due.into_iter().map(Owner::Service));

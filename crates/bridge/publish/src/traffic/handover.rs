@@ -47,7 +47,7 @@ impl Handover {
         };
         if now < until {
             desired.refusals.retain(|refusal| !may_pass(refusal));
-            desired.wake = desired.wake.into_iter().chain([until]).min();
+            desired.review_by([until]);
         }
         Handover::Until(until)
     }

@@ -269,17 +269,19 @@ impl Traffic {
         let drained_at = if plan.begins_drain { Some(moment.now + DRAIN_DELAY) } else { drained_at };
         let deadlines = announced_since.values().map(|since| *since + ANNOUNCEMENT_TIMEOUT);
         let deadlines = deadlines.chain(renames_at).chain(drained_at);
-        let takeovers = plan.standby.values().filter_map(|standby| standby.takeover_ms);
         // The Event names a minute, so that it does not change with each pod, and is replaced once that has passed.
         let now_ms = ms_after(moment.began_ms, moment.now);
         let warm_at_ms = plan
             .warm_at_ms
             .filter(|at_ms| *at_ms > now_ms)
             .map(|at_ms| (at_ms - at_ms % MINUTE_MS).saturating_add(MINUTE_MS));
-        let times_ms = takeovers.chain(warm_at_ms).chain(plan.more_room_at_ms.iter().copied());
+        let times_ms = warm_at_ms.into_iter().chain(plan.more_room_at_ms.iter().copied());
         let deadlines = deadlines.chain(times_ms.map(|at_ms| time_until(moment.began_ms, at_ms)));
         let deadlines = deadlines.chain(lacks_labels.then_some(moment.now + LABELS_RETRY));
-        desired.wake = deadlines.filter(|at| *at > moment.now).chain(desired.wake).min();
+        desired.review_by(deadlines.filter(|at| *at > moment.now));
+        let takeovers_ms = plan.standby.values().filter_map(|standby| standby.takeover_ms);
+        let takeovers = takeovers_ms.map(|at_ms| time_until(moment.began_ms, at_ms));
+        desired.wake = takeovers.filter(|at| *at > moment.now).chain(desired.wake).min();
 
         desired.shared_znodes.extend(plan.rules.iter().filter_map(item_for));
         let mut rule_directories: BTreeSet<_> = plan.rules.iter().filter_map(ZnodePath::parent).collect();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use kube::runtime::watcher::Event;
-use serde_json::{from_value, json};
+use serde_json::{Value, from_value, json};
 use zk_wire::codes::{EventType, KeeperState};
 use zk_wire::ids::SessionId;
 use zk_wire::reply::WatcherEvent;
@@ -31,6 +31,7 @@ struct World {
     tree: InMemoryTree,
     /// The results of the writes that the planner takes to be in flight.
     writes: Vec<(Owner, Outcome)>,
+    now: Duration,
 }
 
 fn machine(service: &str, number: u8) -> String {
@@ -68,7 +69,8 @@ impl World {
             Vec::new(),
             Audit::every(Duration::MAX),
         );
-        let mut world = World { planner: adapt(planner), store: Store::default(), tree, writes: Vec::new() };
+        let mut world =
+            World { planner: adapt(planner), store: Store::default(), tree, writes: Vec::new(), now: NOW };
         for observation in [Observation::Service(Event::InitDone), Observation::Slice(Event::InitDone)] {
             world.store.observe(observation);
         }
@@ -77,10 +79,33 @@ impl World {
             world.set_share(service, *share);
             world.set_pods(service, 3);
         }
-        while !world.start_writes().is_empty() {
-            world.finish_writes();
-        }
+        world.settle();
         world
+    }
+
+    fn settle(&mut self) {
+        while !self.start_writes().is_empty() {
+            self.finish_writes();
+        }
+    }
+
+    fn wait(&mut self, time: Duration) {
+        self.now += time;
+        self.planner.run_due(self.now);
+    }
+
+    /// Lets `a` and `b` begin to write new weights, and keeps all other weights waiting, since those writes never end.
+    fn block_reweightings(&mut self) {
+        for service in ["a", "b"] {
+            self.set_share(service, Some(80));
+        }
+        assert_eq!(self.start_writes(), ["a", "b"]);
+        self.writes.clear();
+    }
+
+    fn is_listed(&self, address: &str) -> bool {
+        let mut paths = self.tree.ephemerals().into_iter().flat_map(|(_, paths)| paths);
+        paths.any(|path| path.expand().name().contains(address))
     }
 
     fn set_share(&mut self, name: &str, share: Option<u8>) {
@@ -88,6 +113,10 @@ impl World {
         if let Some(share) = share {
             annotations["zoobridge.io/traffic"] = share.to_string().into();
         }
+        self.annotate(name, annotations);
+    }
+
+    fn annotate(&mut self, name: &str, annotations: Value) {
         let metadata = json!({"namespace": "shop", "name": name, "uid": name, "annotations": annotations});
         let service = from_value(json!({"metadata": metadata, "spec": {"ports": [{"port": 80}]}})).unwrap();
         for owner in self.store.apply(Observation::Service(Event::Apply(service))) {
@@ -96,8 +125,11 @@ impl World {
     }
 
     fn set_pods(&mut self, name: &str, count: u8) {
-        let endpoints =
-            Vec::from_iter((1..=count).map(|last| json!({"addresses": [format!("10.0.0.{last}")]})));
+        let endpoints = (1..=count).map(|last| json!({"addresses": [format!("10.0.0.{last}")]}));
+        self.set_endpoints(name, endpoints.collect());
+    }
+
+    fn set_endpoints(&mut self, name: &str, endpoints: Value) {
         let slice = json!({
             "metadata": {"namespace": "shop", "name": name, "labels": {"kubernetes.io/service-name": name}},
             "addressType": "IPv4", "endpoints": endpoints, "ports": [{"port": 80}],
@@ -115,10 +147,10 @@ impl World {
     fn start_writes(&mut self) -> Vec<String> {
         for read in self.planner.take_pending_reads(usize::MAX) {
             let result = self.tree.read_result(&read.dirty().path);
-            self.planner.on_read(read, result, NOW, |_| true);
+            self.planner.on_read(read, result, self.now, |_| true);
         }
         let mut started = Vec::new();
-        while let Some(Planned { owner, change, .. }) = self.planner.next(&self.store, NOW) {
+        while let Some(Planned { owner, change, .. }) = self.planner.next(&self.store, self.now) {
             let Some(change) = change else { continue };
             started.push(owner.service().unwrap().name.to_string());
             self.writes.push((owner, write(&self.tree, change, None).now_or_never().unwrap()));
@@ -127,14 +159,14 @@ impl World {
     }
 
     /// The Services that are due, in the order of their plans.
-    fn plans(&mut self, now: Duration) -> Vec<String> {
-        let plans = std::iter::from_fn(|| self.planner.next(&self.store, now));
+    fn plans(&mut self) -> Vec<String> {
+        let plans = std::iter::from_fn(|| self.planner.next(&self.store, self.now));
         plans.map(|planned| planned.owner.service().unwrap().name.to_string()).collect()
     }
 
     fn finish_writes(&mut self) {
         for (owner, outcome) in std::mem::take(&mut self.writes) {
-            self.planner.written(&owner, outcome, NOW, |_| true);
+            self.planner.written(&owner, outcome, self.now, |_| true);
         }
     }
 }
@@ -196,10 +228,9 @@ fn lower_shares_keep_their_order_and_their_limit_when_all_services_are_planned_a
 #[test]
 fn a_dead_pod_does_not_wait_for_the_plans_of_services_that_are_warm_in_the_same_minute() {
     let mut world = World::leading(&[("a", Some(50)), ("b", Some(50)), ("plain", None)]);
-    let later = Duration::from_secs(3600);
-    world.planner.run_due(later);
+    world.wait(Duration::from_secs(3600));
     world.set_pods("plain", 2);
-    assert_eq!(world.plans(later), ["plain", "a", "b"]);
+    assert_eq!(world.plans(), ["plain", "a", "b"]);
 }
 
 #[test]
@@ -207,5 +238,47 @@ fn a_dead_pod_does_not_wait_for_the_plans_that_new_rules_cause() {
     let mut world = World::new(&["a", "b", "c"].map(|service| (service, None)));
     world.planner.set_rules(serde_saphyr::from_str(RULES).unwrap(), &world.store, NOW);
     world.set_pods("c", 2);
-    assert_eq!(world.plans(NOW)[0], "c");
+    assert_eq!(world.plans()[0], "c");
+}
+
+#[test]
+fn the_last_pod_of_a_name_goes_once_a_sibling_has_taken_over_although_weights_wait() {
+    let mut world = World::leading(&[("a", Some(50)), ("b", Some(50))]);
+    for (service, share, address) in [("blue", "100", "10.1.0.1"), ("green", "0", "10.2.0.1")] {
+        world.annotate(service, json!({"zoobridge.io/dubbo": "orders", "zoobridge.io/traffic": share}));
+        world.set_endpoints(service, json!([{"addresses": [address]}]));
+        world.settle();
+    }
+    world.wait(Duration::from_secs(3600));
+    world.settle();
+    world.block_reweightings();
+    assert_eq!([world.is_listed("10.1.0.1"), world.is_listed("10.2.0.1")], [true, false]);
+
+    world.set_endpoints("blue", json!([]));
+    world.settle();
+    world.wait(Duration::from_secs(1));
+    world.settle();
+    assert!(!world.is_listed("10.1.0.1"));
+}
+
+#[test]
+fn a_drain_ends_in_time_although_the_weights_of_its_service_wait() {
+    let mut world = World::leading(&[("a", Some(50)), ("b", Some(50)), ("c", Some(50))]);
+    let annotations =
+        json!({"zoobridge.io/dubbo": "c", "zoobridge.io/traffic": "50", "zoobridge.io/drain": "weight"});
+    world.annotate("c", annotations);
+    for is_ready in [true, false] {
+        let conditions = json!({"ready": is_ready, "serving": true, "terminating": !is_ready});
+        let leaving = json!({"addresses": ["10.1.0.1"], "conditions": conditions});
+        world.set_endpoints("c", json!([{"addresses": ["10.0.0.1"]}, leaving]));
+        world.settle();
+    }
+    world.block_reweightings();
+    world.stop_machine("c", 1);
+    world.settle();
+    assert!(world.is_listed("10.1.0.1"));
+
+    world.wait(Duration::from_secs(30));
+    world.settle();
+    assert!(!world.is_listed("10.1.0.1"));
 }

@@ -72,7 +72,7 @@ impl Planner {
         desired
             .refusals
             .extend(lasting.into_iter().map(ExportProblem::DiffersFromOthers).map(Refusal::Exports));
-        desired.wake = desired.wake.into_iter().chain(wake).min();
+        desired.review_by(wake);
     }
 
     /// The other providers in these directories of a Service; `None` without any, or while one is unknown.
