@@ -277,11 +277,12 @@ impl Traffic {
             .map(|at_ms| (at_ms - at_ms % MINUTE_MS).saturating_add(MINUTE_MS));
         let times_ms = warm_at_ms.into_iter().chain(plan.more_room_at_ms.iter().copied());
         let deadlines = deadlines.chain(times_ms.map(|at_ms| time_until(moment.began_ms, at_ms)));
-        let deadlines = deadlines.chain(lacks_labels.then_some(moment.now + LABELS_RETRY));
         desired.review_by(deadlines.filter(|at| *at > moment.now));
         let takeovers_ms = plan.standby.values().filter_map(|standby| standby.takeover_ms);
         let takeovers = takeovers_ms.map(|at_ms| time_until(moment.began_ms, at_ms));
-        desired.wake = takeovers.filter(|at| *at > moment.now).chain(desired.wake).min();
+        // These may list ready pods, so they do not wait for weights.
+        let listings = takeovers.chain(lacks_labels.then_some(moment.now + LABELS_RETRY));
+        desired.wake = listings.filter(|at| *at > moment.now).chain(desired.wake).min();
 
         desired.shared_znodes.extend(plan.rules.iter().filter_map(item_for));
         let mut rule_directories: BTreeSet<_> = plan.rules.iter().filter_map(ZnodePath::parent).collect();
