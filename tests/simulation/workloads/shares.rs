@@ -334,12 +334,14 @@ impl Shares {
             && (!may_wait || cluster.is_overdue(self.unmarked_left, TAKEOVER_DELAY + PROMPT))
     }
 
-    /// Whether a directory lists a provider without a mark that is no dead pod. Those go only after the takeover.
-    fn has_ready_unmarked(&self, directory: &str, cluster: &Cluster) -> bool {
-        let is_dead_pod = |address: &String| {
-            self.teams.iter().any(|team| team.addresses.contains(address) && !team.pods.contains(address))
+    /// Whether a directory lists a provider without a mark that is to stay. A pod that is dead, or whose Service now asks
+    /// for 0 %, may go only after the takeover.
+    fn has_lasting_unmarked(&self, directory: &str, cluster: &Cluster) -> bool {
+        let is_leaving = |address: &String| {
+            let team = self.teams.iter().find(|team| team.addresses.contains(address));
+            team.is_some_and(|team| !team.pods.contains(address) || team.percent == Some(0))
         };
-        Listed::all_in(directory, cluster).iter().any(|one| !one.is_marked() && !is_dead_pod(&one.address))
+        Listed::all_in(directory, cluster).iter().any(|one| !one.is_marked() && !is_leaving(&one.address))
     }
 
     fn check_change(&self, change: &Change, cluster: &Cluster) -> Checked {
@@ -374,7 +376,7 @@ impl Shares {
         if teams
             .any(|(team, recent)| team.addresses.contains(&address) && recent.requests == [Some(0)].into())
         {
-            if !self.unserved.contains(directory) && self.has_ready_unmarked(directory, cluster) {
+            if !self.unserved.contains(directory) && self.has_lasting_unmarked(directory, cluster) {
                 return Err(format!("a pod at 0 % is listed beside a provider without a share: {path}"));
             }
             if self.takeover_at.is_some_and(|time| cluster.now < time) {
