@@ -43,7 +43,7 @@ pub(super) struct Cluster {
     pub(super) last_healthy: Duration,
     /// The offset of the replicas' wall clock.
     pub(super) skew_ms: i64,
-    /// The paths of the holds that were stored when that clock stepped forward, with the time of the step.
+    /// The ids of the holds that had begun when that clock stepped forward, with the time of the step.
     overtaken_holds: Vec<(String, Duration)>,
     /// The latest events, for the message of a failure.
     pub(super) log: VecDeque<String>,
@@ -150,13 +150,23 @@ impl Cluster {
     /// Steps the replicas' wall clock.
     pub(super) fn step_clock(&mut self, step_ms: i64) {
         self.skew_ms += step_ms;
-        let holds = self.tree.below("/zoobridge/test/state/holds").filter(|_| step_ms > 0);
-        self.overtaken_holds.extend(holds.map(|(path, _)| (path.clone(), self.now)));
+        if step_ms <= 0 {
+            return;
+        }
+        let stored = self.tree.below("/zoobridge/test/state/holds").map(|(path, _)| path.as_str());
+        // A partition can delay the record of a hold until after the step, when its leader has stopped.
+        let lasting = self.repairs.iter().filter(|(_, end)| *end > self.now);
+        let begun = lasting.filter_map(|(accident, _)| match accident {
+            Accident::RuleTypo => Some("rules"),
+            Accident::KubeletsDisconnected => Some("not-ready"),
+            _ => None,
+        });
+        self.overtaken_holds.extend(stored.chain(begun).map(|id| (id.to_owned(), self.now)));
     }
 
     /// Whether the hold whose id ends with this name may seem expired to a new leader.
     pub(super) fn may_have_expired(&self, name: &str) -> bool {
-        self.overtaken_holds.iter().any(|(path, time)| path.ends_with(name) && *time >= self.last_healthy)
+        self.overtaken_holds.iter().any(|(id, time)| id.ends_with(name) && *time >= self.last_healthy)
     }
 
     /// The ops that create a directory and its parents, if they are missing.
