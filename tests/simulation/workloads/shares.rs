@@ -550,8 +550,11 @@ impl Workload for Shares {
             self.except(|_| true, Exception::Expiry);
             self.takeover_at = None;
         }
-        if self.has_waiting_pod && self.is_at_rest(cluster) {
-            self.changed = cluster.now;
+        if self.has_waiting_pod {
+            if self.is_at_rest(cluster) {
+                self.changed = cluster.now;
+            }
+            // The pod can get its weight at any time, also before the bridges are at rest.
             self.except_two_shares();
         }
         self.has_waiting_pod = [PROVIDERS, INSTANCES]
