@@ -14,6 +14,9 @@ use super::*;
 /// The virtual address of some Service.
 const VIRTUAL: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 250));
 
+/// The session in which the bridge publishes its pods.
+const PUBLISHER: SessionId = SessionId(77);
+
 type Instances = BTreeMap<(u8, u16), bool>;
 
 /// An import; `more` may replace its name and its root.
@@ -74,7 +77,9 @@ fn plan_of(registries: &[Registry], key: &ServiceKey, state: &State, is_over: bo
     let mut claims = Claims::default();
     for (index, registry) in registries.iter().enumerate() {
         let directory = registry.import().root.child("orders").unwrap();
-        claims.update(index, registry, &directory, |_, _| false);
+        let is_ours = |_: &ZnodePath, session| session == PUBLISHER;
+        claims.update(index, registry, &directory, is_ours);
+        claims.update_published(index, registry, &directory, is_ours);
     }
     let context = ImportContext {
         has_room: &|_| true,
@@ -332,6 +337,34 @@ fn an_adopted_service_is_released_and_its_endpoints_follow_the_instances() {
         settle(&registry(Some(&Instances::from([((3, 80), true)]))), &mut state);
         assert_eq!(Vec::from_iter(endpoints_in(&state).keys().map(ToString::to_string)), ["10.0.0.3:80"]);
     }
+}
+
+#[test]
+fn an_adopted_service_keeps_its_import_although_a_write_of_its_slice_is_delayed() {
+    let mut state = changed_by_its_team(|service| {
+        service.labels.insert("app.kubernetes.io/managed-by".to_owned(), "Helm".to_owned());
+    });
+    let empty = registry(Some(&Instances::new()));
+    // An object in backoff does not delay the others.
+    let changes = planned(&empty, &state).changes.into_iter();
+    for change in changes.filter(|change| !matches!(change, ObjectChange::Slice { .. })) {
+        execute(change, &mut state);
+    }
+    settle(&empty, &mut state);
+    assert!(matches!(&state.service, Some(ObservedService::Elsewhere(service)) if service.is_released()));
+    settle(&registry(Some(&Instances::from([((3, 80), true)]))), &mut state);
+    assert_eq!(ips(&state), [3]);
+}
+
+#[test]
+fn a_replaced_service_without_a_selector_keeps_reaching_the_published_pods() {
+    let mut state = changed_by_its_team(|_| {});
+    // `kubectl replace` removes the label that names the import.
+    let replaced = OurService::released(version(2), ours(&state).ports.clone(), None);
+    state.service = Some(ObservedService::Elsewhere(replaced));
+    let pod = CandidateLeaf { owner: PUBLISHER, ..leaf("orders", 2, &[(80, "")], true) };
+    settle(&with_leaves(import(""), Some(vec![pod])), &mut state);
+    assert_eq!(ips(&state), [2]);
 }
 
 #[test]

@@ -20,8 +20,12 @@ use crate::{ImportRefusal, election};
 impl Planning<'_> {
     pub(super) fn plan_released(&mut self, service: &OurService) {
         self.assign_slices(service);
-        // Slices are labelled before their endpoints change. The response to that write causes the next plan.
-        if self.plan.changes.is_empty() && !failpoints::is_active("freezes-released") {
+        // Until a slice is labelled, only the Service names its import. So the release waits for the response to that
+        // write, which causes the next plan.
+        if !self.plan.changes.is_empty() {
+            return;
+        }
+        if !failpoints::is_active("freezes-released") {
             self.follow_instances(service);
         }
         if matches!(self.state.service, Some(ObservedService::Ours(_))) {
@@ -32,8 +36,10 @@ impl Planning<'_> {
 
     /// Labels each slice with its import. One whose import is unknown goes to an import with instances, or is deleted.
     fn assign_slices(&mut self, service: &OurService) {
-        let successor =
-            self.claims.of(self.key).keys().next().map(|claim| self.import(claim.import).name.as_str());
+        // With a selector, the published pods are its own, and need no slice of ours.
+        let published = self.claims.published(self.key).keys().filter(|_| !service.has_selector);
+        let mut claims = self.claims.of(self.key).keys().chain(published);
+        let successor = claims.next().map(|claim| self.import(claim.import).name.as_str());
         let is_complete = self.imports.iter().all(Registry::is_readable) && !self.context.keeps;
         let is_our_namespace = self.imports.is_empty()
             || self.imports.iter().any(|registry| registry.import().may_write_to(&self.key.namespace));
