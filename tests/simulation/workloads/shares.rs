@@ -240,7 +240,7 @@ impl Shares {
             self.except(|other| other != index, Exception::OtherProvider);
         }
         self.except_two_shares();
-        self.except_two_takeovers();
+        self.except_two_takeovers(cluster);
         self.teams[index].apply("orders", cluster);
         self.rule_items.change(cluster);
         self.note_change(cluster);
@@ -289,11 +289,16 @@ impl Shares {
         }
     }
 
-    fn except_two_takeovers(&mut self) {
+    fn except_two_takeovers(&mut self, cluster: &Cluster) {
         let at_zero = Vec::from_iter(self.teams.iter().map(|team| team.percent == Some(0)));
         let has_pods = |index: usize| !self.teams[index].pods.is_empty();
         let takes_over = |index: &usize| at_zero[*index] && has_pods(*index) && self.target(*index) > 0.0;
-        let is_unlisted = |index: &usize| self.recent[*index].ceiling == 0.0;
+        let listed = Listed::all_in(PROVIDERS, cluster);
+        // It may have had calls since the last rest, and have made way again.
+        let is_unlisted = |index: &usize| {
+            self.recent[*index].ceiling == 0.0
+                || !listed.iter().any(|one| self.teams[*index].pods.contains(&one.address))
+        };
         if let Some(oldest) = (0..self.teams.len()).filter(takes_over).find(is_unlisted) {
             self.except(|other| other > oldest && at_zero[other], Exception::TwoTakeovers);
         }
