@@ -56,6 +56,10 @@ pub(super) struct Health {
     pub(super) first_commit: Option<Duration>,
     /// Since when it has been running and able to reach ZooKeeper.
     pub(super) connected: Option<Duration>,
+    /// Whether it still waits on a connection that drops all traffic.
+    pub(super) is_hung: bool,
+    /// When it last gave up such a connection.
+    pub(super) hang_ended: Option<Duration>,
     /// The last time at which a fault affected it.
     pub(super) disturbed: Duration,
     /// It must have seen all changes before this time, and completed the writes that it had planned earlier.

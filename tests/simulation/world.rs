@@ -335,6 +335,10 @@ impl World {
         let is_connected =
             process.replica.is_some() && !process.is_paused && link.up && link.down && zookeeper.serves();
         health.connected = is_connected.then(|| health.connected.unwrap_or(now));
+        let was_hung = std::mem::replace(&mut health.is_hung, zookeeper.is_hung(index));
+        if was_hung && !health.is_hung {
+            health.hang_ended = Some(now);
+        }
         let is_unavailable = !matches!(access, Access::Open | Access::Lagging);
         health.api_unavailable = is_unavailable.then(|| health.api_unavailable.unwrap_or(now));
         if !is_connected || access != Access::Open {

@@ -269,6 +269,12 @@ impl ZooKeeper {
         }
     }
 
+    /// Whether this replica still uses a connection that hangs.
+    pub(super) fn is_hung(&self, replica: usize) -> bool {
+        let mut own = self.connections.values().filter(|connection| connection.replica == replica);
+        own.any(|connection| connection.is_dead && !connection.wire.lock().is_dropped)
+    }
+
     /// Resets all connections of this replica. Data in flight are lost.
     pub(super) fn reset(&mut self, replica: usize) {
         let reset: Vec<_> =

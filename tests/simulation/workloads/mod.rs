@@ -111,9 +111,11 @@ fn removed<'c>(commit: &'c Commit, directory: &str, cluster: &Cluster) -> Result
     let published =
         changes.filter(|change| change.before.as_ref().is_some_and(|znode| znode.is_published(&change.path)));
     let paths: Vec<_> = published.map(|directory| &directory.path).collect();
-    // A write from before the outage may arrive when a partition ends.
-    let may_be_delayed = cluster.replicas[by].connected.is_none_or(|since| cluster.now - since < IDLE_STEP);
-    match (paths.first(), cluster.replicas[by].api_unavailable) {
+    // A write from before the outage may arrive when a partition ends, or when a connection that hangs is replaced.
+    let health = &cluster.replicas[by];
+    let is_recent = |time: Duration| cluster.now - time < IDLE_STEP;
+    let may_be_delayed = health.connected.is_none_or(is_recent) || health.hang_ended.is_some_and(is_recent);
+    match (paths.first(), health.api_unavailable) {
         (Some(path), Some(since)) if !may_be_delayed && cluster.now - since > API_TIMEOUT => {
             Err(format!("{path} is removed while the API server is unavailable"))
         }
