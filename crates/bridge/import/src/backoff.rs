@@ -1,7 +1,7 @@
 //! Per-object backoff for writes that fail or are reverted.
 //!
 //! A write that is in backoff delays neither the other objects of its Service nor the removal of endpoints from its own
-//! object: the removal is then written alone.
+//! object: the removal is then written alone. The exceptions are writes that need an earlier one.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,7 +12,7 @@ use zoobridge_model::{ServiceKey, queue};
 
 use super::change::{ObjectChange, SliceWanted};
 use super::instance::{Backend, Backends};
-use super::state::{ObservedEndpoints, State, Version};
+use super::state::{ObservedEndpoints, ObservedService, State, Version};
 
 /// Why a change was not applied.
 #[derive(Debug, thiserror::Error)]
@@ -268,18 +268,27 @@ impl RecentWrites {
         // Endpoints that move into a delayed slice stay in their old one until then.
         let mut delayed = BTreeMap::new();
         let mut is_port_renamed = false;
+        let mut is_creation_delayed = false;
         for (write, change) in plan {
             let failed = self.after_failure(&write, now);
             let retry = failed.or_else(|| self.after_repeat(&write, now));
             admitted.wait(retry);
             let is_blocked = match &change {
-                ObjectChange::Slice { slice, .. } if retry.is_some() => {
+                ObjectChange::Slice { was, slice } if retry.is_some() => {
+                    is_creation_delayed |= was.is_none();
                     delayed.extend(
                         slice.members.iter().map(|(ip, ready)| (SocketAddr::new(*ip, slice.port), *ready)),
                     );
                     is_port_renamed |=
                         state.slices.get(&slice.name).is_some_and(|existing| existing.names != slice.names);
                     false
+                }
+                // A released Service gets instances only from the imports that its slices name.
+                ObjectChange::Service { service, .. } if is_creation_delayed && service.is_release() => true,
+                ObjectChange::DeleteSlice { name, .. }
+                    if is_creation_delayed && ends_import(name, state, &admitted.changes) =>
+                {
+                    true
                 }
                 // The slices need the new name of a port before the Service has it.
                 ObjectChange::Service { .. } => is_port_renamed,
@@ -378,6 +387,19 @@ fn with_jitter(delay: Duration, key: &ServiceKey, failures: u32) -> Duration {
     (key, failures).hash(&mut hasher);
     let permille = u32::try_from(500 + hasher.finish() % 501).unwrap_or(1_000);
     delay * permille / 1_000
+}
+
+/// Whether this slice is the last of its import in a Service that was taken over, once the `earlier` changes are written.
+fn ends_import(name: &str, state: &State, earlier: &[ObjectChange]) -> bool {
+    let Some(ObservedService::Ours(service) | ObservedService::Elsewhere(service)) = &state.service else {
+        return false;
+    };
+    let is_deleted = |slice: &str| {
+        earlier.iter().any(|change| matches!(change, ObjectChange::DeleteSlice { name, .. } if name == slice))
+    };
+    let import = state.slices.get(name).map(|slice| &slice.import);
+    let mut of_import = state.slices.iter().filter(|(_, slice)| Some(&slice.import) == import);
+    service.is_taken_over() && of_import.all(|(other, _)| other == name || is_deleted(other))
 }
 
 /// The part of a change that removes endpoints or makes them not ready, if it has one. `wanted` are the endpoints of the

@@ -356,6 +356,40 @@ fn an_adopted_service_keeps_its_import_although_a_write_of_its_slice_is_delayed(
     assert_eq!(ips(&state), [3]);
 }
 
+/// Fails the first write of the plan, and applies what its backoff admits of the next plans.
+fn fail_first_write(registry: &Registry, state: &mut State) {
+    let mut backoff = backoff::WriteBackoff::default();
+    let now = std::time::Duration::ZERO;
+    backoff.admit(&key(), planned(registry, state).changes, state, String::new(), now);
+    backoff.answered(&key(), 0, Some(&WriteError::Unavailable("throttled".to_owned())), now);
+    for _ in 0..3 {
+        let admitted = backoff.admit(&key(), planned(registry, state).changes, state, String::new(), now);
+        backoff.answered(&key(), admitted.changes.len(), None, now);
+        admitted.changes.into_iter().for_each(|change| execute(change, state));
+    }
+}
+
+#[test]
+fn a_released_service_keeps_an_empty_slice_until_the_one_for_a_new_port_exists() {
+    let mut state = changed_by_its_team(|service| service.has_selector = true);
+    settle(&registry(Some(&Instances::from([((1, 80), true)]))), &mut state);
+    let moved = registry(Some(&Instances::from([((2, 81), true)])));
+    fail_first_write(&moved, &mut state);
+    assert_eq!((state.slices.len(), endpoints_in(&state).len()), (1, 0));
+    settle(&moved, &mut state);
+    assert_eq!((state.slices.len(), ips(&state)), (1, vec![2]));
+}
+
+#[test]
+fn a_service_is_not_released_before_its_first_slice_exists() {
+    let mut state = changed_by_its_team(|service| service.has_selector = true);
+    state.slices.clear();
+    let registry = registry(Some(&Instances::from([((1, 80), true)])));
+    fail_first_write(&registry, &mut state);
+    settle(&registry, &mut state);
+    assert_eq!(ips(&state), [1]);
+}
+
 #[test]
 fn a_replaced_service_without_a_selector_keeps_reaching_the_published_pods() {
     let mut state = changed_by_its_team(|_| {});
@@ -363,7 +397,10 @@ fn a_replaced_service_without_a_selector_keeps_reaching_the_published_pods() {
     let replaced = OurService::released(version(2), ours(&state).ports.clone(), None);
     state.service = Some(ObservedService::Elsewhere(replaced));
     let pod = CandidateLeaf { owner: PUBLISHER, ..leaf("orders", 2, &[(80, "")], true) };
-    settle(&with_leaves(import(""), Some(vec![pod])), &mut state);
+    let with_pod = with_leaves(import(""), Some(vec![pod]));
+    let both = [Registry::new(import("name: b, root: /b")), with_pod];
+    assert_eq!(plan_of(&both, &key(), &state, true).changes, [], "the slice may be of the unread import");
+    settle(&both[1], &mut state);
     assert_eq!(ips(&state), [2]);
 }
 

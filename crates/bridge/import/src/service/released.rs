@@ -36,11 +36,12 @@ impl Planning<'_> {
 
     /// Labels each slice with its import. One whose import is unknown goes to an import with instances, or is deleted.
     fn assign_slices(&mut self, service: &OurService) {
-        // With a selector, the published pods are its own, and need no slice of ours.
-        let published = self.claims.published(self.key).keys().filter(|_| !service.has_selector);
+        let is_complete = self.imports.iter().all(Registry::is_readable) && !self.context.keeps;
+        // With a selector, the published pods are its own. An import that is not read yet may have instances.
+        let published =
+            self.claims.published(self.key).keys().filter(|_| !service.has_selector && is_complete);
         let mut claims = self.claims.of(self.key).keys().chain(published);
         let successor = claims.next().map(|claim| self.import(claim.import).name.as_str());
-        let is_complete = self.imports.iter().all(Registry::is_readable) && !self.context.keeps;
         let is_our_namespace = self.imports.is_empty()
             || self.imports.iter().any(|registry| registry.import().may_write_to(&self.key.namespace));
         for (name, slice) in &self.state.slices {
