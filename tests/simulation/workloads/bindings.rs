@@ -299,7 +299,14 @@ impl Workload for Bindings {
     fn tick(&mut self, cluster: &mut Cluster) {
         for binding in self.0.iter_mut().filter(|entry| !entry.is_damaged && !entry.contested.is_empty()) {
             if let Some(side) = binding.emptied(cluster) {
-                binding.replaced.extend(binding.deleted.drain(..));
+                binding.replaced.extend(binding.deleted.iter().cloned());
+                // An earlier accident may have deleted keys of the other source. The new values conflict with that.
+                let other = binding.sources.iter().find(|source| **source != side);
+                let other = other.and_then(|other| binding.read(*other, cluster));
+                let is_missing = |value: &String| {
+                    other.as_ref().is_some_and(|other| !other.keys().any(|key| is_value_of(key, value)))
+                };
+                binding.deleted.retain(is_missing);
                 // If the bridge has not seen the restore yet, this is an edit of the values that the backup lacks.
                 if side == Side::Kubernetes && cluster.is_recovering_from(Accident::EtcdRestored) {
                     let copies = binding.read(Side::Zookeeper, cluster).unwrap_or_default();
