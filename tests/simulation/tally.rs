@@ -68,8 +68,7 @@ listed! {
         SecondFailover: "docs/concepts/high-availability.md#limits",
         /// A session that a restore has brought back expires, before any replica has used it.
         RestoredSession: "crates/bridge/model/spec/deletion-guard.md#wipes-and-restores",
-        /// A pod or member that has changed since the backup of etcd is removed, or a binding that has ended
-        /// counts as running, until the replica has caught up.
+        /// A pod or member that has changed since the backup of etcd is removed, until the replica has caught up.
         RestoredEtcd: "crates/bridge/model/spec/deletion-guard.md#wipes-and-restores",
         /// A hold during which the clock stepped forward ends early, until the replica has caught up with the repair.
         ClockAhead: "crates/bridge/model/spec/deletion-guard.md#holds",

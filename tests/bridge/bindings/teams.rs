@@ -103,6 +103,27 @@ async fn a_removed_key_goes_after_a_rename_and_after_a_typo_in_the_path() {
     bound.until_znodes(json!({"a": "2", "b": "1"})).await;
 }
 
+/// Helm creates the ConfigMaps of a release before it deletes those of the previous one.
+#[tokio::test]
+async fn a_removed_key_goes_while_its_writer_runs_at_another_path() {
+    let mut bound = Bound::by_label().await;
+    bound.set("by-hand", "1").await;
+    let first = json!({"a": "1", "b": "1", "c": "1", "old": "1"});
+    bound.create_labelled("orders-1", &[("path", ROOT)], first).await;
+    bound.until_value("/config/orders/old", "1").await;
+    let moved = json!({"metadata": {"annotations": {"zoobridge.io/path": "/config/ordres"}}});
+    bound.merge("orders-1", moved).await;
+    bound.until_value("/config/ordres/old", "1").await;
+    // Only the history knows of the first path.
+    bound.kill().await;
+    bound.start().await;
+
+    bound.create_labelled("orders-2", &[("path", ROOT)], json!({"a": "2", "b": "1", "c": "1"})).await;
+    bound.until_value("/config/orders/a", "2").await;
+    assert_eq!(json!(bound.znodes().await), json!({"a": "2", "b": "1", "c": "1", "by-hand": "1"}));
+    assert!(bound.eye.get("/config/ordres/old").await.unwrap().is_some());
+}
+
 #[tokio::test]
 async fn a_rollback_to_an_earlier_name_removes_the_keys_of_the_release() {
     let bound = Bound::by_label().await;

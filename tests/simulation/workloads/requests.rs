@@ -2,7 +2,6 @@
 //! roll back, rename and restore their ConfigMaps.
 //!
 //! - After every transaction, the keys of a team in a path are those of one whole version of one of its ConfigMaps.
-//!   Just after a restore of etcd, a new binding may leave further keys of its predecessor.
 //! - The bridge writes only a granted key, with a value that a labelled ConfigMap had while it asked for that path.
 //! - It never writes a ConfigMap.
 //! - Without a restore or a rollback, a value is never replaced by an older one.
@@ -19,7 +18,7 @@ use super::bindings::{edit_number, is_held};
 use crate::cluster::{Checked, Cluster};
 use crate::kubernetes::Write;
 use crate::scenario::{Accident, Action};
-use crate::tally::{Check, KnownLimit};
+use crate::tally::Check;
 use crate::tree::Commit;
 
 pub(super) struct Requests {
@@ -34,8 +33,6 @@ pub(super) struct Requests {
     rollbacks: BTreeSet<String>,
     /// The team that has written the common key of each path since the bindings have settled.
     writers: BTreeMap<String, String>,
-    /// The znodes and values that a new binding has not inherited, because it took their writer for running.
-    not_inherited: BTreeSet<(String, String)>,
 }
 
 #[derive(Default)]
@@ -138,7 +135,6 @@ impl Requests {
             requested: BTreeSet::new(),
             rollbacks: BTreeSet::new(),
             writers: BTreeMap::new(),
-            not_inherited: BTreeSet::new(),
         }
     }
 
@@ -195,30 +191,17 @@ impl Requests {
         self.writers.clear();
     }
 
-    fn check_version(&mut self, team: &str, path: &str, commit: &Commit, cluster: &Cluster) -> Checked {
+    fn check_version(&self, team: &str, path: &str, cluster: &Cluster) -> Checked {
         cluster.count(Check::WholeVersion);
         let found = cluster.tree.below(path).map(|(znode, found)| (&znode[path.len() + 1..], &found.data));
         let found: BTreeMap<_, _> = found.filter(|(key, _)| key.starts_with(team)).collect();
-        let error = || format!("{path} has a configuration that nobody wrote: {found:?}");
-        // Every version has this key.
-        let value = *found.get(&*format!("{team}.rule")).ok_or_else(error)?;
-        let keys = &self.versions[value];
-        if !keys.iter().all(|key| found.get(&**key) == Some(&value)) {
-            return Err(error());
+        let is_version = |value: &&String| {
+            found.values().all(|other| other == value) && found.keys().eq(self.versions[*value].iter())
+        };
+        if found.values().next().is_some_and(is_version) {
+            return Ok(());
         }
-        let further = found.iter().filter(|(key, _)| !keys.contains(**key));
-        let further = further.map(|(key, value)| (format!("{path}/{key}"), (*value).clone()));
-        let further = Vec::from_iter(further.filter(|znode| !self.not_inherited.contains(znode)));
-        // After a restore, a watch can miss that the ConfigMap of the previous binding is gone.
-        let is_first_revision =
-            commit.changes.iter().any(|change| change.path.ends_with("/revisions/0000000001"));
-        let is_restored = commit.by.is_some_and(|by| cluster.may_still_see(by, Accident::EtcdRestored));
-        if !further.is_empty() && !cluster.excuses(KnownLimit::RestoredEtcd, is_first_revision && is_restored)
-        {
-            return Err(error());
-        }
-        self.not_inherited.extend(further);
-        Ok(())
+        Err(format!("{path} has a configuration that nobody wrote: {found:?}"))
     }
 }
 
@@ -382,7 +365,7 @@ impl Workload for Requests {
                 }
             }
         }
-        written.into_iter().try_for_each(|(team, path)| self.check_version(team, path, commit, cluster))
+        written.into_iter().try_for_each(|(team, path)| self.check_version(team, path, cluster))
     }
 
     fn written(&mut self, write: &Write, _: &Cluster) -> Checked {

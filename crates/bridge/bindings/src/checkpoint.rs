@@ -75,7 +75,8 @@ pub struct Last<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
     pub(super) namespace: String,
-    pub(super) path: String,
+    /// The path of the binding.
+    pub path: String,
     /// A hash of the patterns that it asks for.
     keys: String,
 }

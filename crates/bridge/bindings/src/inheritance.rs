@@ -1,5 +1,5 @@
-//! The keys that a binding takes over from an ended one, so that a key that a release removes also goes if the
-//! ConfigMap is renamed, or returns to an earlier name or path.
+//! The keys that a binding takes over from one that has ended or moved, so that a key that a release removes also goes
+//! if the ConfigMap is renamed, or returns to an earlier name or path.
 
 use super::checkpoint::{Checkpoint, Last, Target};
 use super::reconcile::Observed;

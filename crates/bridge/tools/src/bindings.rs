@@ -154,7 +154,7 @@ impl Bound {
         }
         let sides =
             Sides::read_as(&config.zookeeper.ensemble()?, client, session, spec, config.policy).await?;
-        inherit(&mut history, &sides, session, &config.own()?, |_| false, true).await?;
+        inherit(&mut history, &sides, session, &config.own()?, |_| None, true).await?;
         Ok(Bound::new(spec, &history, &sides))
     }
 

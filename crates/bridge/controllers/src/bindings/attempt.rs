@@ -236,8 +236,8 @@ impl BindingState {
         if let Some(next) = self.check_budget(&sides.observed(&history, written)) {
             return Ok(next);
         }
-        let is_running = |name: &str| self.shared.names().contains(name);
-        inherit(&mut history, &sides, &session, self.shared.pool.own(), is_running, self.has_resumed).await?;
+        let running = |name: &str| self.shared.running().get(name).cloned();
+        inherit(&mut history, &sides, &session, self.shared.pool.own(), running, self.has_resumed).await?;
         self.has_resumed &= !history.inherited.is_empty();
         let confirmed = self
             .shared

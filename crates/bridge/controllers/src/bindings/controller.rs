@@ -202,7 +202,7 @@ impl Controller {
                 pool,
                 holds,
                 attached,
-                names: Mutex::default(),
+                running: Mutex::default(),
                 usage: Mutex::default(),
             }),
             ensemble,
@@ -340,7 +340,7 @@ impl Controller {
         let shared = Arc::clone(&self.shared);
         driver.spawn(async move {
             if let Err(error) =
-                sweep(&session, &shared.pool, |name| shared.names().contains(name), now_ms()).await
+                sweep(&session, &shared.pool, |name| shared.running().contains_key(name), now_ms()).await
             {
                 tracing::warn!("cannot prune the histories of ended bindings: {error}");
             }

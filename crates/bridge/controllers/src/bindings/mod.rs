@@ -38,7 +38,7 @@ mod znodes;
 pub use controller::{BindingPanicked, Place};
 pub use failures::stored_refusals;
 pub use kubernetes::PatchRefused;
-pub use recorded::{add_candidates, inherit};
+pub use recorded::{BindingPaths, add_candidates, inherit};
 pub use requests::{Candidates, Requests};
 pub use revisions::{History, HistoryError, Recorded};
 pub use shared::Binder;

@@ -1,13 +1,18 @@
 //! What the histories know beyond the last agreed state: which ConfigMap is live, and which keys a binding inherits.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use futures::{StreamExt, TryStreamExt};
+use tokio::sync::OnceCell;
 use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
 use zoobridge_bindings::{Agreed, BindingResolver, Observed, Succession, Written};
 use zoobridge_io::zookeeper::Own;
+use zoobridge_model::ZnodePath;
 
 use super::requests::Candidates;
-use super::revisions::{History, HistoryError, last_checkpoint};
+use super::revisions::{History, HistoryError, last_checkpoint, written_paths};
 use super::sides::Sides;
 use super::writers::read_claims;
 
@@ -44,9 +49,38 @@ pub async fn add_candidates(
     Ok(())
 }
 
+/// Where a binding that has not ended writes, and where it has written.
+pub struct BindingPaths {
+    current: ZnodePath,
+    /// Read once for all bindings of a namespace, each of which would otherwise read the histories of all others. It
+    /// cannot become outdated, because new revisions are about the current path.
+    written: OnceCell<BTreeSet<String>>,
+}
+
+impl BindingPaths {
+    pub(super) fn new(current: ZnodePath) -> Self {
+        BindingPaths { current, written: OnceCell::new() }
+    }
+
+    /// Whether the binding `name` has written at this path, and now asks for another one.
+    async fn has_left(
+        &self,
+        path: &ZnodePath,
+        name: &str,
+        session: &Session,
+        own: &Own,
+    ) -> Result<bool, RequestError> {
+        if self.current == *path {
+            return Ok(false);
+        }
+        let written = self.written.get_or_try_init(|| written_paths(session, own, name)).await?;
+        Ok(written.contains(path.as_str()))
+    }
+}
+
 /// Adds to a history the keys that its binding inherits: those that it, or another binding of its namespace, has last
-/// written at this path. `is_running` spares reading the histories of bindings that have not ended. For `has_resumed`,
-/// see [`Observed::inherits_after`].
+/// written at this path. `running` spares reading the histories of bindings that have neither ended nor left the path.
+/// For `has_resumed`, see [`Observed::inherits_after`].
 ///
 /// # Errors
 /// See [`HistoryError`].
@@ -55,7 +89,7 @@ pub async fn inherit(
     sides: &Sides,
     session: &Session,
     own: &Own,
-    is_running: impl Fn(&str) -> bool,
+    running: impl Fn(&str) -> Option<Arc<BindingPaths>>,
     has_resumed: bool,
 ) -> Result<(), HistoryError> {
     let observed = sides.observed(history, Written::Yes);
@@ -64,8 +98,22 @@ pub async fn inherit(
     let (mut names, _) = session.children(own.bindings.as_str()).await?.unwrap_or_default();
     // The name of a binding in the file does not show its namespace.
     names.retain(|name| name.split_once('.').is_none_or(|(namespace, _)| namespace == binding.namespace));
-    names.retain(|name| if *name == binding.name { after == 0 } else { !is_running(name) });
-    let reads: Vec<_> = names.iter().map(|name| inheritance(observed, name, after, session, own)).collect();
+    let read = |name: String| {
+        let paths = running(&name);
+        async move {
+            let may_have_keys = match paths {
+                _ if name == binding.name => after == 0,
+                Some(paths) => paths.has_left(&binding.path, &name, session, own).await?,
+                None => true,
+            };
+            if may_have_keys {
+                inheritance(observed, &name, after, session, own).await
+            } else {
+                Ok(Agreed::new())
+            }
+        }
+    };
+    let reads: Vec<_> = names.into_iter().map(read).collect();
     let inherited: Vec<_> = futures::stream::iter(reads).buffered(HISTORIES).try_collect().await?;
     history.inherited = inherited.into_iter().flatten().collect();
     Ok(())

@@ -239,15 +239,44 @@ pub(super) async fn last_checkpoint(
     own: &Own,
     binding: &str,
 ) -> Result<Option<Checkpoint>, RequestError> {
-    let Ok((revisions, _)) = places(own, binding) else { return Ok(None) };
-    let read = async {
-        let (names, _) = session.children(revisions.as_str()).await?.unwrap_or_default();
-        let Some(last) = names.iter().filter(|name| name.parse::<u64>().is_ok()).max() else {
-            return Ok(None);
-        };
-        session.get(&format!("{revisions}/{last}")).await
+    match readable_revisions(session, own, binding).await?.into_iter().max() {
+        Some(last) => readable_checkpoint(session, last).await,
+        None => Ok(None),
+    }
+}
+
+/// The paths at which the revisions of a binding have written, as far as the bridge can read their checkpoints.
+pub(super) async fn written_paths(
+    session: &Session,
+    own: &Own,
+    binding: &str,
+) -> Result<BTreeSet<String>, RequestError> {
+    let revisions = readable_revisions(session, own, binding).await?;
+    let reads = revisions.into_iter().map(|revision| readable_checkpoint(session, revision));
+    let checkpoints = futures::future::try_join_all(reads).await?;
+    Ok(checkpoints.into_iter().filter_map(|checkpoint| Some(checkpoint?.target?.path)).collect())
+}
+
+/// The znodes of a binding's revisions; none if the bridge may not list them.
+async fn readable_revisions(
+    session: &Session,
+    own: &Own,
+    binding: &str,
+) -> Result<Vec<String>, RequestError> {
+    let Ok((revisions, _)) = places(own, binding) else { return Ok(Vec::new()) };
+    let (names, _) = match session.children(revisions.as_str()).await {
+        Err(RequestError::Refused(ErrorCode::NoAuth)) => return Ok(Vec::new()),
+        listed => listed?.unwrap_or_default(),
     };
-    match read.await {
+    let numbers = names.iter().filter(|name| name.parse::<u64>().is_ok());
+    Ok(numbers.map(|number| format!("{revisions}/{number}")).collect())
+}
+
+async fn readable_checkpoint(
+    session: &Session,
+    revision: String,
+) -> Result<Option<Checkpoint>, RequestError> {
+    match session.get(&revision).await {
         Err(RequestError::Refused(ErrorCode::NoAuth)) => Ok(None),
         read => Ok(read?.and_then(|(data, _)| serde_json::from_slice::<Entry>(&data).ok()?.checkpoint)),
     }

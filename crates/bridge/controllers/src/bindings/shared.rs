@@ -1,6 +1,6 @@
 //! The configuration and the state that all bindings of an ensemble share.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use zoobridge_bindings::BindingUsage;
 use zoobridge_io::zookeeper::{Ensemble, Pool};
 use zoobridge_model::rules::{Policy, Rules};
 
+use super::recorded::BindingPaths;
 use crate::report::{Events, HoldReporter, ReportMetrics};
 
 /// The bindings of one ensemble.
@@ -39,8 +40,8 @@ pub(super) struct SharedState {
     pub(super) pool: Pool,
     pub(super) holds: HoldReporter,
     pub(super) attached: Attached,
-    /// The names of the current bindings, including the refused ones.
-    pub(super) names: Mutex<BTreeSet<String>>,
+    /// The current bindings by their names, including the refused ones.
+    pub(super) running: Mutex<BTreeMap<String, Arc<BindingPaths>>>,
     pub(super) usage: Mutex<BindingUsage>,
 }
 
@@ -48,8 +49,8 @@ pub(super) struct SharedState {
 pub(super) type Attached = watch::Receiver<Option<Arc<Session>>>;
 
 impl SharedState {
-    pub(super) fn names(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.names.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn running(&self) -> MutexGuard<'_, BTreeMap<String, Arc<BindingPaths>>> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn usage(&self) -> MutexGuard<'_, BindingUsage> {

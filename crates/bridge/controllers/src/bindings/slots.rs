@@ -17,6 +17,7 @@ use zoobridge_model::queue::{Backoff, WorkQueue};
 
 use super::attempt::{BindingState, RoundError, RoundOutcome};
 use super::event::Event;
+use super::recorded::BindingPaths;
 use super::shared::SharedState;
 use super::sides::Unreadable;
 use crate::driver::Driver;
@@ -120,7 +121,7 @@ impl Slots {
             if initial {
                 shared.usage().expect(&spec.binding);
             }
-            shared.names().insert(name.clone());
+            shared.running().insert(name.clone(), Arc::new(BindingPaths::new(spec.binding.path.clone())));
             let slot = self.slots.entry(name.clone()).or_default();
             // A change of the rules may concern all bindings.
             let is_requested = slot.spec().and_then(|before| before.request.clone()) != spec.request;
@@ -142,7 +143,7 @@ impl Slots {
     }
 
     fn end(&mut self, name: String, shared: &SharedState) {
-        shared.names().remove(&name);
+        shared.running().remove(&name);
         let Some(slot) = self.slots.get_mut(&name) else { return };
         if let Some(spec) = slot.spec.send_replace(None) {
             shared.usage().remove(&spec.binding);
