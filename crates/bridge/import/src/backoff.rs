@@ -13,6 +13,7 @@ use zoobridge_model::{ServiceKey, queue};
 use super::change::{ObjectChange, SliceWanted};
 use super::instance::{Backend, Backends};
 use super::state::{ObservedEndpoints, ObservedService, State, Version};
+use super::takeover::IMPORT_ANNOTATION;
 
 /// Why a change was not applied.
 #[derive(Debug, thiserror::Error)]
@@ -389,7 +390,7 @@ fn with_jitter(delay: Duration, key: &ServiceKey, failures: u32) -> Duration {
     delay * permille / 1_000
 }
 
-/// Whether this slice is the last of its import in a Service that was taken over, once the `earlier` changes are written.
+/// Whether only this slice ties a Service that was taken over to its import, once the `earlier` changes are written.
 fn ends_import(name: &str, state: &State, earlier: &[ObjectChange]) -> bool {
     let Some(ObservedService::Ours(service) | ObservedService::Elsewhere(service)) = &state.service else {
         return false;
@@ -399,7 +400,9 @@ fn ends_import(name: &str, state: &State, earlier: &[ObjectChange]) -> bool {
     };
     let import = state.slices.get(name).map(|slice| &slice.import);
     let mut of_import = state.slices.iter().filter(|(_, slice)| Some(&slice.import) == import);
-    service.is_taken_over() && of_import.all(|(other, _)| other == name || is_deleted(other))
+    let asked_for = service.annotations.get(IMPORT_ANNOTATION);
+    let is_asked_for = asked_for.is_some() && import.is_some_and(|import| import.as_ref() == asked_for);
+    service.is_taken_over() && !is_asked_for && of_import.all(|(other, _)| other == name || is_deleted(other))
 }
 
 /// The part of a change that removes endpoints or makes them not ready, if it has one. `wanted` are the endpoints of the

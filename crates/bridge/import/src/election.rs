@@ -93,6 +93,8 @@ pub(super) fn slice_name(key: &ServiceKey) -> String {
 }
 
 /// Plans the only slice. `leader` has one endpoint at most, and none as long as the Service has another; see [`limit`].
+///
+/// A slice is deleted only after its successor is written, because only slices tie a released Service to its import.
 pub(super) fn slices(
     key: &ServiceKey,
     uid: &Arc<str>,
@@ -100,12 +102,11 @@ pub(super) fn slices(
     leader: &Backends,
     state: &State,
 ) -> Vec<ObjectChange> {
-    let name = slice_name(key);
-    // Slices from before the import became an election.
-    let others = state.slices.iter().filter(|(other, _)| **other != name);
-    let mut changes: Vec<_> = deleted(others).collect();
+    let mut name = slice_name(key);
     let existing = state.slices.get(&name);
-    let (family, port, names, members) = match (leader.first_key_value(), existing) {
+    // Other slices are from before the import became an election, or are the placeholder below.
+    let model = existing.or_else(|| state.slices.values().next());
+    let (mut family, port, names, mut members) = match (leader.first_key_value(), model) {
         (Some((address, backend)), _) => {
             let family = if address.is_ipv4() { Family::Ipv4 } else { Family::Ipv6 };
             let members = SliceMembers::from([(address.ip(), backend.ready)]);
@@ -114,24 +115,21 @@ pub(super) fn slices(
         (None, Some(ObservedSlice { family, port: Some(port), names, .. })) => {
             (*family, *port, names.clone(), SliceMembers::new())
         }
-        (None, existing) => {
-            changes.extend(deleted(existing.map(|slice| (&name, slice)).into_iter()));
-            return changes;
-        }
+        (None, _) => return deleted(state.slices.iter()).collect(),
     };
-    let import = None;
-    let service_uid = Arc::clone(uid);
-    let slice = SliceWanted { name: name.clone(), import, family, port, names, members, service_uid };
-    match existing {
-        // The address family of a slice cannot be changed. The next plan creates another one.
-        Some(existing) if existing.family != family => {
-            changes.extend(deleted([(&name, existing)].into_iter()))
-        }
-        Some(existing) if existing.is(&slice) => {}
-        _ => changes
-            .push(ObjectChange::Slice { was: existing.map(|existing| existing.version.clone()), slice }),
+    // The address family of a slice cannot be changed. An empty placeholder stands in until the next plan creates another.
+    if let Some(existing) = existing.filter(|existing| existing.family != family) {
+        name += "-placeholder";
+        family = state.slices.get(&name).unwrap_or(existing).family;
+        members.clear();
     }
-    changes
+    let existing = state.slices.get(&name);
+    let others = deleted(state.slices.iter().filter(|(other, _)| **other != name));
+    let service_uid = Arc::clone(uid);
+    let slice = SliceWanted { name: name.clone(), import: None, family, port, names, members, service_uid };
+    let was = existing.map(|existing| existing.version.clone());
+    let is_current = existing.is_some_and(|existing| existing.is(&slice));
+    (!is_current).then_some(ObjectChange::Slice { was, slice }).into_iter().chain(others).collect()
 }
 
 #[cfg(test)]

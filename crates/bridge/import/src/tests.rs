@@ -72,8 +72,7 @@ fn key() -> ServiceKey {
     ServiceKey::new("n", "orders")
 }
 
-/// Plans the Service `orders` of these imports. `is_over` is whether its retention has expired.
-fn plan_of(registries: &[Registry], key: &ServiceKey, state: &State, is_over: bool) -> ImportPlan {
+fn claims_of(registries: &[Registry]) -> Claims {
     let mut claims = Claims::default();
     for (index, registry) in registries.iter().enumerate() {
         let directory = registry.import().root.child("orders").unwrap();
@@ -81,14 +80,23 @@ fn plan_of(registries: &[Registry], key: &ServiceKey, state: &State, is_over: bo
         claims.update(index, registry, &directory, is_ours);
         claims.update_published(index, registry, &directory, is_ours);
     }
-    let context = ImportContext {
+    claims
+}
+
+fn context(is_over: &dyn Fn(std::time::Duration) -> bool) -> ImportContext<'_> {
+    ImportContext {
         has_room: &|_| true,
         is_virtual: &|ip| ip == VIRTUAL,
-        is_over: &|time| is_over && time != idle::UNTIL_EVICTED,
+        is_over,
         keeps: false,
         joins_elsewhere: &|import| import.strip_prefix("far").map(|joins| joins == "-joins"),
-    };
-    plan(key, &claims, registries, state, &context)
+    }
+}
+
+/// Plans the Service `orders` of these imports. `is_over` is whether its retention has expired.
+fn plan_of(registries: &[Registry], key: &ServiceKey, state: &State, is_over: bool) -> ImportPlan {
+    let is_over = |time| is_over && time != idle::UNTIL_EVICTED;
+    plan(key, &claims_of(registries), registries, state, &context(&is_over))
 }
 
 fn planned(registry: &Registry, state: &State) -> ImportPlan {
@@ -381,6 +389,53 @@ fn a_released_service_keeps_an_empty_slice_until_the_one_for_a_new_port_exists()
 }
 
 #[test]
+fn a_service_that_names_its_import_frees_the_quota_of_its_old_slice() {
+    let mut state = changed_by_its_team(|service| service.has_selector = true);
+    settle(&registry(Some(&Instances::from([((1, 80), true)]))), &mut state);
+    let Some(ObservedService::Elsewhere(released)) = &mut state.service else { panic!("{state:?}") };
+    released.annotations.insert(takeover::IMPORT_ANNOTATION.to_owned(), "a".to_owned());
+    let moved = registry(Some(&Instances::from([((2, 81), true)])));
+    fail_first_write(&moved, &mut state);
+    assert!(state.slices.is_empty());
+    settle(&moved, &mut state);
+    assert_eq!(ips(&state), [2]);
+}
+
+#[test]
+fn a_service_without_slices_is_not_released_before_its_endpoints_are_known() {
+    let mut state = changed_by_its_team(|service| service.has_selector = true);
+    state.slices.clear();
+    assert_eq!(planned(&Registry::new(import("")), &state).changes, [], "the import is not read");
+
+    let registries = [registry(Some(&Instances::from([((1, 80), true)])))];
+    let inputs = service::PlanInputs {
+        kept: &Default::default(),
+        details: &Default::default(),
+        pods: &pods::OwnPods { is_pending: true, ..Default::default() },
+    };
+    let claims = claims_of(&registries);
+    let plan = service::plan_with(&key(), &claims, &registries, &state, &context(&|_| true), inputs);
+    assert_eq!(plan.changes, [], "the Service's own pods are not listed");
+    settle(&registries[0], &mut state);
+    assert_eq!(ips(&state), [1]);
+}
+
+#[test]
+fn a_released_service_follows_its_election_to_another_address_family() {
+    let mut state = changed_by_its_team(|service| {
+        service.labels.insert("app.kubernetes.io/managed-by".to_owned(), "Helm".to_owned());
+    });
+    settle(&registry(Some(&Instances::from([((1, 80), true)]))), &mut state);
+    for leader in ["10.0.0.2:80", "[fd00::1]:80", "10.0.0.3:80"] {
+        let registry = elects(&[leader]);
+        fail_first_write(&registry, &mut state);
+        settle_all(&[registry], &mut state, |state| assert!(!state.slices.is_empty(), "{leader}"));
+        assert_eq!(Vec::from_iter(endpoints_in(&state).into_keys()), [leader.parse().unwrap()]);
+        assert_eq!(state.slices.len(), 1);
+    }
+}
+
+#[test]
 fn a_service_is_not_released_before_its_first_slice_exists() {
     let mut state = changed_by_its_team(|service| service.has_selector = true);
     state.slices.clear();
@@ -400,7 +455,9 @@ fn a_replaced_service_without_a_selector_keeps_reaching_the_published_pods() {
     let with_pod = with_leaves(import(""), Some(vec![pod]));
     let both = [Registry::new(import("name: b, root: /b")), with_pod];
     assert_eq!(plan_of(&both, &key(), &state, true).changes, [], "the slice may be of the unread import");
-    settle(&both[1], &mut state);
+    let [_, with_pod] = both;
+    let elsewhere = "{name: b, root: /b, format: curator, namespace: other, addresses: [10.0.0.0/8]}";
+    settle_all(&[Registry::new(serde_saphyr::from_str(elsewhere).unwrap()), with_pod], &mut state, |_| {});
     assert_eq!(ips(&state), [2]);
 }
 

@@ -28,7 +28,11 @@ impl Planning<'_> {
         if !failpoints::is_active("freezes-released") {
             self.follow_instances(service);
         }
-        if matches!(self.state.service, Some(ObservedService::Ours(_))) {
+        // Its first slice may still be needed, and nothing would name the import after the release.
+        let is_unread =
+            self.position(&service.import).is_some_and(|index| !self.imports[index].is_readable());
+        let awaits_slice = self.state.slices.is_empty() && (is_unread || self.pods.is_pending);
+        if matches!(self.state.service, Some(ObservedService::Ours(_))) && !awaits_slice {
             let was = Some(service.version.clone());
             self.plan.changes.push(ObjectChange::Service { was, service: ServiceWanted::release(service) });
         }
@@ -37,13 +41,14 @@ impl Planning<'_> {
     /// Labels each slice with its import. One whose import is unknown goes to an import with instances, or is deleted.
     fn assign_slices(&mut self, service: &OurService) {
         let is_complete = self.imports.iter().all(Registry::is_readable) && !self.context.keeps;
+        let writes_here = |registry: &Registry| registry.import().may_write_to(&self.key.namespace);
         // With a selector, the published pods are its own. An import that is not read yet may have instances.
-        let published =
-            self.claims.published(self.key).keys().filter(|_| !service.has_selector && is_complete);
+        let has_unread = self.imports.iter().any(|registry| writes_here(registry) && !registry.is_readable());
+        let do_pods_count = !service.has_selector && !has_unread && !self.context.keeps;
+        let published = self.claims.published(self.key).keys().filter(|_| do_pods_count);
         let mut claims = self.claims.of(self.key).keys().chain(published);
         let successor = claims.next().map(|claim| self.import(claim.import).name.as_str());
-        let is_our_namespace = self.imports.is_empty()
-            || self.imports.iter().any(|registry| registry.import().may_write_to(&self.key.namespace));
+        let is_our_namespace = self.imports.is_empty() || self.imports.iter().any(writes_here);
         for (name, slice) in &self.state.slices {
             let writer = slice.import.as_deref().unwrap_or(&service.import);
             if self.is_elsewhere(Some(writer)) {
