@@ -125,6 +125,23 @@ async fn a_removed_key_goes_while_its_writer_runs_at_another_path() {
 }
 
 #[tokio::test]
+async fn the_keys_of_a_binding_that_is_refused_at_another_path_are_not_inherited() {
+    let bound = Bound::by_label().await;
+    bound.create_labelled("other", &[("path", "/config/other")], json!({"x": "1"})).await;
+    bound.until_value("/config/other/x", "1").await;
+    let first = json!({"a": "1", "b": "1", "c": "1", "old": "1"});
+    bound.create_labelled("orders-1", &[("path", ROOT)], first).await;
+    bound.until_value("/config/orders/old", "1").await;
+    let mistyped = json!({"metadata": {"annotations": {"zoobridge.io/path": "/config/other"}}});
+    bound.merge("orders-1", mistyped).await;
+    bound.event_note("orders-1", "Overlap", "/config/other").await;
+
+    bound.create_labelled("orders-2", &[("path", ROOT)], json!({"a": "2", "b": "1", "c": "1"})).await;
+    bound.event_note("orders-2", "Synced", "1 (old)").await;
+    assert_eq!(json!(bound.znodes().await), json!({"a": "2", "b": "1", "c": "1", "old": "1"}));
+}
+
+#[tokio::test]
 async fn a_rollback_to_an_earlier_name_removes_the_keys_of_the_release() {
     let bound = Bound::by_label().await;
     let asks = [("path", ROOT), ("form", "properties"), ("expand", "true")];

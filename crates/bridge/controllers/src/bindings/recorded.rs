@@ -7,7 +7,7 @@ use futures::{StreamExt, TryStreamExt};
 use tokio::sync::OnceCell;
 use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
-use zoobridge_bindings::{Agreed, BindingResolver, Observed, Succession, Written};
+use zoobridge_bindings::{Agreed, BindingResolver, Observed, Spec, Succession, Written};
 use zoobridge_io::zookeeper::Own;
 use zoobridge_model::ZnodePath;
 
@@ -51,18 +51,20 @@ pub async fn add_candidates(
 
 /// Where a binding that has not ended writes, and where it has written.
 pub struct BindingPaths {
-    current: ZnodePath,
+    /// `None` while it is refused, which may be due to a typo in its path.
+    current: Option<ZnodePath>,
     /// Read once for all bindings of a namespace, each of which would otherwise read the histories of all others. It
     /// cannot become outdated, because new revisions are about the current path.
     written: OnceCell<BTreeSet<String>>,
 }
 
 impl BindingPaths {
-    pub(super) fn new(current: ZnodePath) -> Self {
+    pub(super) fn new(spec: &Spec) -> Self {
+        let current = spec.refusal.is_none().then(|| spec.binding.path.clone());
         BindingPaths { current, written: OnceCell::new() }
     }
 
-    /// Whether the binding `name` has written at this path, and now asks for another one.
+    /// Whether the binding `name` has written at this path, and now runs at another one.
     async fn has_left(
         &self,
         path: &ZnodePath,
@@ -70,7 +72,7 @@ impl BindingPaths {
         session: &Session,
         own: &Own,
     ) -> Result<bool, RequestError> {
-        if self.current == *path {
+        if self.current.as_ref().is_none_or(|current| current == path) {
             return Ok(false);
         }
         let written = self.written.get_or_try_init(|| written_paths(session, own, name)).await?;

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};
 use zk_client::{RequestError, Session};
 use zk_wire::codes::ErrorCode;
@@ -72,6 +73,8 @@ struct Entry {
 /// The size of a transaction that creates texts, and the overhead of each text in addition to its path and data.
 const BATCH_BYTES: usize = 500_000;
 const OPERATION: usize = 100;
+/// How many checkpoints of one history are read at a time.
+const READS: usize = 16;
 
 /// The growth of a history since it was last pruned. Pruning reads the whole history, so it is done rarely.
 #[derive(Debug, Default)]
@@ -253,7 +256,7 @@ pub(super) async fn written_paths(
 ) -> Result<BTreeSet<String>, RequestError> {
     let revisions = readable_revisions(session, own, binding).await?;
     let reads = revisions.into_iter().map(|revision| readable_checkpoint(session, revision));
-    let checkpoints = futures::future::try_join_all(reads).await?;
+    let checkpoints: Vec<_> = futures::stream::iter(reads).buffered(READS).try_collect().await?;
     Ok(checkpoints.into_iter().filter_map(|checkpoint| Some(checkpoint?.target?.path)).collect())
 }
 

@@ -121,7 +121,7 @@ impl Slots {
             if initial {
                 shared.usage().expect(&spec.binding);
             }
-            shared.running().insert(name.clone(), Arc::new(BindingPaths::new(spec.binding.path.clone())));
+            shared.running().insert(name.clone(), Arc::new(BindingPaths::new(&spec)));
             let slot = self.slots.entry(name.clone()).or_default();
             // A change of the rules may concern all bindings.
             let is_requested = slot.spec().and_then(|before| before.request.clone()) != spec.request;
