@@ -125,6 +125,32 @@ async fn a_removed_key_goes_while_its_writer_runs_at_another_path() {
 }
 
 #[tokio::test]
+async fn a_typo_that_lets_a_waiting_config_map_take_the_path_loses_no_value() {
+    let bound = Bound::by_label().await;
+    let whole = json!({"a": "1", "b": "1", "c": "1", "d": "1"});
+    let at = |path: &str| json!({"metadata": {"annotations": {"zoobridge.io/path": path}}});
+    bound.create_labelled("orders", &[("path", ROOT)], whole.clone()).await;
+    bound.until_znodes(whole.clone()).await;
+    bound.create_labelled("copy", &[("path", ROOT)], json!({"a": "2"})).await;
+    bound.event_note("copy", "Overlap", "delete the other one").await;
+
+    // A ConfigMap that lacks most keys writes nothing.
+    bound.merge("orders", at("/config/ordres")).await;
+    bound.event_note("copy", "DeletionsHeld", "3 of 4 keys").await;
+    assert_eq!(json!(bound.znodes().await), whole);
+
+    // A similar one takes the path whole, so that no reader gets a mix of both.
+    bound.merge("copy", json!({"data": {"b": "2", "c": "2"}})).await;
+    bound.until_value("/config/orders/a", "2").await;
+    assert_eq!(json!(bound.znodes().await), json!({"a": "2", "b": "2", "c": "2"}));
+
+    bound.merge("orders", at(ROOT)).await;
+    bound.event_note("orders", "Overlap", "delete the other one").await;
+    bound.delete("copy").await;
+    bound.until_znodes(whole).await;
+}
+
+#[tokio::test]
 async fn the_keys_of_a_binding_that_is_refused_at_another_path_are_not_inherited() {
     let bound = Bound::by_label().await;
     bound.create_labelled("other", &[("path", "/config/other")], json!({"x": "1"})).await;
