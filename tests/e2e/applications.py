@@ -26,6 +26,7 @@ WITH_ADDRESS = (
     "-",
 )
 REGISTRY = f"-Ddubbo.registry.address=zookeeper://{ZOOKEEPER}"
+NO_RETRIES = ("-Ddubbo.consumer.retries=0", "-Ddubbo.consumer.timeout=30000")
 ORDERS, REFUNDS, STOCK = (f"com.acme.{name}Service:1.0.0" for name in ("Order", "Refund", "Stock"))
 # Dubbo 2 closes its connection to a removed provider even if a call has just selected it. Without retries that call
 # fails unsent, whoever deletes the znode. A connection that the provider has closed gives another error.

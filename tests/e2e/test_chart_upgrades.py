@@ -229,7 +229,11 @@ def test_moved_application_through_upgrade_and_rollback(zoobridge, cluster, netw
         "dubbo3", "orders", applications.REGISTRY, provide=[f"{applications.ORDERS}?timeout=20000&token=true"]
     )
     applications.deploy("orders", provider, port=8080, annotations={"controlplane.test/terminate-after": "15s"})
-    consumers = [applications.Consumer(processes, module, [applications.ORDERS]) for module in ("dubbo2", "dubbo3")]
+    # A retry would send the first provider's token, and its `Invalid token` would hide why the call has failed.
+    consumers = [
+        applications.Consumer(processes, module, [applications.ORDERS], *applications.NO_RETRIES)
+        for module in ("dubbo2", "dubbo3")
+    ]
     for consumer in consumers:
         consumer.require(applications.ORDERS)
         consumer.wait_for_answers(applications.ORDERS, applications.pod_addresses())

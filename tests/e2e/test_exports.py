@@ -8,6 +8,7 @@ import pytest
 from e2e.applications import (
     NAMESPACE,
     NO_DNS,
+    NO_RETRIES,
     NODE,
     ORDERS,
     REFUNDS,
@@ -39,7 +40,6 @@ STAGING = (
     f"{REGISTRY}?register=false&subscribe=true"
     f"|zookeeper://{ZOOKEEPER}?group=staging/dubbo&register=true&subscribe=false&register-mode=interface"
 )
-NO_RETRIES = ("-Ddubbo.consumer.retries=0", "-Ddubbo.consumer.timeout=30000")
 ORDERS_2 = "com.acme.OrderService:2.0.0"
 GRAY_STOCK = f"{STOCK}?tag=gray"
 # The second release changes a version, adds an interface, and keeps one.
