@@ -231,8 +231,7 @@ def test_moved_application_through_upgrade_and_rollback(zoobridge, cluster, netw
     applications.deploy("orders", provider, port=8080, annotations={"controlplane.test/terminate-after": "15s"})
     # A retry would send the first provider's token, and its `Invalid token` would hide why the call has failed.
     consumers = [
-        applications.Consumer(processes, module, [applications.ORDERS], *applications.NO_RETRIES)
-        for module in ("dubbo2", "dubbo3")
+        applications.Consumer(processes, module, [applications.ORDERS], *applications.NO_RETRIES) for module in ("dubbo2", "dubbo3")
     ]
     for consumer in consumers:
         consumer.require(applications.ORDERS)
